@@ -274,10 +274,7 @@ enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now
 static void schedule_retry(struct candidacy *c, struct mono now)
 {
     int64_t max_us = c->term_us / 10 < RETRY_MAX_US ? c->term_us / 10 : RETRY_MAX_US;
-    int64_t pause = RETRY_FIRST_US << (c->failures < 5 ? c->failures : 5);
-    c->failures++;
-    pause = pause < max_us ? pause : max_us;
-    c->retry_at = mono_add_us(now, pause / 2 + rng_range(&c->rng, 0, pause / 2));
+    c->retry_at = mono_add_us(now, rng_backoff(&c->rng, RETRY_FIRST_US, max_us, c->failures++));
 }
 
 /* Sets the lease deadline and the next renewal, both counted from when the request was sent. */

@@ -474,12 +474,10 @@ static void schedule_retry(struct lease_election *c, struct mono now)
 {
     int64_t max_us =
         is_renew(c) && c->settings.interval_us < RETRY_MAX_US ? c->settings.interval_us : RETRY_MAX_US;
-    unsigned tried = c->conflicts > IMMEDIATE_RETRIES ? c->conflicts - IMMEDIATE_RETRIES : 0;
-    tried = c->failures > tried ? c->failures : tried;
-    int64_t pause = RETRY_FIRST_US << (tried < 5 ? tried : 5);
+    unsigned conflicts = c->conflicts > IMMEDIATE_RETRIES ? c->conflicts - IMMEDIATE_RETRIES : 0;
+    unsigned doublings = c->failures > conflicts ? c->failures : conflicts;
     c->failures++;
-    pause = pause < max_us ? pause : max_us;
-    c->retry_at = mono_add_us(now, pause / 2 + rng_range(&c->rng, 0, pause / 2));
+    c->retry_at = mono_add_us(now, rng_backoff(&c->rng, RETRY_FIRST_US, max_us, doublings));
 }
 
 /* Records that the write sent at `sent` was applied: a release, or else an acquisition or renewal. */

@@ -3,6 +3,7 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "base/list.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/server.h"
@@ -27,8 +28,7 @@ struct api_listener {
 struct sse_subscriber {
     struct http_api *api;
     struct exchange *ex;
-    struct sse_subscriber *prev;
-    struct sse_subscriber *next;
+    struct list link;   /* In api->subscribers. */
     bool is_congested;  /* The connection's output buffer is full. */
     bool missed_update; /* An update was skipped while the buffer was full. */
 };
@@ -36,7 +36,7 @@ struct sse_subscriber {
 struct http_api {
     struct http_api_options options;
     struct api_listener sites[GROUPS];
-    struct sse_subscriber *subscribers;
+    struct list subscribers;
     struct loop_timer keepalive_timer;
     unsigned undrained;
     void (*closed)(void *user);
@@ -110,14 +110,7 @@ static void send_state(struct sse_subscriber *s, const struct http_api_view *vie
 
 static void remove_subscriber(struct sse_subscriber *s)
 {
-    if (s->next != NULL) {
-        s->next->prev = s->prev;
-    }
-    if (s->prev != NULL) {
-        s->prev->next = s->next;
-    } else {
-        s->api->subscribers = s->next;
-    }
+    list_remove(&s->link);
     mem_free(s);
 }
 
@@ -151,11 +144,7 @@ static void subscribe(struct http_api *api, struct exchange *ex)
     struct sse_subscriber *s = mem_zalloc(sizeof *s);
     s->api = api;
     s->ex = ex;
-    s->next = api->subscribers;
-    if (s->next != NULL) {
-        s->next->prev = s;
-    }
-    api->subscribers = s;
+    list_insert(&api->subscribers, &s->link);
     ex->user = s;
     ex->on_gone = on_gone;
     ex->on_writable = on_writable;
@@ -169,7 +158,8 @@ static void subscribe(struct http_api *api, struct exchange *ex)
 void http_api_leader_changed(struct http_api *api)
 {
     struct http_api_view view = api->options.get_view(api->options.user);
-    for (struct sse_subscriber *s = api->subscribers; s != NULL && view.known; s = s->next) {
+    for (struct list *at = api->subscribers.next; at != &api->subscribers && view.known; at = at->next) {
+        struct sse_subscriber *s = CONTAINER_OF(at, struct sse_subscriber, link);
         send_state(s, &view);
     }
 }
@@ -177,7 +167,8 @@ void http_api_leader_changed(struct http_api *api)
 static void send_keepalives(struct loop *loop, struct loop_timer *timer)
 {
     struct http_api *api = CONTAINER_OF(timer, struct http_api, keepalive_timer);
-    for (struct sse_subscriber *s = api->subscribers; s != NULL; s = s->next) {
+    for (struct list *at = api->subscribers.next; at != &api->subscribers; at = at->next) {
+        struct sse_subscriber *s = CONTAINER_OF(at, struct sse_subscriber, link);
         if (!s->is_congested) {
             s->is_congested = sse_keep_awake(s->ex) > EXCHANGE_HIGH_BYTES;
         }
@@ -325,6 +316,7 @@ enum err http_api_open(struct http_api **out, const struct http_api_options *opt
                                                &options->options->metrics_address};
     struct http_api *api = mem_zalloc(sizeof *api);
     api->options = *options;
+    list_init(&api->subscribers);
     for (int i = 0; i < GROUPS; i++) {
         api->sites[i].api = api;
         api->sites[i].group = (enum route_group)i;
@@ -374,9 +366,10 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
     struct loop *loop = api->options.loop;
     api->closed = closed;
     loop_timer_stop(loop, &api->keepalive_timer);
-    while (api->subscribers != NULL) {
-        struct exchange *ex = api->subscribers->ex;
-        remove_subscriber(api->subscribers);
+    while (!list_is_empty(&api->subscribers)) {
+        struct sse_subscriber *s = CONTAINER_OF(api->subscribers.next, struct sse_subscriber, link);
+        struct exchange *ex = s->ex;
+        remove_subscriber(s);
         ex->on_gone = NULL;
         ex->on_writable = NULL;
         exchange_finish(ex, NULL, 0);

@@ -148,6 +148,3 @@ void kube_send(struct kube *kube, struct kube_request *request);
  * request is complete or was never sent.
  */
 void kube_cancel(struct kube *kube, struct kube_request *request);
-
-/* Appends `s`, percent-encoded, for use as a path segment or query value. */
-void kube_escape(struct buf *out, struct str s);

@@ -353,11 +353,11 @@ static void send_request(struct kube *kube, struct kube_lease_call *call, enum k
 {
     struct buf path = BUF_EMPTY;
     buf_add_str(&path, STR(PATH));
-    kube_escape(&path, str_of(ns));
+    buf_add_url_component(&path, str_of(ns));
     buf_add_str(&path, STR("/leases"));
     if (name != NULL) {
         buf_add_str(&path, STR("/"));
-        kube_escape(&path, str_of(name));
+        buf_add_url_component(&path, str_of(name));
     }
     if (call->dry_run) {
         buf_add_str(&path, STR("?dryRun=All"));
@@ -434,7 +434,7 @@ struct kube_lease_watch *kube_lease_watch_start(struct kube *kube,
     struct buf field = BUF_EMPTY;
     w->options = *options;
     buf_add_str(&path, STR(PATH));
-    kube_escape(&path, str_of(options->ns));
+    buf_add_url_component(&path, str_of(options->ns));
     buf_add_str(&path, STR("/leases"));
     buf_add(&path, "", 1);
     if (options->name != NULL) {

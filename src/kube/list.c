@@ -97,15 +97,15 @@ static void request_page(struct kube_list *list)
     buf_format(&path, "%s?limit=%u", list->path, list->page_size != 0 ? list->page_size : KUBE_PAGE_SIZE);
     if (list->selector != NULL && list->selector[0] != '\0') {
         buf_add_str(&path, STR("&labelSelector="));
-        kube_escape(&path, str_of(list->selector));
+        buf_add_url_component(&path, str_of(list->selector));
     }
     if (list->field != NULL && list->field[0] != '\0') {
         buf_add_str(&path, STR("&fieldSelector="));
-        kube_escape(&path, str_of(list->field));
+        buf_add_url_component(&path, str_of(list->field));
     }
     if (list->next != NULL) {
         buf_add_str(&path, STR("&continue="));
-        kube_escape(&path, str_of(list->next));
+        buf_add_url_component(&path, str_of(list->next));
     }
     list->request = (struct kube_request){
         .method = KUBE_GET,

@@ -141,9 +141,9 @@ void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns,
 {
     struct buf path = BUF_EMPTY;
     buf_add_str(&path, STR("/api/v1/namespaces/"));
-    kube_escape(&path, str_of(ns));
+    buf_add_url_component(&path, str_of(ns));
     buf_add_str(&path, STR("/pods/"));
-    kube_escape(&path, str_of(name));
+    buf_add_url_component(&path, str_of(name));
     call->kube = kube;
     call->uid[0] = '\0';
     call->terminating = call->terminated = false;

@@ -350,14 +350,14 @@ static void start_stream(struct kube_watch *w)
     buf_format(&path,
                "%s?watch=1&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=", w->options.path,
                (int)seconds);
-    kube_escape(&path, str_of(w->version));
+    buf_add_url_component(&path, str_of(w->version));
     if (w->options.selector != NULL && w->options.selector[0] != '\0') {
         buf_add_str(&path, STR("&labelSelector="));
-        kube_escape(&path, str_of(w->options.selector));
+        buf_add_url_component(&path, str_of(w->options.selector));
     }
     if (w->options.field != NULL && w->options.field[0] != '\0') {
         buf_add_str(&path, STR("&fieldSelector="));
-        kube_escape(&path, str_of(w->options.field));
+        buf_add_url_component(&path, str_of(w->options.field));
     }
     w->opened = (struct mono){0};
     w->open_pending = false;

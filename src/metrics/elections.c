@@ -2,14 +2,13 @@
 
 #include <pthread.h>
 #include <stdatomic.h>
-#include <string.h>
 
 #include "base/list.h"
-#include "base/map.h"
 #include "base/mem.h"
+#include "core/election_map.h"
 
 struct tracked_election {
-    struct map_node node;
+    struct election_key key;
     struct list link; /* In table->by_age. */
     struct mono first;
     struct mono last;
@@ -17,18 +16,14 @@ struct tracked_election {
     uint64_t leaders;
     uint32_t recent[2]; /* New leaders in the time window that contains `last`, and in the one before. */
     bool is_job;
-    struct str kind;
-    struct str election;
-    char bytes[];
 };
 
 struct tracking_table {
     pthread_mutex_t lock;
-    struct map map;
+    struct election_map map;
     struct list by_age; /* Least recently updated first. */
     atomic_size_t n;
     int64_t retention_us;
-    uint64_t seed;
 };
 
 struct metrics_elections {
@@ -39,28 +34,11 @@ struct metrics_elections {
 
 /* --- tables; the caller holds the lock --- */
 
-static uint64_t hash_of(const struct tracking_table *table, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, table->seed));
-}
-
-static struct tracked_election *find(const struct tracking_table *table, struct str kind, struct str election)
-{
-    uint64_t hash = hash_of(table, kind, election);
-    for (struct map_node *node = map_first(&table->map, hash); node != NULL; node = map_next(node, hash)) {
-        struct tracked_election *entry = CONTAINER_OF(node, struct tracked_election, node);
-        if (str_eq(entry->kind, kind) && str_eq(entry->election, election)) {
-            return entry;
-        }
-    }
-    return NULL;
-}
-
 static void drop(struct tracking_table *table, struct tracked_election *entry)
 {
-    map_remove(&table->map, &entry->node);
+    election_map_remove(&table->map, &entry->key);
     list_remove(&entry->link);
-    atomic_store_explicit(&table->n, table->map.nodes, memory_order_relaxed);
+    atomic_store_explicit(&table->n, election_map_size(&table->map), memory_order_relaxed);
     mem_free(entry);
 }
 
@@ -69,7 +47,8 @@ static void trim(struct tracking_table *table, struct mono now, size_t max_entri
 {
     for (struct list *at = table->by_age.next; at != &table->by_age;) {
         struct tracked_election *entry = CONTAINER_OF(at, struct tracked_election, link);
-        if (table->map.nodes <= max_entries && mono_sub(now, entry->last) < table->retention_us) {
+        if (election_map_size(&table->map) <= max_entries &&
+            mono_sub(now, entry->last) < table->retention_us) {
             return;
         }
         at = at->next;
@@ -82,19 +61,17 @@ static struct tracked_election *touch(struct tracking_table *table, struct str k
                                       struct mono now)
 {
     trim(table, now, METRICS_TRACKED_MAX);
-    struct tracked_election *entry = find(table, kind, election);
+    struct tracked_election *entry = election_map_find(&table->map, kind, election);
     if (entry != NULL) {
         list_move(&table->by_age, &entry->link);
         return entry;
     }
     trim(table, now, METRICS_TRACKED_MAX - 1);
-    entry = mem_alloc(sizeof *entry + kind.n + election.n);
-    *entry = (struct tracked_election){.first = now, .last = now};
-    entry->kind = str_from(memcpy(entry->bytes, kind.p, kind.n), kind.n);
-    entry->election = str_from(memcpy(entry->bytes + kind.n, election.p, election.n), election.n);
-    map_add(&table->map, &entry->node, hash_of(table, kind, election));
+    entry = election_map_add(&table->map, sizeof *entry, kind, election);
+    entry->first = now;
+    entry->last = now;
     list_insert(&table->by_age, &entry->link);
-    atomic_store_explicit(&table->n, table->map.nodes, memory_order_relaxed);
+    atomic_store_explicit(&table->n, election_map_size(&table->map), memory_order_relaxed);
     return entry;
 }
 
@@ -103,16 +80,15 @@ static struct tracked_election *touch(struct tracking_table *table, struct str k
 static void table_init(struct tracking_table *table, int64_t retention_us, uint64_t seed)
 {
     pthread_mutex_init(&table->lock, NULL);
-    map_init(&table->map);
+    election_map_init(&table->map, seed);
     list_init(&table->by_age);
     table->retention_us = retention_us;
-    table->seed = seed;
 }
 
 static void table_fini(struct tracking_table *table)
 {
     trim(table, (struct mono){0}, 0);
-    map_fini(&table->map);
+    election_map_fini(&table->map);
     pthread_mutex_destroy(&table->lock);
 }
 
@@ -162,7 +138,7 @@ void metrics_elections_mark_job(struct metrics_elections *elections, struct str 
 {
     struct tracking_table *table = &elections->changing;
     pthread_mutex_lock(&table->lock);
-    struct tracked_election *entry = find(table, kind, election);
+    struct tracked_election *entry = election_map_find(&table->map, kind, election);
     if (entry != NULL) {
         entry->is_job = true;
     }
@@ -185,7 +161,7 @@ static void forget_vacancy(struct tracking_table *table, struct str kind, struct
         return;
     }
     pthread_mutex_lock(&table->lock);
-    struct tracked_election *entry = find(table, kind, election);
+    struct tracked_election *entry = election_map_find(&table->map, kind, election);
     if (entry != NULL) {
         drop(table, entry);
     }
@@ -223,7 +199,7 @@ struct ranked {
 /* Ties are broken by hash, so that consecutive scrapes select the same elections. */
 static bool outranks(struct ranked a, struct ranked b)
 {
-    return a.rank != b.rank ? a.rank > b.rank : a.entry->node.hash > b.entry->node.hash;
+    return a.rank != b.rank ? a.rank > b.rank : a.entry->key.node.hash > b.entry->key.node.hash;
 }
 
 /* Lists the entries with the highest positive rank. */
@@ -253,8 +229,8 @@ static void select_top(struct tracking_table *table, struct mono now,
     }
     for (size_t i = 0; i < n; i++) {
         const struct tracked_election *entry = top[i].entry;
-        out->rows[i] = (struct metrics_election){.kind = arena_str(arena, entry->kind),
-                                                 .election = arena_str(arena, entry->election),
+        out->rows[i] = (struct metrics_election){.kind = arena_str(arena, entry->key.kind),
+                                                 .election = arena_str(arena, entry->key.election),
                                                  .reason = entry->reason != NULL ? entry->reason : "unknown",
                                                  .value = value(entry, now)};
     }

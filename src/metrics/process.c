@@ -1,11 +1,12 @@
 #include "metrics/process.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+#include "base/file.h"
 
 static int64_t timeval_us(struct timeval t)
 {
@@ -16,12 +17,7 @@ static int64_t timeval_us(struct timeval t)
 static int64_t read_resident_bytes(void)
 {
     char text[128];
-    int fd = open("/proc/self/statm", O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return -1;
-    }
-    ssize_t n = read(fd, text, sizeof text - 1);
-    close(fd);
+    ssize_t n = file_read_head("/proc/self/statm", text, sizeof text - 1);
     if (n <= 0) {
         return -1;
     }

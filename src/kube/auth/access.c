@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/env.h"
 #include "base/mem.h"
 
 extern char **environ;
@@ -15,14 +16,7 @@ extern char **environ;
 
 const char *kube_env(const struct kube_options *options, const char *name)
 {
-    const char *const *env = options->env != NULL ? options->env : (const char *const *)environ;
-    size_t n = strlen(name);
-    for (; env != NULL && *env != NULL; env++) {
-        if (strncmp(*env, name, n) == 0 && (*env)[n] == '=') {
-            return *env + n + 1;
-        }
-    }
-    return NULL;
+    return env_get(options->env != NULL ? (char *const *)options->env : environ, str_of(name));
 }
 
 static enum err read_all(int fd, const char *path, size_t max_bytes, struct buf *out, struct error *error)

@@ -13,7 +13,6 @@
 
 #define BACKOFF_FIRST_US  INT64_C(100000)
 #define BACKOFF_MAX_US    INT64_C(10000000)
-#define BACKOFF_DOUBLINGS 7
 #define RETRY_AFTER_MAX_S 60
 
 struct kube_status_class kube_classify_status(long status)
@@ -89,10 +88,7 @@ int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *r
     if (retry_after_us > 0) { /* Add jitter, because many clients may have received the same Retry-After. */
         return retry_after_us + rng_range(rng, 0, retry_after_us / 8);
     }
-    unsigned doublings = attempts > 0 ? attempts - 1 : 0;
-    int64_t us = BACKOFF_FIRST_US << (doublings < BACKOFF_DOUBLINGS ? doublings : BACKOFF_DOUBLINGS);
-    us = us < BACKOFF_MAX_US ? us : BACKOFF_MAX_US;
-    return rng_range(rng, us / 2, us);
+    return rng_backoff(rng, BACKOFF_FIRST_US, BACKOFF_MAX_US, attempts > 0 ? attempts - 1 : 0);
 }
 
 /* --- timestamps --- */

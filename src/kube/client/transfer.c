@@ -336,17 +336,3 @@ void kube_cancel(struct kube *kube, struct kube_request *request)
         free_transfer(t);
     }
 }
-
-void kube_escape(struct buf *out, struct str s)
-{
-    static const char hex[] = "0123456789ABCDEF";
-    for (size_t i = 0; i < s.n; i++) {
-        unsigned char c = (unsigned char)s.p[i];
-        if ((c >= '0' && c <= '9') || (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') ||
-            (c != '\0' && strchr("-._~", c) != NULL)) {
-            buf_add(out, &s.p[i], 1);
-        } else {
-            buf_add(out, (char[]){'%', hex[c >> 4], hex[c & 15]}, 3);
-        }
-    }
-}

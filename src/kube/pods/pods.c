@@ -163,9 +163,9 @@ static void get_object(struct kube_pods *s, const char *what, const char *api, c
 {
     struct buf path = BUF_EMPTY;
     buf_format(&path, "%s/namespaces/", api);
-    kube_escape(&path, str_of(s->query->ns));
+    buf_add_url_component(&path, str_of(s->query->ns));
     buf_format(&path, "/%s/", resource);
-    kube_escape(&path, str_of(name));
+    buf_add_url_component(&path, str_of(name));
     s->on_result = on_result;
     s->request = (struct kube_request){
         .method = KUBE_GET,
@@ -268,7 +268,7 @@ static void on_deployment(struct kube_pods *s, json_t *deployment)
         return;
     }
     buf_add_str(&s->list_path, STR("/api/v1/namespaces/"));
-    kube_escape(&s->list_path, str_of(s->query->ns));
+    buf_add_url_component(&s->list_path, str_of(s->query->ns));
     buf_add_str(&s->list_path, STR("/pods"));
     buf_add(&s->list_path, "", 1);
     s->list = (struct kube_list){

@@ -98,7 +98,6 @@ static enum err open_store(struct store **out, const struct store_options *optio
         free_store(self);
         return err;
     }
-    messages_open(self);
     lease_feed_open(self);
     status_open(self);
     log_info("kubernetes", "opened", LOG_TEXT("server", kube_server(self->kube)),

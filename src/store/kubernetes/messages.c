@@ -25,9 +25,8 @@ static void send_next(struct kubernetes *store);
 
 static void drop_first(struct message_channel *channel)
 {
-    struct queued_message *queued = channel->first;
-    channel->first = queued->next;
-    channel->end = channel->first == NULL ? &channel->first : channel->end;
+    struct queued_message *queued = channel->queue.head;
+    QUEUE_REMOVE_HEAD(&channel->queue, next);
     channel->n--;
     channel->tries = 0;
     mem_free(queued);
@@ -81,7 +80,7 @@ void write_annotation(struct kubernetes *store, struct kube_lease_call *call, co
 static void send_next(struct kubernetes *store)
 {
     struct message_channel *channel = &store->messages;
-    if (channel->busy || channel->first == NULL || store->cas.closing) {
+    if (channel->busy || channel->queue.head == NULL || store->cas.closing) {
         return;
     }
     channel->busy = true;
@@ -94,7 +93,7 @@ static void send_next(struct kubernetes *store)
         return;
     }
     write_annotation(store, &channel->call, &channel->lease, MESSAGES_LEASE, MESSAGE_ANNOTATION,
-                     str_from(channel->first->text, channel->first->n));
+                     str_from(channel->queue.head->text, channel->queue.head->n));
 }
 
 void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease, bool skip_message)
@@ -120,8 +119,7 @@ static void enqueue(struct loop *loop, struct loop_message *message)
     if (store->cas.closing || !store->cas.synced || channel->n == QUEUE_MAX) {
         mem_free(queued);
     } else {
-        *channel->end = queued;
-        channel->end = &queued->next;
+        QUEUE_PUSH(&channel->queue, queued, next);
         channel->n++;
         send_next(store);
     }
@@ -139,11 +137,6 @@ void messages_publish(struct kubernetes *store, unsigned worker, struct str text
     loop_post(store->cas.loop, &queued->message);
 }
 
-void messages_open(struct kubernetes *store)
-{
-    store->messages.end = &store->messages.first;
-}
-
 void messages_close(struct kubernetes *store)
 {
     struct message_channel *channel = &store->messages;
@@ -151,7 +144,7 @@ void messages_close(struct kubernetes *store)
         kube_lease_cancel(&channel->call);
         channel->busy = false;
     }
-    while (channel->first != NULL) {
+    while (channel->queue.head != NULL) {
         drop_first(channel);
     }
     kube_lease_fini(&channel->lease);

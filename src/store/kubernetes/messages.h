@@ -5,6 +5,7 @@
  */
 #pragma once
 
+#include "base/queue.h"
 #include "kube/lease.h"
 
 #define MESSAGES_LEASE "election-agent--words" /* No election can map to this name. See name.h. */
@@ -13,9 +14,8 @@ struct kubernetes;
 struct queued_message;
 
 struct message_channel {
-    struct kube_lease lease;      /* The last known copy. Its version is empty if the Lease does not exist. */
-    struct queued_message *first; /* Outgoing messages, which are written one at a time. */
-    struct queued_message **end;
+    struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
+    QUEUE(struct queued_message) queue; /* Outgoing messages, which are written one at a time. */
     unsigned n;
     unsigned tries; /* Requests made for the first message. */
     bool busy;
@@ -23,7 +23,6 @@ struct message_channel {
     struct kube_lease_call call;
 };
 
-void messages_open(struct kubernetes *store);
 void messages_close(struct kubernetes *store);
 
 /* Queues a copy of the message. Delivery is best effort. Any thread can call this. */

@@ -100,11 +100,6 @@ const char *kube_server(const struct kube *kube)
     return "http://played";
 }
 
-void kube_escape(struct buf *out, struct str s)
-{
-    buf_add_str(out, s);
-}
-
 static void echo(struct buf *out)
 {
     json_error_t at;

@@ -43,17 +43,6 @@ struct loop *kube_loop(const struct kube *kube)
     return played.loop;
 }
 
-void kube_escape(struct buf *out, struct str s)
-{
-    for (size_t i = 0; i < s.n; i++) { /* enough to see that it was called */
-        if (s.p[i] == ' ' || s.p[i] == '/' || s.p[i] == '&') {
-            buf_format(out, "%%%02X", (unsigned)s.p[i]);
-        } else {
-            buf_add(out, &s.p[i], 1);
-        }
-    }
-}
-
 /* --- what the test does --- */
 
 struct loop *played_loop(void)

@@ -55,11 +55,6 @@ struct loop *kube_loop(const struct kube *kube)
     return fake.loop;
 }
 
-void kube_escape(struct buf *out, struct str s)
-{
-    buf_add_str(out, s);
-}
-
 /* --- the scene --- */
 
 struct scene {
