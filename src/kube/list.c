@@ -91,18 +91,23 @@ static void on_page(struct kube_request *request)
     }
 }
 
+void kube_add_selectors(struct buf *path, const char *label_selector, const char *field_selector)
+{
+    if (label_selector != NULL && label_selector[0] != '\0') {
+        buf_add_str(path, STR("&labelSelector="));
+        buf_add_url_component(path, str_of(label_selector));
+    }
+    if (field_selector != NULL && field_selector[0] != '\0') {
+        buf_add_str(path, STR("&fieldSelector="));
+        buf_add_url_component(path, str_of(field_selector));
+    }
+}
+
 static void request_page(struct kube_list *list)
 {
     struct buf path = BUF_EMPTY;
     buf_format(&path, "%s?limit=%u", list->path, list->page_size != 0 ? list->page_size : KUBE_PAGE_SIZE);
-    if (list->selector != NULL && list->selector[0] != '\0') {
-        buf_add_str(&path, STR("&labelSelector="));
-        buf_add_url_component(&path, str_of(list->selector));
-    }
-    if (list->field != NULL && list->field[0] != '\0') {
-        buf_add_str(&path, STR("&fieldSelector="));
-        buf_add_url_component(&path, str_of(list->field));
-    }
+    kube_add_selectors(&path, list->selector, list->field);
     if (list->next != NULL) {
         buf_add_str(&path, STR("&continue="));
         buf_add_url_component(&path, str_of(list->next));

@@ -351,14 +351,7 @@ static void start_stream(struct kube_watch *w)
                "%s?watch=1&allowWatchBookmarks=true&timeoutSeconds=%d&resourceVersion=", w->options.path,
                (int)seconds);
     buf_add_url_component(&path, str_of(w->version));
-    if (w->options.selector != NULL && w->options.selector[0] != '\0') {
-        buf_add_str(&path, STR("&labelSelector="));
-        buf_add_url_component(&path, str_of(w->options.selector));
-    }
-    if (w->options.field != NULL && w->options.field[0] != '\0') {
-        buf_add_str(&path, STR("&fieldSelector="));
-        buf_add_url_component(&path, str_of(w->options.field));
-    }
+    kube_add_selectors(&path, w->options.selector, w->options.field);
     w->opened = (struct mono){0};
     w->open_pending = false;
     buf_clear(&w->bytes); /* Discard a truncated event. The new stream repeats it. */

@@ -63,6 +63,9 @@ void kube_list_start(struct kube *kube, struct kube_list *list);
 /* Cancels the list without calling `done`. Does nothing if the list is complete. */
 void kube_list_cancel(struct kube_list *list);
 
+/* Appends the selectors to a path that already has a query. Each may be NULL or empty. */
+void kube_add_selectors(struct buf *path, const char *label_selector, const char *field_selector);
+
 enum kube_event {
     KUBE_LISTING,  /* A full list begins, and each object follows as KUBE_ADDED. Has no object. */
     KUBE_ADDED,    /* The object may have been reported before. */

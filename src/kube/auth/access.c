@@ -282,7 +282,7 @@ static void wipe(char *text)
     }
 }
 
-static void wipe_buf(struct buf *buf)
+void kube_wipe(struct buf *buf)
 {
     if (buf->p != NULL) {
         OPENSSL_cleanse(buf->p, buf->cap);
@@ -316,9 +316,9 @@ void kube_access_fini(struct kube_access *access)
     json_decref(access->exec_config);
     wipe(access->token);
     wipe(access->password);
-    wipe_buf(&access->ca);
-    wipe_buf(&access->cert);
-    wipe_buf(&access->key);
+    kube_wipe(&access->ca);
+    kube_wipe(&access->cert);
+    kube_wipe(&access->key);
     if (access->plugin != NULL) {
         plugin_free(access->plugin);
     }

@@ -64,6 +64,9 @@ enum err kube_read_file(const char *path, size_t max_bytes, struct buf *out,
  */
 bool kube_base64_decode(struct str text, struct buf *out) EA_MUST_CHECK;
 
+/* Like buf_fini(), but first overwrites the memory, which may hold a secret. */
+void kube_wipe(struct buf *buf);
+
 /* --- kubeconfig.c --- */
 
 /* The contents of one kubeconfig file. Relative paths in it are resolved against `directory`. */

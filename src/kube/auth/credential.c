@@ -16,14 +16,6 @@
 /* Use a credential at least this long, so that the plugin does not run for every request. */
 #define MIN_USE_US INT64_C(1000000)
 
-static void wipe(struct buf *buf)
-{
-    if (buf->p != NULL) {
-        explicit_bzero(buf->p, buf->cap);
-    }
-    buf_fini(buf);
-}
-
 /* The token is sent in an HTTP header, so it may contain only visible ASCII characters. */
 static bool is_token(struct str token)
 {
@@ -38,7 +30,7 @@ static bool is_token(struct str token)
 static void set_bearer(struct kube *kube, struct str token)
 {
     struct buf *bearer = &kube->credential.bearer;
-    wipe(bearer);
+    kube_wipe(bearer);
     if (token.n > 0) {
         /* Reserve the full size, because reallocation would leave a copy of the token in freed memory. */
         (void)buf_reserve(bearer, token.n + 32);
@@ -79,7 +71,7 @@ static enum err read_token(struct kube *kube, struct error *error)
     if (err == EA_OK) {
         set_bearer(kube, token);
     }
-    wipe(&text);
+    kube_wipe(&text);
     return err;
 }
 
@@ -126,9 +118,9 @@ static enum err get_from_file(struct kube *kube, struct error *error)
 
 void kube_plugin_output_fini(struct kube_plugin_output *parsed)
 {
-    wipe(&parsed->token);
-    wipe(&parsed->cert);
-    wipe(&parsed->key);
+    kube_wipe(&parsed->token);
+    kube_wipe(&parsed->cert);
+    kube_wipe(&parsed->key);
 }
 
 static enum err invalid_output(const char *what, struct error *error)
@@ -208,8 +200,8 @@ static void store_plugin_output(struct kube *kube, struct kube_plugin_output *pa
     struct kube_credential *credential = &kube->credential;
     struct mono now = loop_now(kube->loop);
     set_bearer(kube, buf_str(&parsed->token));
-    wipe(&credential->cert);
-    wipe(&credential->key);
+    kube_wipe(&credential->cert);
+    kube_wipe(&credential->key);
     credential->cert = parsed->cert;
     credential->key = parsed->key;
     parsed->cert = BUF_EMPTY;
@@ -282,7 +274,7 @@ void kube_credential_invalidate(struct kube *kube)
 
 void kube_credential_fini(struct kube *kube)
 {
-    wipe(&kube->credential.bearer);
-    wipe(&kube->credential.cert);
-    wipe(&kube->credential.key);
+    kube_wipe(&kube->credential.bearer);
+    kube_wipe(&kube->credential.cert);
+    kube_wipe(&kube->credential.key);
 }

@@ -44,10 +44,7 @@ struct kube_exec {
 static void free_exec(struct kube_exec *exec)
 {
     for (unsigned i = 0; i < STREAMS; i++) {
-        if (exec->streams[i].text.p != NULL) {
-            explicit_bzero(exec->streams[i].text.p, exec->streams[i].text.cap);
-        }
-        buf_fini(&exec->streams[i].text);
+        kube_wipe(&exec->streams[i].text);
     }
     mem_free(exec);
 }

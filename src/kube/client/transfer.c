@@ -90,7 +90,7 @@ static bool is_write(const struct kube_request *request)
     return request->method != KUBE_GET;
 }
 
-static void start_when_ready(struct kube_transfer *t);
+static bool start_when_ready(struct kube_transfer *t);
 
 static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
@@ -143,7 +143,8 @@ static void fail_attempt(struct kube_transfer *t, const struct error *error)
     retry_or_finish(t, error->code, true);
 }
 
-static void start_when_ready(struct kube_transfer *t)
+/* Returns false if the transfer must keep waiting for a credential or an address. */
+static bool start_when_ready(struct kube_transfer *t)
 {
     struct error error = ERROR_NONE;
     enum err err = kube_credential_get(t->kube, &error);
@@ -155,6 +156,7 @@ static void start_when_ready(struct kube_transfer *t)
     } else if (err != EA_AGAIN) {
         fail_attempt(t, &error);
     }
+    return err != EA_AGAIN;
 }
 
 /*
@@ -175,18 +177,8 @@ void kube_transfers_resume(struct kube *kube)
 {
     struct kube_transfer *t;
     while (!kube->closing && (t = first_waiting(kube)) != NULL) {
-        struct error error = ERROR_NONE;
-        enum err err = kube_credential_get(kube, &error);
-        if (err == EA_OK) {
-            err = kube_resolver_get(kube, &error);
-        }
-        if (err == EA_AGAIN) {
+        if (!start_when_ready(t)) {
             return;
-        }
-        if (err == EA_OK) {
-            start_attempt(t);
-        } else {
-            fail_attempt(t, &error);
         }
     }
 }

@@ -14,7 +14,8 @@
 #pragma once
 
 #include "base/mem.h"
-#include "store/kubernetes/messages.h"
+#include "base/queue.h"
+#include "kube/lease.h"
 #include "store/record/backend.h"
 
 /* Leases are never deleted, so no new election is accepted beyond this number. */
@@ -38,6 +39,17 @@ struct reachability_probe {
     _Atomic bool wanted;      /* A subscriber depends on the watch. Set from any thread. */
     struct mono last_contact; /* The last watch event or successful probe, on the system clock. */
     struct error error;       /* Why the API server is unreachable. EA_OK while it is reachable. */
+};
+
+/* The Lease that carries messages between agents. See messages.c. */
+struct message_channel {
+    struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
+    QUEUE(struct queued_message) queue; /* Outgoing messages, which are written one at a time. */
+    unsigned n;
+    unsigned tries; /* Requests made for the first message. */
+    bool busy;
+    bool needs_read; /* A write conflicted, so the next call reads the Lease. */
+    struct kube_lease_call call;
 };
 
 /* The Lease that stores the agents' standby state. See standby_state.c. */
@@ -81,6 +93,28 @@ extern const struct cas_backend kubernetes_cas_backend;
 
 /* Starts the watch that feeds the engine's cache. */
 void lease_feed_open(struct kubernetes *store);
+
+/* --- messages.c --- */
+
+#define MESSAGES_LEASE "election-agent--words" /* No election can map to this name. See name.h. */
+
+void messages_close(struct kubernetes *store);
+
+/* Queues a copy of the message. Delivery is best effort. Any thread can call this. */
+void messages_publish(struct kubernetes *store, unsigned worker, struct str text);
+
+/*
+ * Sets an annotation on a reserved Lease. Updates `known` if it has a version, and creates the Lease
+ * otherwise.
+ */
+void write_annotation(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,
+                      const char *name, const char *annotation, struct str value);
+
+/*
+ * Records a new version of MESSAGES_LEASE and delivers its message. skip_message suppresses the delivery of a
+ * message that may be old.
+ */
+void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease, bool skip_message);
 
 /* --- candidates.c --- */
 

@@ -1,5 +1,8 @@
-#include "store/kubernetes/messages.h"
-
+/*
+ * Messages between agents (store_ops.peers). Each message overwrites an annotation on a reserved Lease, and
+ * the other agents receive it through their watch. An election's Lease cannot carry messages, because other
+ * candidates would take the change for a renewal.
+ */
 #include <stdio.h>
 #include <string.h>
 
