@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "kube/client/internal.h"
+#include "kube/timestamp.h"
 
 #define API  "coordination.k8s.io/v1"
 #define PATH "/apis/" API "/namespaces/"

@@ -22,6 +22,7 @@ kube_lib = static_library(
     'pods/pods.c',
     'pods/selector.c',
     'pods/workload.c',
+    'timestamp.c',
     'watch.c',
   ),
   include_directories: src_inc,

@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 #include "kube/items.h"
+#include "kube/timestamp.h"
 
 /* A credential is refreshed this long before it expires, unless it is valid for less than twice as long. */
 #define EXPIRY_MARGIN_US INT64_C(10000000)

@@ -173,8 +173,3 @@ void kube_set_status_error(struct kube_request *request, enum err err, long stat
 int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
 /* Converts the seconds of a Retry-After header to microseconds, limited to one minute. */
 int64_t kube_retry_after_us(int64_t s);
-
-/* Parses an RFC 3339 timestamp, as in metav1.Time and MicroTime. Returns false if the text is invalid. */
-bool kube_time_parse(struct str text, struct wall *out) EA_MUST_CHECK;
-#define KUBE_TIME_BYTES 32
-void kube_time_format(struct wall t, char out[KUBE_TIME_BYTES]); /* Writes a metav1.MicroTime. */

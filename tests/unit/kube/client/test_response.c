@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "kube/client/internal.h"
+#include "kube/timestamp.h"
 
 static void statuses_mean_errors(void **state)
 {
