@@ -387,7 +387,9 @@ static void consider(struct rule_search *search, const struct auth_rule *rule, s
         search->name_mismatch = true;
     } else if (rule->role > search->role) {
         search->role = rule->role;
-        search->label = rule->label.n > 0 ? rule->label : search->label;
+        if (rule->label.n > 0) {
+            search->label = rule->label;
+        }
         search->name = name;
     }
 }

@@ -72,7 +72,11 @@ enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct 
     (void)snprintf(token, AUTH_TOKEN_BYTES, "%s%.43s", PREFIX, (const char *)encoded);
     /* Convert to base64url (RFC 4648, section 5), which needs no quoting. */
     for (char *c = token; *c != '\0'; c++) {
-        *c = *c == '+' ? '-' : *c == '/' ? '_' : *c;
+        if (*c == '+') {
+            *c = '-';
+        } else if (*c == '/') {
+            *c = '_';
+        }
     }
     (void)set_token_digest(&caller, str_of(token));
     for (size_t i = 0; i < AUTH_DIGEST_BYTES; i++) {

@@ -107,8 +107,9 @@ void candidacy_tick(struct candidacy *c, struct mono now)
 
 static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t token, struct mono now)
 {
-    bool fits = leader.n < sizeof c->observed_leader && !str_has_control(leader);
-    leader = fits ? leader : STR("");
+    if (leader.n >= sizeof c->observed_leader || str_has_control(leader)) {
+        leader = STR("");
+    }
     if (c->observed_leader[0] != '\0' && !str_eq(leader, str_of(c->observed_leader))) {
         c->vacant_from = mono_add_us(now, VACANCY_DELAY_US);
     }
@@ -156,7 +157,9 @@ void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t 
 void candidacy_observe_ended(struct candidacy *c, uint64_t token, struct mono now)
 {
     c->disconnected_since = MONO_NEVER;
-    c->ended_token = token > c->ended_token ? token : c->ended_token;
+    if (token > c->ended_token) {
+        c->ended_token = token;
+    }
     if (c->observed_token <= c->ended_token) {
         set_observed_leader(c, STR(""), c->observed_token, now);
     }
@@ -179,7 +182,9 @@ static void end_lease(struct candidacy *c, struct mono now)
     sm_move(&c->state, CANDIDACY_CAMPAIGNING);
     /* The event stream has not reported the end of the lease yet. */
     if (str_eq(str_of(c->observed_leader), str_of(c->name))) {
-        c->ended_token = c->token > c->ended_token ? c->token : c->ended_token;
+        if (c->token > c->ended_token) {
+            c->ended_token = c->token;
+        }
         set_observed_leader(c, STR(""), c->observed_token, now);
     }
     c->token = 0;

@@ -224,7 +224,9 @@ static bool accept_if_current(struct lease_election *c, const struct lease_snaps
         holder_init(&c->holder);
         c->conflicts = 0;
     }
-    c->observed = is_renewed(lease, &c->lease) ? now : c->observed;
+    if (is_renewed(lease, &c->lease)) {
+        c->observed = now;
+    }
     c->lease = *lease;
     if (lease->transitions > c->transitions_max) {
         c->transitions_max = lease->transitions;
@@ -362,8 +364,10 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
         return LEASE_ELECTION_GET_POD;
     }
     *write = make_write(c, c->settings.candidate, true, wall);
-    write->transitions = exists ? write->transitions : 0; /* A new Lease has had no transitions. */
-    write->renewed = (struct wall){0};                    /* This strategy never renews. */
+    if (!exists) {
+        write->transitions = 0; /* A new Lease has had no transitions. */
+    }
+    write->renewed = (struct wall){0}; /* This strategy never renews. */
     return exists ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
 }
 
@@ -427,7 +431,9 @@ static enum lease_election_action choose_action(struct lease_election *c, struct
     }
     if (release_is_due(c)) {
         *write = make_write(c, "", false, wall);
-        write->renewed = is_renew(c) ? write->renewed : (struct wall){0};
+        if (!is_renew(c)) {
+            write->renewed = (struct wall){0};
+        }
         return LEASE_ELECTION_UPDATE;
     }
     if (stopped) {
@@ -461,7 +467,9 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
     }
     if (action == LEASE_ELECTION_CREATE || action == LEASE_ELECTION_UPDATE) {
         c->write = *write;
-        c->last_written = write->renewed.us > 0 ? write->renewed : c->last_written;
+        if (write->renewed.us > 0) {
+            c->last_written = write->renewed;
+        }
         if (write->holder[0] == '\0') {
             /* Stop leading now, because the release may take effect even if no response arrives. */
             c->valid_until = (struct mono){INT64_MIN};

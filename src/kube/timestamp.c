@@ -77,6 +77,8 @@ void kube_time_format(struct wall t, char out[KUBE_TIME_BYTES])
     char text[WALL_TEXT_BYTES];
     wall_format(t, text);
     int64_t us = t.us % 1000000;
-    us = us < 0 ? us + 1000000 : us;
+    if (us < 0) {
+        us += 1000000;
+    }
     (void)snprintf(out, KUBE_TIME_BYTES, "%.19s.%06dZ", text, (int)us);
 }

@@ -168,7 +168,9 @@ static void on_list_done(struct kube_list *l)
      * After a forced list, keep the failure count until a stream works. Otherwise a server that rejects every
      * version with 410 would be listed in a tight loop.
      */
-    w->failures = w->needs_relist ? w->failures : 0;
+    if (!w->needs_relist) {
+        w->failures = 0;
+    }
     w->needs_relist = false;
     mark_restored(w);
     start_stream(w);
@@ -325,7 +327,9 @@ static void on_stream_done(struct kube_request *request)
     }
     bool was_stable =
         opened.us != 0 && mono_sub(loop_now(kube_loop(w->kube)), opened) >= STREAM_MIN_MS * INT64_C(1000);
-    w->failures = was_stable ? 0 : w->failures;
+    if (was_stable) {
+        w->failures = 0;
+    }
     if (request->status == STATUS_GONE && err == EA_OK) {
         w->needs_relist = true;
     }

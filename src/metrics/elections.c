@@ -151,7 +151,9 @@ static void record_vacancy(struct tracking_table *table, struct str kind, struct
     pthread_mutex_lock(&table->lock);
     struct tracked_election *entry = touch(table, kind, election, now);
     entry->last = now;
-    entry->reason = reason != NULL ? reason : entry->reason;
+    if (reason != NULL) {
+        entry->reason = reason;
+    }
     pthread_mutex_unlock(&table->lock);
 }
 

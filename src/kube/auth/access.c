@@ -140,7 +140,9 @@ static enum err load_in_cluster(struct kube_access *access, const struct kube_op
     const char *host = kube_env(options, "KUBERNETES_SERVICE_HOST");
     const char *port = kube_env(options, "KUBERNETES_SERVICE_PORT");
     const char *directory = kube_env(options, KUBE_SERVICE_ACCOUNT_VARIABLE);
-    directory = directory != NULL && directory[0] != '\0' ? directory : KUBE_SERVICE_ACCOUNT;
+    if (directory == NULL || directory[0] == '\0') {
+        directory = KUBE_SERVICE_ACCOUNT;
+    }
     if (host == NULL || host[0] == '\0') {
         return error_set(error, EA_NOT_ENABLED, "KUBERNETES_SERVICE_HOST is not set");
     }

@@ -210,7 +210,9 @@ static void store_plugin_output(struct kube *kube, struct kube_plugin_output *pa
     credential->is_loaded = true;
     int64_t use_us = parsed->expires_in_us > 2 * EXPIRY_MARGIN_US ? parsed->expires_in_us - EXPIRY_MARGIN_US
                                                                   : parsed->expires_in_us;
-    use_us = use_us > MIN_USE_US ? use_us : MIN_USE_US;
+    if (use_us < MIN_USE_US) {
+        use_us = MIN_USE_US;
+    }
     credential->expires = parsed->expires_in_us == INT64_MAX ? MONO_NEVER : mono_add_us(now, use_us);
 }
 

@@ -130,7 +130,9 @@ static enum err check_server(struct kube_access *access, const struct kubeconfig
 {
     struct str s = str_of(access->server);
     for (char *c = access->server; *c != '\0' && *c != ':'; c++) {
-        *c = *c >= 'A' && *c <= 'Z' ? (char)(*c - 'A' + 'a') : *c;
+        if (*c >= 'A' && *c <= 'Z') {
+            *c = (char)(*c - 'A' + 'a');
+        }
     }
     bool scheme = str_starts(s, STR("https://")) || str_starts(s, STR("http://"));
     if (!scheme || strpbrk(access->server, " \"\\#?@") != NULL) {

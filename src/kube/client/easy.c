@@ -32,7 +32,9 @@ static bool store_body(struct kube_transfer *t, struct str bytes)
         return request->on_body(request, bytes);
     }
     size_t max_bytes = request->response_bytes_max != 0 ? request->response_bytes_max : KUBE_BODY_BYTES;
-    max_bytes = is_success ? max_bytes : ERROR_BODY_BYTES;
+    if (!is_success) {
+        max_bytes = ERROR_BODY_BYTES;
+    }
     if (bytes.n > max_bytes - t->response.n) {
         /* An oversized error response is truncated instead of rejected. */
         return is_success ? reject_large_response(t) : true;
@@ -153,7 +155,9 @@ static void set_method(struct easy_setter *s, struct kube_transfer *t)
 static bool append_line(struct curl_slist **list, const char *line)
 {
     struct curl_slist *extended = curl_slist_append(*list, line);
-    *list = extended != NULL ? extended : *list;
+    if (extended != NULL) {
+        *list = extended;
+    }
     return extended != NULL;
 }
 

@@ -103,7 +103,9 @@ static void evict_oldest(struct kube_cache *cache)
 {
     struct namespace_cache **oldest = &cache->namespaces;
     for (struct namespace_cache **at = &cache->namespaces; *at != NULL; at = &(*at)->next) {
-        oldest = mono_before((*at)->last_used, (*oldest)->last_used) ? at : oldest;
+        if (mono_before((*at)->last_used, (*oldest)->last_used)) {
+            oldest = at;
+        }
     }
     struct namespace_cache *ns_cache = *oldest;
     assert(ns_cache != NULL); /* Called only when the cache is full. */

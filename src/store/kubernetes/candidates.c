@@ -25,7 +25,9 @@ void candidates_share(struct cas_store *cas, const struct cas_candidate *candida
 {
     struct kubernetes *store = kubernetes_of(cas);
     if (store->candidates.n == 0) {
-        store->sender = store->sender != 0 ? store->sender : rng_next(loop_rng(cas->loop)) | 1;
+        if (store->sender == 0) {
+            store->sender = rng_next(loop_rng(cas->loop)) | 1;
+        }
         buf_format(&store->candidates, HEADING "%" PRIu64 "\n", store->sender);
         store->candidates_timer.fire = send_candidates;
         loop_timer_start(cas->loop, &store->candidates_timer, mono_add_ms(loop_now(cas->loop), SEND_MS));

@@ -44,7 +44,9 @@ static void on_response(struct kube_lease_call *call)
     channel->needs_read = false;
     if (call->err == EA_OK) {
         /* Accept the result of a read even if its version is older, as after an etcd restore. */
-        channel->lease.version[0] = was_read ? '\0' : channel->lease.version[0];
+        if (was_read) {
+            channel->lease.version[0] = '\0';
+        }
         /* Do not deliver a message that was found by a read, because it may be old. */
         messages_on_lease(store, &call->lease, was_read);
     }
