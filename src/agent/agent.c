@@ -21,7 +21,9 @@ struct http_limits agent_limits(const struct config *config)
 {
     struct http_limits limits = http_limits_default;
     limits.idle_us = config->grpc_max_connection_idle_us;
-    limits.idle1_us = limits.idle_us > limits.idle1_us ? limits.idle_us : limits.idle1_us;
+    if (limits.idle_us > limits.idle1_us) {
+        limits.idle1_us = limits.idle_us;
+    }
     limits.age_us = config->grpc_max_connection_age_us;
     limits.age_grace_us = config->grpc_max_connection_age_grace_us;
     limits.streams = config->limits_streams;

@@ -18,9 +18,6 @@
 #include "kube/lease.h"
 #include "store/record/backend.h"
 
-/* Leases are never deleted, so no new election is accepted beyond this number. */
-#define LEASES_MAX CAS_ELECTIONS_MAX
-
 struct kubernetes;
 
 /* A dry run that verifies that Leases can be created in the namespace. See status.c. */

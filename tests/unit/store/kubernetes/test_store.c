@@ -286,7 +286,7 @@ static void beyond_the_bound_no_new_election_is_taken_and_the_answer_says_what_h
     start();
     played_answer(201, MADE, 0);
     tell(KUBE_LISTING, NULL);
-    for (unsigned i = 0; i < LEASES_MAX; i++) {
+    for (unsigned i = 0; i < CAS_ELECTIONS_MAX; i++) {
         tell_lease(KUBE_ADDED, i);
     }
     tell(KUBE_SYNCED, NULL);
