@@ -1,4 +1,4 @@
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <malloc.h>
 #include <signal.h>

@@ -1,5 +1,5 @@
 /* The agent's client of the Kubernetes API server: for GetPods, on the first loop. */
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include "base/log.h"
 #include "kube/pods/pods.h"

@@ -1,5 +1,5 @@
 /* --probe: checks the readiness of the agent that runs with the same settings, for exec probes in images without curl. */
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <arpa/inet.h>
 #include <stdio.h>

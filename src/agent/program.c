@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "agent/parts.h"
+#include "agent/internal.h"
 #include "agent/version.h"
 #include "base/fd.h"
 #include "base/flight.h"

@@ -1,4 +1,4 @@
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <pthread.h>
 #include <signal.h>

@@ -2,7 +2,7 @@
  * What systemd, or whoever speaks as it does, gives and wants to know: listening sockets that outlive the agent
  * (sd_listen_fds(3)), and words about its state (sd_notify(3)).
  */
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <errno.h>
 #include <fcntl.h>

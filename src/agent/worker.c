@@ -1,4 +1,4 @@
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>

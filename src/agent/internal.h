@@ -97,7 +97,7 @@ struct agent {
 /* What the configuration says of connections, in the servers' terms; the rest is http_limits_default. */
 struct http_limits agent_limits(const struct config *config);
 
-/* --- secure.c --- */
+/* --- tls.c --- */
 
 /* Reads the certificates. EA_CONFIG: which file can't be used, and why. */
 enum err agent_open_tls(struct agent *agent, struct error *error) EA_MUST_CHECK;
@@ -109,7 +109,7 @@ uint64_t agent_tls_expiry(const struct agent *agent);
 /* Logs the addresses in use, and warns about an expired certificate or more exposure than the operator may expect. */
 void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port);
 
-/* --- callers.c --- */
+/* --- tokens_file.c --- */
 
 /* Reads auth.tokens_file. EA_CONFIG: what is wrong in it. */
 enum err agent_open_auth(struct agent *agent, struct error *error) EA_MUST_CHECK;

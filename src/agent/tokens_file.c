@@ -1,5 +1,5 @@
 /* Who may ask: the rules of auth.tokens_file, read again when the file changes; and new tokens for it. */
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <stdio.h>
 #include <unistd.h>

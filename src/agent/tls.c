@@ -1,5 +1,5 @@
 /* What the listeners show and ask for: certificates (tls.*). */
-#include "agent/parts.h"
+#include "agent/internal.h"
 
 #include <string.h>
 
