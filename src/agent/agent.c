@@ -30,11 +30,11 @@ struct http_limits agent_limits(const struct config *config)
     return limits;
 }
 
-/* That all workers have now, also those that have said nothing yet; `by` version and TLS. Any thread. */
-static uint64_t count_connections(const struct agent *agent, uint64_t by[2][2])
+/* That all workers have now, also those that have said nothing yet; `by_protocol` version and TLS. Any thread. */
+static uint64_t count_connections(const struct agent *agent, uint64_t by_protocol[2][2])
 {
     uint64_t total = 0;
-    memset(by, 0, sizeof(uint64_t[2][2]));
+    memset(by_protocol, 0, sizeof(uint64_t[2][2]));
     for (unsigned i = 0; i < agent->n_workers; i++) {
         if (agent->workers[i].server == NULL) {
             continue;
@@ -44,7 +44,7 @@ static uint64_t count_connections(const struct agent *agent, uint64_t by[2][2])
         for (int version = 0; version < 2; version++) {
             for (int tls = 0; tls < 2; tls++) {
                 uint64_t n = atomic_load_explicit(&counts->connections[version][tls], memory_order_relaxed);
-                by[version][tls] += n;
+                by_protocol[version][tls] += n;
                 total += n;
             }
         }
@@ -52,7 +52,7 @@ static uint64_t count_connections(const struct agent *agent, uint64_t by[2][2])
     return total;
 }
 
-static uint64_t refused(const struct agent *agent)
+static uint64_t count_refused(const struct agent *agent)
 {
     uint64_t total = 0;
     for (unsigned i = 0; i < agent->n_workers; i++) {
@@ -131,7 +131,7 @@ static void on_status(void *user)
     }
 }
 
-static void elections(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg)
+static void count_elections(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg)
 {
     struct agent *agent = arg;
     inventory_count(agent->inventory, row, row_arg);
@@ -159,10 +159,10 @@ static void gather(void *user, struct metrics_gauges *gauges)
     (void)snprintf(gauges->store_id, sizeof gauges->store_id, "%s", status.id);
     gauges->numbers[METRICS_ID_listing_failed] = inventory_is_failing(agent->inventory);
     count_connections(agent, gauges->connections);
-    gauges->numbers[METRICS_ID_refused] = refused(agent);
+    gauges->numbers[METRICS_ID_refused] = count_refused(agent);
     gauges->numbers[METRICS_ID_tls_expiry] = agent_tls_expiry(agent);
     store_metrics(agent->store, &(struct store_metrics){.numbers = gauges->numbers});
-    gauges->elections = elections;
+    gauges->elections = count_elections;
     gauges->arg = agent;
     gauges->store_nodes = store_nodes;
     gauges->store_is_redis = is_on_redis(agent);
@@ -174,7 +174,7 @@ static void gather(void *user, struct metrics_gauges *gauges)
 #define OTHER_DESCRIPTORS ((rlim_t)128 + API_SPARE_CONNECTIONS)
 
 /* Without a descriptor left nobody would be answered, not even a probe. */
-static uint32_t connections_possible(uint32_t wanted)
+static uint32_t connection_limit(uint32_t wanted)
 {
     struct rlimit limit;
     if (getrlimit(RLIMIT_NOFILE, &limit) != 0 || limit.rlim_cur < 2 * OTHER_DESCRIPTORS ||
@@ -185,7 +185,7 @@ static uint32_t connections_possible(uint32_t wanted)
 }
 
 /* A daemon that serves many connections takes the descriptors it may have. */
-static void raise_descriptors(const struct config *config)
+static void raise_descriptor_limit(const struct config *config)
 {
     uint32_t connections = config->limits_connections;
     struct rlimit limit;
@@ -197,8 +197,8 @@ static void raise_descriptors(const struct config *config)
         limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
         if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
             /* The default is more than most machines allow, and than most agents need. */
-            bool asked_for = config->origin[CONFIG_SETTING_limits_connections] != NULL;
-            LOG_AT(asked_for ? LOG_WARNING : LOG_INFO, "agent",
+            bool is_configured = config->origin[CONFIG_SETTING_limits_connections] != NULL;
+            LOG_AT(is_configured ? LOG_WARNING : LOG_INFO, "agent",
                    "file descriptor limit is below limits.connections, so fewer clients can connect; raise "
                    "ulimit -n",
                    LOG_UINT("descriptors", limit.rlim_cur), LOG_UINT("connections", connections));
@@ -214,15 +214,15 @@ static void on_operation(void *user, unsigned worker, const char *node, const ch
 }
 
 /* `check`: whether the store would open, instead of opening it. */
-static enum err open_store(struct agent *agent, const struct agent_seams *seams, bool check,
+static enum err open_store(struct agent *agent, const struct agent_test_hooks *hooks, bool check,
                            struct error *error)
 {
     const struct config *config = agent->config;
     struct arena arena;
     arena_init(&arena, NULL, 0);
-    void *own = store_settings(config->driver, config, &arena);
-    if (seams->store != NULL) {
-        seams->store(own);
+    void *settings = store_settings(config->driver, config, &arena);
+    if (hooks->store != NULL) {
+        hooks->store(settings);
     }
     struct store_options options = {
         .driver = config->driver,
@@ -235,7 +235,7 @@ static enum err open_store(struct agent *agent, const struct agent_seams *seams,
         .on_message = on_message,
         .on_status = on_status,
         .user = agent,
-        .own = own,
+        .own = settings,
         .on_operation = on_operation,
     };
     enum err err = check ? store_check(&options, error) : store_open(&agent->store, &options, error);
@@ -299,7 +299,7 @@ static void set_limits(struct agent *agent)
                                    .caller_rate = config->limits_caller_rate,
                                    .caller_streams = config->limits_caller_streams,
                                    .streams = config->limits_all_streams,
-                                   .connections = connections_possible(config->limits_connections),
+                                   .connections = connection_limit(config->limits_connections),
                                    .caller_connections = config->limits_caller_connections,
                                    .elections = config->limits_elections,
                                });
@@ -307,7 +307,7 @@ static void set_limits(struct agent *agent)
 
 static enum err listen_all(struct agent *agent, struct error *error)
 {
-    enum err err = agent_take_sockets(agent, error);
+    enum err err = agent_adopt_sockets(agent, error);
     int grpc = agent->config->grpc_port;
     int http = agent->config->http_port;
     int admin = agent->config->admin_port;
@@ -334,7 +334,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     agent->loops = mem_zalloc(agent->n_workers * sizeof(struct loop *));
     *out = NULL;
 
-    raise_descriptors(options->config);
+    raise_descriptor_limit(options->config);
     agent->metrics = make_metrics(agent);
     enum err err = EA_OK;
     for (unsigned i = 0; err == EA_OK && i < agent->n_workers; i++) {
@@ -351,8 +351,8 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     if (err == EA_OK) {
         /* The store's threads outlive the handlers of signals: they must take none. */
         sigset_t before;
-        signals_hold(&before);
-        err = open_store(agent, &options->seams, false, error);
+        signals_block(&before);
+        err = open_store(agent, &options->hooks, false, error);
         pthread_sigmask(SIG_SETMASK, &before, NULL);
     }
     if (err == EA_OK) {
@@ -375,7 +375,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
 }
 
 /* Whether the machine has the address: on a port of the kernel's choice, since an agent may be running on ours. */
-static enum err check_address(struct worker *worker, const struct config *config, struct error *error)
+static enum err check_address(struct agent_worker *worker, const struct config *config, struct error *error)
 {
     struct listener *listener;
     const struct listener_options options = {.address = str_of(config->bind)};
@@ -391,8 +391,8 @@ static enum err check_address(struct worker *worker, const struct config *config
 
 enum err agent_check(struct config *config, struct error *error)
 {
-    struct agent_seams seams = {.store = NULL};
-    struct worker worker = {.index = 0};
+    struct agent_test_hooks hooks = {.store = NULL};
+    struct agent_worker worker = {.index = 0};
     struct agent agent = {.config = config, .workers = &worker, .n_workers = 1};
     enum err err = worker_open(&agent, &worker, 0, error);
     agent.loops = &worker.loop;
@@ -408,7 +408,7 @@ enum err agent_check(struct config *config, struct error *error)
         auth_release(agent.auth);
     }
     if (err == EA_OK) {
-        err = open_store(&agent, &seams, true, error);
+        err = open_store(&agent, &hooks, true, error);
     }
     if (err == EA_OK) {
         err = agent_open_kube(&agent, error);
@@ -459,22 +459,22 @@ void agent_free(struct agent *agent)
 /* glibc keeps the memory of connections that have gone. When so many have, and few are left whom it would
  * hold up (it takes 1.2 ms for each thousand), it is asked to give it back. */
 #define TRIM_CONNECTIONS 1000
-#define TRIM_LEFT        4 /* at most this part of the most there were */
-#define TRIM_LOOK_MS     10000
+#define TRIM_DIVISOR     4 /* at most this part of the most there were */
+#define TRIM_INTERVAL_MS 10000
 
-static void trim_look(struct loop *loop, struct loop_timer *timer)
+static void trim_heap(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, trim);
-    uint64_t by[2][2];
-    uint64_t now = count_connections(agent, by);
-    if (now > agent->most_connections) {
-        agent->most_connections = now;
-    } else if (agent->most_connections - now >= TRIM_CONNECTIONS &&
-               now <= agent->most_connections / TRIM_LEFT) {
+    uint64_t by_protocol[2][2];
+    uint64_t now = count_connections(agent, by_protocol);
+    if (now > agent->peak_connections) {
+        agent->peak_connections = now;
+    } else if (agent->peak_connections - now >= TRIM_CONNECTIONS &&
+               now <= agent->peak_connections / TRIM_DIVISOR) {
         (void)malloc_trim(0);
-        agent->most_connections = now;
+        agent->peak_connections = now;
     }
-    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), TRIM_LOOK_MS));
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), TRIM_INTERVAL_MS));
 }
 
 void agent_run(struct agent *agent)
@@ -482,11 +482,11 @@ void agent_run(struct agent *agent)
     struct store_status status;
     store_status(agent->store, &status);
     log_store_id(agent, &status);
-    agent->trim.fire = trim_look;
-    trim_look(agent->workers[0].loop, &agent->trim);
+    agent->trim.fire = trim_heap;
+    trim_heap(agent->workers[0].loop, &agent->trim);
     agent_watch_auth(agent);
-    agent_watch_loops(agent);
-    agent_begin(agent);
+    agent_start_watchdog(agent);
+    agent_accept_when_ready(agent);
     for (unsigned i = 1; i < agent->n_workers; i++) {
         worker_start(&agent->workers[i]);
     }
@@ -494,7 +494,7 @@ void agent_run(struct agent *agent)
     loop_timer_stop(agent->workers[0].loop, &agent->trim);
     loop_timer_stop(agent->workers[0].loop, &agent->auth_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->watchdog_timer);
-    loop_timer_stop(agent->workers[0].loop, &agent->begin_timer);
+    loop_timer_stop(agent->workers[0].loop, &agent->ready_timer);
     for (unsigned i = 1; i < agent->n_workers; i++) {
         worker_join(&agent->workers[i]);
     }
@@ -509,7 +509,7 @@ static void stop_loops(struct agent *agent)
     }
 }
 
-static void drained(struct loop *loop, struct loop_message *message)
+static void on_drained(struct loop *loop, struct loop_message *message)
 {
     stop_loops(CONTAINER_OF(message, struct agent, drained_message));
 }
@@ -518,7 +518,7 @@ static void drained(struct loop *loop, struct loop_message *message)
 void agent_worker_drained(struct agent *agent)
 {
     if (atomic_fetch_sub(&agent->undrained, 1) == 1) {
-        agent->drained_message.deliver = drained;
+        agent->drained_message.deliver = on_drained;
         loop_post(agent->workers[0].loop, &agent->drained_message);
     }
 }
@@ -536,7 +536,7 @@ void agent_shutdown(struct agent *agent)
         _exit(err_exit(EA_OK));
     }
     agent->draining = true;
-    loop_timer_stop(agent->workers[0].loop, &agent->begin_timer);
+    loop_timer_stop(agent->workers[0].loop, &agent->ready_timer);
     (void)notify_send("STOPPING=1", NOTIFY_PATIENCE_MS);
     agent->drain_deadline = mono_add_us(now, agent->config->shutdown_timeout_us);
     atomic_store(&agent->undrained, agent->n_workers);
@@ -546,16 +546,16 @@ void agent_shutdown(struct agent *agent)
     }
 }
 
-struct reload {
-    unsigned taken;
+struct reload_counts {
+    unsigned applied;
     unsigned restart;
 };
 
-static void tell_difference(void *arg, const char *key, bool reloadable)
+static void log_difference(void *arg, const char *key, bool reloadable)
 {
-    struct reload *reload = arg;
+    struct reload_counts *reload = arg;
     if (reloadable) {
-        reload->taken++;
+        reload->applied++;
         log_info("config", "changed", LOG_TEXT("key", key));
     } else {
         reload->restart++;
@@ -567,8 +567,8 @@ static void reload(struct agent *agent)
 {
     struct error error = ERROR_NONE;
     const char *file = agent->config->config_file;
-    struct stat stat_of;
-    if (file != NULL && stat(file, &stat_of) == 0 && S_ISFIFO(stat_of.st_mode)) {
+    struct stat file_stat;
+    if (file != NULL && stat(file, &file_stat) == 0 && S_ISFIFO(file_stat.st_mode)) {
         log_error("config", "configuration not reloaded: the file is a pipe, which can be read only once",
                   LOG_TEXT("file", file));
         return;
@@ -579,8 +579,8 @@ static void reload(struct agent *agent)
                   LOG_TEXT("why", error.text));
         return;
     }
-    struct reload reload = {0, 0};
-    config_diff(agent->config, fresh, tell_difference, &reload);
+    struct reload_counts reload = {0, 0};
+    config_diff(agent->config, fresh, log_difference, &reload);
     config_take(agent->config, fresh);
     config_free(fresh);
     log_set_level(agent->config->log_level);
@@ -588,13 +588,13 @@ static void reload(struct agent *agent)
     agent_reload_tls(agent);
     agent_reload_auth(agent);
     api_set_rate(agent->api, agent->config->limits_rate);
-    raise_descriptors(agent->config);
+    raise_descriptor_limit(agent->config);
     set_limits(agent);
     struct http_limits limits = agent_limits(agent->config);
     for (unsigned i = 0; i < agent->n_workers; i++) {
-        worker_take_limits(&agent->workers[i], &limits);
+        worker_set_limits(&agent->workers[i], &limits);
     }
-    log_info("config", "reloaded", LOG_UINT("changed", reload.taken),
+    log_info("config", "reloaded", LOG_UINT("changed", reload.applied),
              LOG_UINT("needing_restart", reload.restart));
 }
 

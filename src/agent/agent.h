@@ -14,7 +14,7 @@
 struct agent;
 
 /* Switches for programs of the tests. No setting reaches them. */
-struct agent_seams {
+struct agent_test_hooks {
     void (*store)(void *own); /* changes what the store is told: see store_options.own */
 };
 
@@ -23,7 +23,7 @@ struct agent_options {
     /* Reads the configuration again (SIGHUP). NULL, and words in `error`, if it is wrong. */
     struct config *(*reload)(void *user, struct error *error);
     void *user;
-    struct agent_seams seams;
+    struct agent_test_hooks hooks;
 };
 
 /* Call it before the first word in the log: from then on SIGTERM ends even an agent that is only starting with 0. */

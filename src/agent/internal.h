@@ -29,21 +29,21 @@ struct passed_socket {
 };
 
 /* One event loop and what it serves. Touched on its own thread once it runs. */
-struct worker {
+struct agent_worker {
     struct agent *agent;
     unsigned index;
     struct loop *loop;
     uv_thread_t thread; /* not for worker 0, which is the main thread */
-    bool threaded;
+    bool has_thread;
     struct http_server *server; /* clients */
     struct http_server *admin;  /* probes and metrics on a port of their own; NULL: none */
     struct listener *listeners[WORKER_LISTENERS_MAX];
     size_t n_listeners;
-    struct http_caller guest; /* who was admitted, and is accepted at once */
+    struct http_caller admitted_caller; /* who was admitted, and is accepted at once */
     struct loop_late late;
     struct loop_message drain_message;
     struct loop_message alive_message; /* the watchdog's */
-    struct loop_message begin_message;
+    struct loop_message accept_message;
     unsigned undrained; /* servers that still have connections, while draining */
 };
 
@@ -75,7 +75,7 @@ struct agent {
     struct stamp auth_polled;   /* at the last poll */
     unsigned auth_polls;        /* since it began to differ from auth_stamp */
     struct loop_timer auth_timer;
-    struct worker *workers;
+    struct agent_worker *workers;
     struct loop **loops; /* the workers', as the store and the API know them */
     unsigned n_workers;
     _Atomic unsigned undrained; /* workers */
@@ -83,13 +83,13 @@ struct agent {
     size_t n_passed;
     int64_t watchdog_us;
     struct loop_timer watchdog_timer;
-    struct loop_timer begin_timer;
-    struct mono begin_by;
-    atomic_uint unheard; /* loops that have not run since the watchdog looked last */
+    struct loop_timer ready_timer;
+    struct mono ready_deadline;
+    atomic_uint unresponsive_workers; /* loops that have not run since the watchdog looked last */
     struct agent_signal signals[AGENT_SIGNALS];
     unsigned open_signals;
     struct loop_timer trim;
-    uint64_t most_connections; /* since the heap was trimmed last; loop 0 */
+    uint64_t peak_connections; /* since the heap was trimmed last; loop 0 */
     struct mono drain_deadline;
     struct loop_message drained_message;
 };
@@ -128,18 +128,18 @@ int agent_probe(const struct config *config);
 /* --- systemd.c --- */
 
 /* The listening sockets that were passed to the process (LISTEN_FDS). EA_CONFIG: one is none, or there are too many. */
-enum err agent_take_sockets(struct agent *agent, struct error *error) EA_MUST_CHECK;
+enum err agent_adopt_sockets(struct agent *agent, struct error *error) EA_MUST_CHECK;
 /* The next socket for this port, starting at *cursor (initially 0); 0 if there are no more. */
 int agent_passed_socket(struct agent *agent, int port, size_t *cursor);
 /* EA_CONFIG: one was passed that no listener has use for. */
 enum err agent_check_sockets(const struct agent *agent, struct error *error) EA_MUST_CHECK;
 /* Takes connections as soon as the agent can answer them: who comes to a passed socket may as well wait there. Tells systemd
  * that the agent is ready. */
-void agent_begin(struct agent *agent);
+void agent_accept_when_ready(struct agent *agent);
 /* For sd_notify(3), if anybody wants to know. */
 void agent_notify_reloading(void);
 /* The watchdog (WATCHDOG_USEC) hears from now on that all loops run. */
-void agent_watch_loops(struct agent *agent);
+void agent_start_watchdog(struct agent *agent);
 
 /* --- kube.c --- */
 
@@ -152,23 +152,24 @@ void agent_close_kube(struct agent *agent);
 /* --- worker.c --- */
 
 /* Its loop, on the main thread; EA_IO. The worker is closed by the two functions below, also after an error. */
-enum err worker_open(struct agent *agent, struct worker *worker, unsigned index,
+enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned index,
                      struct error *error) EA_MUST_CHECK;
 /* After the API is there: servers and listeners. *grpc_port and *http_port: 0 lets the kernel choose for the
  * first worker; the others get the same. */
-enum err worker_listen(struct worker *worker, int *grpc_port, int *http_port, int *admin_port,
+enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_port, int *admin_port,
                        struct error *error) EA_MUST_CHECK;
-void worker_start(struct worker *worker); /* its thread */
-void worker_begin(struct worker *worker); /* any thread: takes connections of passed sockets, too */
-void worker_stop(struct worker *worker);  /* any thread */
-void worker_join(struct worker *worker);
+void worker_start(struct agent_worker *worker); /* its thread */
+void worker_start_accepting(
+    struct agent_worker *worker);              /* any thread: takes connections of passed sockets, too */
+void worker_stop(struct agent_worker *worker); /* any thread */
+void worker_join(struct agent_worker *worker);
 /* The loop takes no connections any more and ends those it has; then calls agent_worker_drained(). Any
  * thread. */
-void worker_drain(struct worker *worker);
-void worker_take_limits(struct worker *worker, const struct http_limits *limits); /* any thread */
+void worker_drain(struct agent_worker *worker);
+void worker_set_limits(struct agent_worker *worker, const struct http_limits *limits); /* any thread */
 /* Connections, then the loop, in two steps since the API stands between them. */
-void worker_close_servers(struct worker *worker);
-void worker_close_loop(struct worker *worker);
+void worker_close_servers(struct agent_worker *worker);
+void worker_close_loop(struct agent_worker *worker);
 
 /* A worker has no connection any more. On its thread. */
 void agent_worker_drained(struct agent *agent);
@@ -178,7 +179,7 @@ void agent_worker_drained(struct agent *agent);
 /* On loop 0: SIGTERM and SIGINT end the agent, SIGHUP reloads, SIGUSR1 writes the flight recorder. EA_IO. */
 enum err signals_open(struct agent *agent, struct error *error) EA_MUST_CHECK;
 /* This thread takes none of the agent's signals, nor do threads that it starts, until it gets `before` back. */
-void signals_hold(sigset_t *before);
+void signals_block(sigset_t *before);
 void signals_close(struct agent *agent);
 
 /* On loop 0: begins to drain, or, asked a second time, ends at once. */

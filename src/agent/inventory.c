@@ -22,7 +22,7 @@
 
 #define FAILURES_MAX 3 /* in a row; the last result is then withdrawn */
 
-struct count {
+struct inventory_kind {
     uint64_t elections;
     char kind[KIND_BYTES_MAX + 1];
 };
@@ -47,7 +47,7 @@ struct inventory {
     struct arena arena;
     char after[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX + 1];
     struct metrics_jobs *jobs;
-    struct buf counting; /* of struct count */
+    struct buf counting; /* of struct inventory_kind */
     size_t kind;         /* index in `counting` */
 
     pthread_mutex_t lock; /* protects the next two */
@@ -57,12 +57,12 @@ struct inventory {
 
 static size_t length_of(const struct buf *counts)
 {
-    return counts->n / sizeof(struct count);
+    return counts->n / sizeof(struct inventory_kind);
 }
 
-static struct count *count_at(const struct buf *counts, size_t index)
+static struct inventory_kind *count_at(const struct buf *counts, size_t index)
 {
-    return (struct count *)(void *)counts->p + index;
+    return (struct inventory_kind *)(void *)counts->p + index;
 }
 
 /* --- the end of a listing --- */
@@ -127,13 +127,13 @@ static void fail(struct inventory *self, struct str reason)
 
 /* --- pages --- */
 
-static void take_row(struct inventory *self, const struct election_leader *row)
+static void process_row(struct inventory *self, const struct election_leader *row)
 {
     struct job_record record;
     if (self->op == OP_LIST) {
         count_at(&self->counting, self->kind)->elections++;
     } else if (self->op == OP_KINDS) {
-        struct count count = {.elections = 0};
+        struct inventory_kind count = {.elections = 0};
         (void)snprintf(count.kind, sizeof count.kind, "%.*s", STR_ARG(row->election));
         buf_add(&self->counting, &count, sizeof count);
     } else if (job_record_parse(row->checkpoint, &record) && !record.forgotten) {
@@ -170,7 +170,7 @@ static void on_page(struct election_request *request)
         return;
     }
     for (size_t i = 0; i < list->n; i++) {
-        take_row(self, &list->leaders[i]);
+        process_row(self, &list->leaders[i]);
     }
     if (list->more && list->n > 0) {
         const struct election_leader *last = &list->leaders[list->n - 1];
@@ -237,7 +237,7 @@ void inventory_count(struct inventory *inventory, void (*row)(void *arg, struct 
     pthread_mutex_lock(&inventory->lock);
     bool counted = inventory->counted;
     for (size_t i = 0; i < length_of(&inventory->counts); i++) {
-        const struct count *count = count_at(&inventory->counts, i);
+        const struct inventory_kind *count = count_at(&inventory->counts, i);
         row(arg, str_of(count->kind), count->elections);
     }
     pthread_mutex_unlock(&inventory->lock);

@@ -3,5 +3,5 @@
 
 int main(int argc, char **argv)
 {
-    return agent_program(argc, argv, &(struct agent_seams){.store = NULL});
+    return agent_program(argc, argv, &(struct agent_test_hooks){.store = NULL});
 }

@@ -10,7 +10,7 @@
 #define TIMEOUT_MS  5000
 #define SHOWN_BYTES 400 /* of the response body */
 
-struct probe {
+struct readiness_probe {
     struct loop *loop;
     struct buf address;
     bool tls;
@@ -31,7 +31,8 @@ static void add_host(struct buf *out, const char *bind)
     }
 }
 
-static enum err choose_listener(struct probe *probe, const struct config *config, struct error *error)
+static enum err choose_listener(struct readiness_probe *probe, const struct config *config,
+                                struct error *error)
 {
     const char *key = config->http_enable ? "http.port" : "grpc.port"; /* both serve HTTP */
     int port = config->http_enable ? config->http_port : config->grpc_port;
@@ -54,7 +55,7 @@ static enum err choose_listener(struct probe *probe, const struct config *config
 
 static void on_response(struct http_request *request)
 {
-    struct probe *probe = request->user;
+    struct readiness_probe *probe = request->user;
     probe->ready = request->err == EA_OK && request->status == 200;
     if (probe->ready) {
         (void)puts("ready");
@@ -71,7 +72,7 @@ static void on_response(struct http_request *request)
 }
 
 /* Like a kubelet, the probe does not verify the certificate, which rarely names 127.0.0.1. It sends no secret. */
-static enum err send_request(struct probe *probe, const struct config *config, struct error *error)
+static enum err send_request(struct readiness_probe *probe, const struct config *config, struct error *error)
 {
     const struct tls_options tls = {
         .skip_verify = true,
@@ -120,7 +121,7 @@ static void warn_if_expired(const struct config *config)
 
 int agent_probe(const struct config *config)
 {
-    struct probe probe = {.address = BUF_EMPTY};
+    struct readiness_probe probe = {.address = BUF_EMPTY};
     struct error error = ERROR_NONE;
     warn_if_expired(config);
     enum err err = choose_listener(&probe, config, &error);

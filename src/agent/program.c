@@ -21,9 +21,9 @@ static const char *const drivers[] = {
     NULL,
 };
 
-struct start {
+struct startup {
     struct config_io io;
-    struct agent_seams seams;
+    struct agent_test_hooks hooks;
     struct buf warnings; /* a line each */
     bool has_log;
 };
@@ -31,36 +31,36 @@ struct start {
 /* Before there is a log they wait for it. */
 static void warn(void *arg, const char *text)
 {
-    struct start *start = arg;
-    if (start->has_log) {
+    struct startup *startup = arg;
+    if (startup->has_log) {
         log_warning("config", text);
     } else {
-        buf_format(&start->warnings, "%s\n", text);
+        buf_format(&startup->warnings, "%s\n", text);
     }
 }
 
-static void tell_warnings(struct start *start)
+static void flush_warnings(struct startup *startup)
 {
-    struct str rest = buf_str(&start->warnings);
+    struct str rest = buf_str(&startup->warnings);
     for (struct str line; str_split(&rest, '\n', &line) && line.n > 0;) {
-        if (start->has_log) {
-            ((char *)start->warnings.p)[line.p + line.n - start->warnings.p] = '\0';
+        if (startup->has_log) {
+            ((char *)startup->warnings.p)[line.p + line.n - startup->warnings.p] = '\0';
             log_warning("config", line.p);
         } else {
             fprintf(stderr, "election-agent: warning: %.*s\n", STR_ARG(line));
         }
     }
-    buf_fini(&start->warnings);
+    buf_fini(&startup->warnings);
 }
 
 /* Before there is a log: in words, to whoever started the program. */
-static int complain(const struct error *error)
+static int print_error(const struct error *error)
 {
     fprintf(stderr, "election-agent: %s\n", error->text);
     return err_exit(error->code);
 }
 
-static int show(struct buf *text)
+static int print_output(struct buf *text)
 {
     size_t written = fwrite(text->p, 1, text->n, stdout);
     bool failed = written != text->n || fflush(stdout) != 0;
@@ -70,21 +70,21 @@ static int show(struct buf *text)
 
 static struct config *reload(void *user, struct error *error)
 {
-    struct start *start = user;
+    struct startup *startup = user;
     struct config *config = NULL;
     enum config_action action;
-    return config_load(&config, &start->io, &action, error) == EA_OK ? config : NULL;
+    return config_load(&config, &startup->io, &action, error) == EA_OK ? config : NULL;
 }
 
-static void set_up_log(struct start *start, const struct config *config, enum log_level level)
+static void set_up_log(struct startup *startup, const struct config *config, enum log_level level)
 {
     log_set_sink(&(struct log_sink){.format = config->log_format, .fd = STDERR_FILENO});
     log_set_level(level);
-    start->has_log = true;
-    tell_warnings(start);
+    startup->has_log = true;
+    flush_warnings(startup);
 }
 
-static int serve(struct config *config, struct start *start)
+static int serve(struct config *config, struct startup *startup)
 {
     struct agent *agent;
     struct error error = ERROR_NONE;
@@ -92,7 +92,8 @@ static int serve(struct config *config, struct start *start)
     agent_before_start();
     log_info("agent", "starting", LOG_TEXT("version", AGENT_VERSION), LOG_TEXT("commit", AGENT_COMMIT),
              LOG_TEXT("driver", config->driver), LOG_UINT("threads", config->threads));
-    struct agent_options options = {.config = config, .reload = reload, .user = start, .seams = start->seams};
+    struct agent_options options = {
+        .config = config, .reload = reload, .user = startup, .hooks = startup->hooks};
     enum err err = agent_new(&agent, &options, &error);
     if (err != EA_OK) {
         log_error("agent", "cannot start", LOG_TEXT("why", error.text));
@@ -103,7 +104,7 @@ static int serve(struct config *config, struct start *start)
     return 0;
 }
 
-int agent_program(int argc, char **argv, const struct agent_seams *seams)
+int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
 {
     (void)fd_hold_standard();
     if (argc > 1 && strcmp(argv[1], "--new-token") == 0) {
@@ -113,48 +114,48 @@ int agent_program(int argc, char **argv, const struct agent_seams *seams)
     struct config *config = NULL;
     enum config_action action = CONFIG_RUN;
     struct buf text = BUF_EMPTY;
-    struct start start = {
+    struct startup startup = {
         .io = {.env = environ, .argc = argc, .argv = argv, .dotenv = ".env", .drivers = drivers},
-        .seams = *seams,
+        .hooks = *hooks,
         .warnings = BUF_EMPTY,
     };
-    start.io.warn = warn;
-    start.io.arg = &start;
-    if (config_load(&config, &start.io, &action, &error) != EA_OK) {
-        int code = complain(&error);
-        buf_fini(&start.warnings);
+    startup.io.warn = warn;
+    startup.io.arg = &startup;
+    if (config_load(&config, &startup.io, &action, &error) != EA_OK) {
+        int code = print_error(&error);
+        buf_fini(&startup.warnings);
         return action == CONFIG_PROBE ? 1 : code;
     }
     switch (action) {
     case CONFIG_HELP:
         config_help("election-agent", &text);
-        return show(&text);
+        return print_output(&text);
     case CONFIG_VERSION:
         buf_format(&text, "election-agent %s (%s)\n", AGENT_VERSION, AGENT_COMMIT);
-        return show(&text);
+        return print_output(&text);
     case CONFIG_PRINT:
         config_print(config, &text);
         config_free(config);
-        tell_warnings(&start);
-        return show(&text);
+        flush_warnings(&startup);
+        return print_output(&text);
     case CONFIG_PROBE: { /* each time in silence: who started the agent was told what is odd */
         int code = agent_probe(config);
         config_free(config);
-        buf_fini(&start.warnings);
+        buf_fini(&startup.warnings);
         return code;
     }
     case CONFIG_CHECK:
     case CONFIG_RUN:
         break;
     }
-    set_up_log(&start, config, action == CONFIG_CHECK ? LOG_WARNING : config->log_level);
+    set_up_log(&startup, config, action == CONFIG_CHECK ? LOG_WARNING : config->log_level);
     if (action == CONFIG_CHECK) {
         enum err err = agent_check(config, &error);
         config_free(config);
         if (err != EA_OK) {
-            return complain(&error);
+            return print_error(&error);
         }
         return puts("the configuration is valid") < 0 ? err_exit(EA_IO) : 0;
     }
-    return serve(config, &start);
+    return serve(config, &startup);
 }

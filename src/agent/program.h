@@ -7,4 +7,4 @@
  * Returns the exit code: 0 ended as asked; 65 damaged database; 74 input or output; 75 port or database in use; 78 wrong
  * configuration. Called once, on the main thread.
  */
-int agent_program(int argc, char **argv, const struct agent_seams *seams);
+int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks);

@@ -8,10 +8,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-static const int wanted[AGENT_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
+static const int handled_signals[AGENT_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 
 /* The flight recorder, a log line a record. */
-static void tell(void)
+static void log_flight_recorder(void)
 {
     struct buf text = BUF_EMPTY;
     flight_dump(&text);
@@ -37,7 +37,7 @@ static void on_signal(uv_signal_t *handle, int number)
         agent_reload(self->agent);
         break;
     case SIGUSR1:
-        tell();
+        log_flight_recorder();
         break;
     default:
         log_info("agent", "shutting down", LOG_INT("signal", number));
@@ -46,7 +46,7 @@ static void on_signal(uv_signal_t *handle, int number)
     }
 }
 
-static void leave(int number)
+static void exit_immediately(int number)
 {
     (void)number;
     _exit(err_exit(EA_OK));
@@ -57,7 +57,8 @@ static void leave(int number)
 void agent_before_start(void)
 {
     for (unsigned i = 0; i < AGENT_SIGNALS; i++) {
-        signal(wanted[i], wanted[i] == SIGTERM || wanted[i] == SIGINT ? leave : SIG_IGN);
+        signal(handled_signals[i],
+               handled_signals[i] == SIGTERM || handled_signals[i] == SIGINT ? exit_immediately : SIG_IGN);
     }
 }
 
@@ -72,20 +73,21 @@ enum err signals_open(struct agent *agent, struct error *error)
             return error_set(error, EA_IO, "cannot set up signal handling: %s", uv_strerror(rc));
         }
         agent->open_signals++;
-        rc = uv_signal_start(&s->handle, on_signal, wanted[i]);
+        rc = uv_signal_start(&s->handle, on_signal, handled_signals[i]);
         if (rc != 0) {
-            return error_set(error, EA_IO, "cannot handle signal %d: %s", wanted[i], uv_strerror(rc));
+            return error_set(error, EA_IO, "cannot handle signal %d: %s", handled_signals[i],
+                             uv_strerror(rc));
         }
     }
     return EA_OK;
 }
 
-void signals_hold(sigset_t *before)
+void signals_block(sigset_t *before)
 {
     sigset_t all;
     sigemptyset(&all);
     for (unsigned i = 0; i < AGENT_SIGNALS; i++) {
-        sigaddset(&all, wanted[i]);
+        sigaddset(&all, handled_signals[i]);
     }
     pthread_sigmask(SIG_BLOCK, &all, before);
 }
@@ -95,10 +97,10 @@ void signals_hold(sigset_t *before)
 void signals_close(struct agent *agent)
 {
     sigset_t before;
-    signals_hold(&before);
+    signals_block(&before);
     for (unsigned i = 0; i < agent->open_signals; i++) {
         uv_close((uv_handle_t *)&agent->signals[i].handle, NULL);
-        signal(wanted[i], SIG_IGN);
+        signal(handled_signals[i], SIG_IGN);
     }
     agent->open_signals = 0;
     pthread_sigmask(SIG_SETMASK, &before, NULL);

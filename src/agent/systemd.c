@@ -21,7 +21,7 @@
 
 /* --- sockets --- */
 
-static int64_t number_in(const char *variable)
+static int64_t env_number(const char *variable)
 {
     const char *text = getenv(variable);
     int64_t number = 0;
@@ -49,9 +49,9 @@ static int port_of(int fd)
     }
 }
 
-enum err agent_take_sockets(struct agent *agent, struct error *error)
+enum err agent_adopt_sockets(struct agent *agent, struct error *error)
 {
-    int64_t count = number_in("LISTEN_PID") == getpid() ? number_in("LISTEN_FDS") : 0;
+    int64_t count = env_number("LISTEN_PID") == getpid() ? env_number("LISTEN_FDS") : 0;
     (void)unsetenv("LISTEN_PID"); /* they are ours, and not of a program that we may start */
     (void)unsetenv("LISTEN_FDS");
     (void)unsetenv("LISTEN_FDNAMES");
@@ -100,59 +100,59 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 }
 
 /* A store that can't decide is no reason to leave everybody without an answer. */
-#define BEGIN_PATIENCE_MS 10000
-#define BEGIN_LOOK_MS     10
+#define READY_TIMEOUT_MS 10000
+#define READY_POLL_MS    10
 
-static void look_whether_ready(struct loop *loop, struct loop_timer *timer)
+static void poll_readiness(struct loop *loop, struct loop_timer *timer)
 {
-    struct agent *agent = CONTAINER_OF(timer, struct agent, begin_timer);
+    struct agent *agent = CONTAINER_OF(timer, struct agent, ready_timer);
     char reason[API_REASON_BYTES];
     if (agent->n_passed > 0 && !api_ready(agent->api, reason) &&
-        mono_before(loop_now(loop), agent->begin_by)) {
-        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), BEGIN_LOOK_MS));
+        mono_before(loop_now(loop), agent->ready_deadline)) {
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), READY_POLL_MS));
         return;
     }
     for (unsigned i = 0; i < agent->n_workers && agent->n_passed > 0; i++) {
-        worker_begin(&agent->workers[i]);
+        worker_start_accepting(&agent->workers[i]);
     }
     (void)notify_send("READY=1", NOTIFY_PATIENCE_MS);
 }
 
-void agent_begin(struct agent *agent)
+void agent_accept_when_ready(struct agent *agent)
 {
     struct loop *loop = agent->workers[0].loop;
-    agent->begin_timer.fire = look_whether_ready;
-    agent->begin_by = mono_add_ms(loop_now(loop), BEGIN_PATIENCE_MS);
-    look_whether_ready(loop, &agent->begin_timer);
+    agent->ready_timer.fire = poll_readiness;
+    agent->ready_deadline = mono_add_ms(loop_now(loop), READY_TIMEOUT_MS);
+    poll_readiness(loop, &agent->ready_timer);
 }
 
 /* --- words --- */
 
 void agent_notify_reloading(void)
 {
-    char words[64];
+    char message[64];
     struct timespec now; /* what systemd compares with its own */
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    (void)snprintf(words, sizeof words, "RELOADING=1\nMONOTONIC_USEC=%lld",
+    (void)snprintf(message, sizeof message, "RELOADING=1\nMONOTONIC_USEC=%lld",
                    (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
-    (void)notify_send(words, NOTIFY_PATIENCE_MS);
+    (void)notify_send(message, NOTIFY_PATIENCE_MS);
 }
 
 /* --- the watchdog --- */
 
 static void on_alive(struct loop *loop, struct loop_message *message)
 {
-    struct worker *worker = CONTAINER_OF(message, struct worker, alive_message);
-    (void)atomic_fetch_sub(&worker->agent->unheard, 1);
+    struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, alive_message);
+    (void)atomic_fetch_sub(&worker->agent->unresponsive_workers, 1);
 }
 
 /* Says that the agent is well only if every loop has run since the last time. */
-static void look(struct loop *loop, struct loop_timer *timer)
+static void feed_watchdog(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, watchdog_timer);
-    if (atomic_load(&agent->unheard) == 0) {
+    if (atomic_load(&agent->unresponsive_workers) == 0) {
         (void)notify_send("WATCHDOG=1", 0);
-        atomic_store(&agent->unheard, agent->n_workers);
+        atomic_store(&agent->unresponsive_workers, agent->n_workers);
         for (unsigned i = 0; i < agent->n_workers; i++) {
             agent->workers[i].alive_message.deliver = on_alive;
             loop_post(agent->workers[i].loop, &agent->workers[i].alive_message);
@@ -161,12 +161,12 @@ static void look(struct loop *loop, struct loop_timer *timer)
     loop_timer_start(loop, timer, mono_add_us(loop_now(loop), agent->watchdog_us));
 }
 
-void agent_watch_loops(struct agent *agent)
+void agent_start_watchdog(struct agent *agent)
 {
     int64_t us = notify_watchdog_us();
     if (us > 0) {
         agent->watchdog_us = us / 4;
-        agent->watchdog_timer.fire = look;
-        look(agent->workers[0].loop, &agent->watchdog_timer);
+        agent->watchdog_timer.fire = feed_watchdog;
+        feed_watchdog(agent->workers[0].loop, &agent->watchdog_timer);
     }
 }

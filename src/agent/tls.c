@@ -64,7 +64,7 @@ uint64_t agent_tls_expiry(const struct agent *agent)
 }
 
 /* Whether an earlier listener has the same host. */
-static bool repeats_host(const struct worker *worker, size_t index, const char *host)
+static bool repeats_host(const struct agent_worker *worker, size_t index, const char *host)
 {
     for (size_t i = 0; i < index; i++) {
         char earlier[LISTENER_HOST_BYTES];
@@ -96,7 +96,7 @@ static void warn_about_exposure(const struct agent *agent, const char *host)
 void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port)
 {
     const struct config *config = agent->config;
-    const struct worker *worker = &agent->workers[0];
+    const struct agent_worker *worker = &agent->workers[0];
     struct error error = ERROR_NONE;
     struct buf hosts = BUF_EMPTY;
     for (size_t i = 0; i < worker->n_listeners; i++) {

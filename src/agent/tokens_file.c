@@ -10,7 +10,7 @@
 
 /* A change applies once two consecutive polls see the same file. `command >file` leaves it empty for as long as the command
  * runs, so an empty file, or one that keeps changing, applies only after SETTLE_POLLS. */
-#define LOOK_MS      500
+#define POLL_MS      500
 #define SETTLE_POLLS 10
 
 #define WARNINGS_MAX 20
@@ -76,7 +76,7 @@ void agent_reload_auth(struct agent *agent)
     api_set_auth(agent->api, auth, agent->config->auth_bind_candidate);
 }
 
-static void look(struct loop *loop, struct loop_timer *timer)
+static void poll_file(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, auth_timer);
     struct stamp now = stamp_of(agent->config->auth_tokens_file);
@@ -85,14 +85,14 @@ static void look(struct loop *loop, struct loop_timer *timer)
     if (!stamp_equal(&now, &agent->auth_stamp) && (stable || ++agent->auth_polls >= SETTLE_POLLS)) {
         agent_reload_auth(agent);
     }
-    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), LOOK_MS));
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), POLL_MS));
 }
 
 void agent_watch_auth(struct agent *agent)
 {
     if (agent->config->auth_tokens_file != NULL) {
-        agent->auth_timer.fire = look;
-        look(agent->workers[0].loop, &agent->auth_timer);
+        agent->auth_timer.fire = poll_file;
+        poll_file(agent->workers[0].loop, &agent->auth_timer);
     }
 }
 

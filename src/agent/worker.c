@@ -8,7 +8,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-static void late(struct loop *loop, struct loop_late *self, int64_t late_us)
+static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
 {
     log_warning("loop",
                 "event loop stalled: the process was paused or starved of CPU; leases may have expired",
@@ -16,13 +16,13 @@ static void late(struct loop *loop, struct loop_late *self, int64_t late_us)
     flight_note(loop_now(loop), "loop stalled", loop_index(loop), (uint64_t)late_us);
 }
 
-enum err worker_open(struct agent *agent, struct worker *worker, unsigned index, struct error *error)
+enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned index, struct error *error)
 {
     worker->agent = agent;
     worker->index = index;
     enum err err = loop_new(&worker->loop, &(struct loop_options){.index = index}, error);
     if (err == EA_OK) {
-        worker->late.late = late;
+        worker->late.late = on_late;
         loop_on_late(worker->loop, &worker->late);
     }
     return err;
@@ -32,23 +32,25 @@ enum err worker_open(struct agent *agent, struct worker *worker, unsigned index,
 
 static bool admit(void *user, const struct stream *stream)
 {
-    struct worker *worker = user;
-    return api_enter(api_worker(worker->agent->api, worker->index), http_peer(stream), &worker->guest);
+    struct agent_worker *worker = user;
+    return api_enter(api_worker(worker->agent->api, worker->index), http_peer(stream),
+                     &worker->admitted_caller);
 }
 
 static void accept_client(struct stream *stream, void *user)
 {
-    struct worker *worker = user;
-    http_server_accept_guest(worker->server, stream, &worker->guest);
+    struct agent_worker *worker = user;
+    http_server_accept_guest(worker->server, stream, &worker->admitted_caller);
 }
 
 static void accept_admin(struct stream *stream, void *user)
 {
-    struct worker *worker = user;
+    struct agent_worker *worker = user;
     http_server_accept(worker->admin, stream);
 }
 
-static enum err add_listener(struct worker *worker, int *port, int passed, bool is_admin, struct error *error)
+static enum err add_listener(struct agent_worker *worker, int *port, int passed, bool is_admin,
+                             struct error *error)
 {
     assert(worker->n_listeners < WORKER_LISTENERS_MAX);
     struct listener **listener = &worker->listeners[worker->n_listeners];
@@ -73,7 +75,7 @@ static enum err add_listener(struct worker *worker, int *port, int passed, bool 
 }
 
 /* systemd may pass several addresses with the same port. */
-static enum err listen_on(struct worker *worker, int *port, bool is_admin, struct error *error)
+static enum err listen_on(struct agent_worker *worker, int *port, bool is_admin, struct error *error)
 {
     size_t cursor = 0;
     int passed = agent_passed_socket(worker->agent, *port, &cursor);
@@ -85,7 +87,7 @@ static enum err listen_on(struct worker *worker, int *port, bool is_admin, struc
     return err;
 }
 
-static struct http_server *make_server(struct worker *worker, const struct http_handler *handler)
+static struct http_server *make_server(struct agent_worker *worker, const struct http_handler *handler)
 {
     return http_server_new(&(struct http_server_options){
         .loop = worker->loop,
@@ -96,7 +98,7 @@ static struct http_server *make_server(struct worker *worker, const struct http_
     });
 }
 
-enum err worker_listen(struct worker *worker, int *grpc_port, int *http_port, int *admin_port,
+enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_port, int *admin_port,
                        struct error *error)
 {
     const struct config *config = worker->agent->config;
@@ -122,49 +124,49 @@ enum err worker_listen(struct worker *worker, int *grpc_port, int *http_port, in
 
 static void run(void *arg)
 {
-    struct worker *worker = arg;
+    struct agent_worker *worker = arg;
     loop_run(worker->loop);
 }
 
-void worker_start(struct worker *worker)
+void worker_start(struct agent_worker *worker)
 {
     if (uv_thread_create(&worker->thread, run, worker) != 0) {
         log_error("agent", "cannot start worker thread; aborting");
         abort();
     }
-    worker->threaded = true;
+    worker->has_thread = true;
 }
 
-static void begin(struct loop *loop, struct loop_message *message)
+static void start_accepting(struct loop *loop, struct loop_message *message)
 {
-    struct worker *worker = CONTAINER_OF(message, struct worker, begin_message);
+    struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, accept_message);
     for (size_t i = 0; i < worker->n_listeners; i++) {
         listener_begin(worker->listeners[i]);
     }
 }
 
-void worker_begin(struct worker *worker)
+void worker_start_accepting(struct agent_worker *worker)
 {
-    worker->begin_message.deliver = begin;
-    loop_post(worker->loop, &worker->begin_message);
+    worker->accept_message.deliver = start_accepting;
+    loop_post(worker->loop, &worker->accept_message);
 }
 
-void worker_stop(struct worker *worker)
+void worker_stop(struct agent_worker *worker)
 {
     loop_stop(worker->loop);
 }
 
-void worker_join(struct worker *worker)
+void worker_join(struct agent_worker *worker)
 {
-    if (worker->threaded) {
+    if (worker->has_thread) {
         uv_thread_join(&worker->thread);
-        worker->threaded = false;
+        worker->has_thread = false;
     }
 }
 
 static void server_drained(void *user)
 {
-    struct worker *worker = user;
+    struct agent_worker *worker = user;
     assert(worker->undrained > 0);
     if (--worker->undrained == 0) {
         agent_worker_drained(worker->agent);
@@ -173,7 +175,7 @@ static void server_drained(void *user)
 
 static void drain(struct loop *loop, struct loop_message *message)
 {
-    struct worker *worker = CONTAINER_OF(message, struct worker, drain_message);
+    struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, drain_message);
     struct mono deadline = worker->agent->drain_deadline;
     for (size_t i = 0; i < worker->n_listeners; i++) {
         listener_take_last(worker->listeners[i]);
@@ -187,7 +189,7 @@ static void drain(struct loop *loop, struct loop_message *message)
     }
 }
 
-void worker_drain(struct worker *worker)
+void worker_drain(struct agent_worker *worker)
 {
     worker->drain_message.deliver = drain;
     loop_post(worker->loop, &worker->drain_message);
@@ -196,27 +198,27 @@ void worker_drain(struct worker *worker)
 /* A message of its own each time: the last one may still be under way. */
 struct limits_message {
     struct loop_message message;
-    struct worker *worker;
+    struct agent_worker *worker;
     struct http_limits limits;
 };
 
-static void take_limits(struct loop *loop, struct loop_message *message)
+static void apply_limits(struct loop *loop, struct loop_message *message)
 {
     struct limits_message *self = CONTAINER_OF(message, struct limits_message, message);
     http_server_set_limits(self->worker->server, &self->limits);
     mem_free(self);
 }
 
-void worker_take_limits(struct worker *worker, const struct http_limits *limits)
+void worker_set_limits(struct agent_worker *worker, const struct http_limits *limits)
 {
     struct limits_message *self = mem_zalloc(sizeof *self);
-    self->message.deliver = take_limits;
+    self->message.deliver = apply_limits;
     self->worker = worker;
     self->limits = *limits;
     loop_post(worker->loop, &self->message);
 }
 
-void worker_close_servers(struct worker *worker)
+void worker_close_servers(struct agent_worker *worker)
 {
     for (size_t i = 0; i < worker->n_listeners; i++) {
         listener_close(worker->listeners[i]);
@@ -230,7 +232,7 @@ void worker_close_servers(struct worker *worker)
     }
 }
 
-void worker_close_loop(struct worker *worker)
+void worker_close_loop(struct agent_worker *worker)
 {
     if (worker->loop != NULL) {
         loop_free(worker->loop);

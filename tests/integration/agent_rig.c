@@ -17,13 +17,13 @@ static void treat_as_old(void *own)
 int main(int argc, char **argv)
 {
     const char *seam = argc > 1 ? argv[1] : "";
-    struct agent_seams seams = {
+    struct agent_test_hooks hooks = {
         .store = strcmp(seam, "old-redis") == 0 ? treat_as_old : NULL,
     };
-    if (seams.store == NULL) {
+    if (hooks.store == NULL) {
         (void)fprintf(stderr, "usage: agent-rig old-redis [flags of the agent]\n");
         return 78;
     }
     argv[1] = argv[0];
-    return agent_program(argc - 1, argv + 1, &seams);
+    return agent_program(argc - 1, argv + 1, &hooks);
 }
