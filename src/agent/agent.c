@@ -30,7 +30,10 @@ struct http_limits agent_limits(const struct config *config)
     return limits;
 }
 
-/* That all workers have now, also those that have said nothing yet; `by_protocol` version and TLS. Any thread. */
+/*
+ * Returns the connections of all workers, including those whose protocol is not known yet. Fills
+ * by_protocol[is HTTP/2][uses TLS]. Any thread can call this.
+ */
 static uint64_t count_connections(const struct agent *agent, uint64_t by_protocol[2][2])
 {
     uint64_t total = 0;
@@ -62,7 +65,7 @@ static uint64_t count_refused(const struct agent *agent)
     return total;
 }
 
-/* --- hooks --- */
+/* --- callbacks from the store and for metrics --- */
 
 static void on_event(void *user, unsigned worker, const struct election_event *event)
 {
@@ -73,7 +76,7 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
         metrics_elections_new_leader(metrics_elections(agent->metrics), event->kind, event->election, now);
     }
     change_log_event(agent->change_log, event, now);
-    if (agent->api != NULL) { /* else the store is just being opened */
+    if (agent->api != NULL) { /* The API does not exist yet while the store is opening. */
         api_event(agent->api, event);
     }
 }
@@ -119,7 +122,7 @@ static void on_status(void *user)
     agent->store_is_up = status.state == STORE_UP;
     log_store_id(agent, &status);
     if (status.state == STORE_UP) {
-        if (!was_up) { /* otherwise only the ID has changed */
+        if (!was_up) { /* If it was up already, only the store ID has changed. */
             log_info("store", "store is available");
         }
     } else if (status.state != STORE_CLOSING) {
@@ -168,12 +171,14 @@ static void gather(void *user, struct metrics_gauges *gauges)
     gauges->store_is_redis = is_on_redis(agent);
 }
 
-/* --- assembling --- */
+/* --- opening and closing --- */
 
-/* Descriptors for all else than clients. */
+/* File descriptors reserved for everything but regular client connections. */
 #define OTHER_DESCRIPTORS ((rlim_t)128 + API_SPARE_CONNECTIONS)
 
-/* Without a descriptor left nobody would be answered, not even a probe. */
+/*
+ * Lowers the connection limit to fit RLIMIT_NOFILE. Without a free descriptor, even health probes would fail.
+ */
 static uint32_t connection_limit(uint32_t wanted)
 {
     struct rlimit limit;
@@ -184,7 +189,7 @@ static uint32_t connection_limit(uint32_t wanted)
     return (uint32_t)(limit.rlim_cur - OTHER_DESCRIPTORS);
 }
 
-/* A daemon that serves many connections takes the descriptors it may have. */
+/* Raises the soft RLIMIT_NOFILE as far as limits.connections needs and the hard limit allows. */
 static void raise_descriptor_limit(const struct config *config)
 {
     uint32_t connections = config->limits_connections;
@@ -196,7 +201,10 @@ static void raise_descriptor_limit(const struct config *config)
     if (limit.rlim_cur < wanted) {
         limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
         if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
-            /* The default is more than most machines allow, and than most agents need. */
+            /*
+             * Warn only if the limit was configured. The default exceeds what most hosts allow and most
+             * agents need.
+             */
             bool is_configured = config->origin[CONFIG_SETTING_limits_connections] != NULL;
             LOG_AT(is_configured ? LOG_WARNING : LOG_INFO, "agent",
                    "file descriptor limit is below limits.connections, so fewer clients can connect; raise "
@@ -213,7 +221,7 @@ static void on_operation(void *user, unsigned worker, const char *node, const ch
     metrics_store_operation(metrics_worker(agent->metrics, worker), node, operation, success, duration_us);
 }
 
-/* `check`: whether the store would open, instead of opening it. */
+/* Opens the store or, if `check` is set, only validates its settings. */
 static enum err open_store(struct agent *agent, const struct agent_test_hooks *hooks, bool check,
                            struct error *error)
 {
@@ -349,7 +357,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
         err = agent_open_auth(agent, error);
     }
     if (err == EA_OK) {
-        /* The store's threads outlive the handlers of signals: they must take none. */
+        /* Block signals so that the store's threads inherit the mask. They outlive the signal handlers. */
         sigset_t before;
         signals_block(&before);
         err = open_store(agent, &options->hooks, false, error);
@@ -374,7 +382,10 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     return EA_OK;
 }
 
-/* Whether the machine has the address: on a port of the kernel's choice, since an agent may be running on ours. */
+/*
+ * Checks that this host has the bind address. It binds an ephemeral port, because a running agent may hold
+ * the configured one.
+ */
 static enum err check_address(struct agent_worker *worker, const struct config *config, struct error *error)
 {
     struct listener *listener;
@@ -456,10 +467,12 @@ void agent_free(struct agent *agent)
 
 /* --- running --- */
 
-/* glibc keeps the memory of connections that have gone. When so many have, and few are left whom it would
- * hold up (it takes 1.2 ms for each thousand), it is asked to give it back. */
+/*
+ * glibc keeps the memory of closed connections. malloc_trim() returns it to the system, but stalls for about
+ * 1.2 ms per thousand connections. It therefore runs only after many connections have closed and few remain.
+ */
 #define TRIM_CONNECTIONS 1000
-#define TRIM_DIVISOR     4 /* at most this part of the most there were */
+#define TRIM_DIVISOR     4 /* Trim only at or below a quarter of the peak. */
 #define TRIM_INTERVAL_MS 10000
 
 static void trim_heap(struct loop *loop, struct loop_timer *timer)
@@ -514,7 +527,10 @@ static void on_drained(struct loop *loop, struct loop_message *message)
     stop_loops(CONTAINER_OF(message, struct agent, drained_message));
 }
 
-/* Loops stop only when none has connections left: a request on one loop may need an election that another owns. */
+/*
+ * Workers stop only after all have drained, because a request on one worker may need an election that another
+ * owns.
+ */
 void agent_worker_drained(struct agent *agent)
 {
     if (atomic_fetch_sub(&agent->undrained, 1) == 1) {
@@ -527,10 +543,10 @@ void agent_shutdown(struct agent *agent)
 {
     struct mono now = loop_now(agent->workers[0].loop);
     if (agent->draining && atomic_load(&agent->undrained) == 0) {
-        return; /* no connection is left to skip, and the workers may already be waiting to be joined */
+        return; /* Draining is complete, and the workers may already be waiting to be joined. */
     }
     if (agent->draining) {
-        /* The second signal: ends without waiting for connections. Leases that were granted are durable already. */
+        /* On a second signal, exit without waiting for connections. Granted leases are already durable. */
         change_log_close(agent->change_log);
         log_warning("agent", "second stop signal received; exiting without draining connections");
         _exit(err_exit(EA_OK));
@@ -602,5 +618,5 @@ void agent_reload(struct agent *agent)
 {
     agent_notify_reloading();
     reload(agent);
-    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS); /* whether or not it was of use */
+    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS); /* systemd waits for this even if the reload failed. */
 }

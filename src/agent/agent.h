@@ -1,8 +1,7 @@
 /*
- * The assembled agent: loops, store, API and listeners, from a configuration. The one place that knows every
- * room.
- *
- * Threads: new, run and free on the main thread, which is also the thread of the first loop.
+ * The agent: creates the worker threads, the store, the API and the listeners from a configuration, and runs
+ * them. The caller owns the struct agent and calls every function on the main thread, which also runs worker
+ * 0.
  */
 #pragma once
 
@@ -13,35 +12,43 @@
 
 struct agent;
 
-/* Switches for programs of the tests. No setting reaches them. */
+/* Hooks for test programs. No setting can enable them. */
 struct agent_test_hooks {
-    void (*store)(void *own); /* changes what the store is told: see store_options.own */
+    void (*store)(void *own); /* Optional. Modifies the store's settings before the store opens. */
 };
 
 struct agent_options {
-    struct config *config; /* the agent's from now on, also when agent_new() fails */
-    /* Reads the configuration again (SIGHUP). NULL, and words in `error`, if it is wrong. */
+    struct config *config; /* The agent takes ownership, even if agent_new() fails. */
+    /* Reads the configuration again on SIGHUP. Returns NULL and sets `error` if it is invalid. */
     struct config *(*reload)(void *user, struct error *error);
     void *user;
     struct agent_test_hooks hooks;
 };
 
-/* Call it before the first word in the log: from then on SIGTERM ends even an agent that is only starting with 0. */
+/*
+ * Makes SIGTERM and SIGINT exit with status 0 during startup. Call it before logging the first message,
+ * because a supervisor may react to that message.
+ */
 void agent_before_start(void);
 
 /*
- * Opens everything, listens, and does not run yet. EA_IO (ports), EA_BUSY (database held by another),
- * EA_CORRUPT (damaged database), EA_CONFIG.
+ * Opens the store and the listeners, without serving yet. Fails with EA_IO, EA_BUSY (a port or the database
+ * is in use), EA_CORRUPT (the database is damaged) or EA_CONFIG.
  */
 enum err agent_new(struct agent **out, const struct agent_options *options,
                    struct error *error) EA_MUST_CHECK;
 
-/* What agent_new() would refuse as EA_CONFIG, without listening, connecting or writing. */
+/*
+ * Reports the configuration errors that agent_new() would, without serving, connecting to the store or
+ * writing to it.
+ */
 enum err agent_check(struct config *config, struct error *error) EA_MUST_CHECK;
 
-/* Serves until SIGTERM or SIGINT, then drains. Returns when all loops have ended. */
+/* Serves until SIGTERM or SIGINT, then drains connections. Returns when all workers have stopped. */
 void agent_run(struct agent *agent);
 
-/* After agent_run(), or instead of it: ends what is open (the store decides nothing any more) and frees all, the
- * configuration too. */
+/*
+ * Closes the store and all connections, and frees the agent and its configuration. agent_run() must have
+ * returned, or never have been called.
+ */
 void agent_free(struct agent *agent);

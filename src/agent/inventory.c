@@ -12,7 +12,7 @@
 #include "metrics/elections.h"
 #include "metrics/jobs.h"
 
-#define PAGE_SIZE  250 /* small, because the rows are processed on a thread that serves clients */
+#define PAGE_SIZE  250 /* Small, because the rows are processed on a thread that serves clients. */
 #define TIMEOUT_MS 10000
 
 /* A slow listing is repeated less often, so that listing takes about 2% of the time at most. */
@@ -20,7 +20,7 @@
 #define INTERVAL_MAX_MS 120000
 #define INTERVAL_FACTOR 50
 
-#define FAILURES_MAX 3 /* in a row; the last result is then withdrawn */
+#define FAILURES_MAX 3 /* After this many consecutive failures, the last result is withdrawn. */
 
 struct inventory_kind {
     uint64_t elections;
@@ -36,21 +36,21 @@ struct inventory {
     atomic_bool started;
     atomic_bool failing;
     unsigned failures;
-    int64_t took_ms; /* the duration of the last complete listing */
+    int64_t took_ms; /* The duration of the last complete listing. */
     struct loop_message start;
     struct loop_timer timer;
 
     /* The listing in progress: checkpoints, then kinds, then the elections of each kind. */
     enum election_op op;
-    struct mono began; /* 0: none is in progress */
+    struct mono began; /* 0 if no listing is in progress. */
     struct election_request request;
     struct arena arena;
     char after[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX + 1];
     struct metrics_jobs *jobs;
-    struct buf counting; /* of struct inventory_kind */
-    size_t kind;         /* index in `counting` */
+    struct buf counting; /* An array of struct inventory_kind. */
+    size_t kind;         /* The index in `counting` of the kind being listed. */
 
-    pthread_mutex_t lock; /* protects the next two */
+    pthread_mutex_t lock; /* Protects `counts` and `counted`. */
     struct buf counts;
     bool counted;
 };
@@ -89,7 +89,7 @@ static void finish(struct inventory *self, int64_t interval_ms)
 static void succeed(struct inventory *self)
 {
     int64_t took_ms = mono_sub(loop_now(self->loop), self->began) / 1000;
-    /* One slow listing may be a stall of the store, and must not delay the alerts. */
+    /* Use the shorter of the last two durations, so that one stall of the store does not delay the alerts. */
     int64_t interval_ms = (took_ms < self->took_ms ? took_ms : self->took_ms) * INTERVAL_FACTOR;
     self->took_ms = took_ms;
     if (self->counts_elections) {
@@ -104,7 +104,10 @@ static void succeed(struct inventory *self)
                                                  : interval_ms);
 }
 
-/* Stale series from one agent would keep an alert firing that the other agents have resolved. */
+/*
+ * Withdraws the metrics after repeated failures. Stale series from one agent would keep an alert firing that
+ * the other agents have resolved.
+ */
 static void fail(struct inventory *self, struct str reason)
 {
     struct store_status status;
@@ -143,7 +146,7 @@ static void process_row(struct inventory *self, const struct election_leader *ro
     }
 }
 
-/* Returns false if the listing is complete. */
+/* Advances to the next list to request. Returns false if the listing is complete. */
 static bool next_list(struct inventory *self)
 {
     self->after[0] = '\0';
@@ -181,7 +184,7 @@ static void on_page(struct election_request *request)
         succeed(self);
         return;
     }
-    /* The loop serves clients between pages, even if the store responds immediately. */
+    /* Use a timer, so that the loop serves clients between pages even if the store responds immediately. */
     loop_timer_start(self->loop, &self->timer, mono_add_ms(loop_now(self->loop), 1));
 }
 

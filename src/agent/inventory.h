@@ -1,6 +1,7 @@
 /*
- * Lists the jobs in the store in the background, so that a scrape never waits for the store. On a store that cannot count the
- * elections of other agents, it counts them too. It starts with the first scrape: an agent that nobody monitors sends no queries.
+ * Lists the jobs in the store in the background, so that a scrape never waits for the store. On a store that
+ * cannot count the elections of other agents, it counts them too. It starts with the first scrape, so an
+ * unmonitored agent sends no queries. The agent owns the inventory, and the listing runs on worker 0.
  */
 #pragma once
 
@@ -10,15 +11,15 @@
 
 struct inventory;
 
-/* `loop` is the store's lane 0. */
+/* `loop` must be the loop of worker 0. */
 struct inventory *inventory_new(struct store *store, struct loop *loop, struct metrics *metrics,
                                 bool counts_elections);
-/* When the loops have stopped, before store_close(). */
+/* Call this after the workers have stopped and before store_close(). */
 void inventory_stop(struct inventory *inventory);
-/* After the loop is freed. NULL is allowed. */
+/* Call this after the loop has been freed. Accepts NULL. */
 void inventory_free(struct inventory *inventory);
 
-/* These may be called on any thread. */
+/* Starts the periodic listing if it is not running yet. Any thread can call this and the functions below. */
 
 void inventory_start(struct inventory *inventory);
 /* Whether listing keeps failing although the store is available. */

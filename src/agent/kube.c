@@ -1,4 +1,4 @@
-/* The agent's client of the Kubernetes API server: for GetPods, on the first loop. */
+/* Opens and closes the Kubernetes client that GetPods uses. It runs on worker 0. */
 #include "agent/internal.h"
 
 #include "base/log.h"

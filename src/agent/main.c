@@ -1,4 +1,7 @@
-/* election-agent: all of it is in program.c, so that a test's program can be the same but for its seams. */
+/*
+ * The entry point of election-agent. The logic is in program.c, so that tests can build the same program with
+ * hooks.
+ */
 #include "agent/program.h"
 
 int main(int argc, char **argv)

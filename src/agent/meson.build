@@ -1,4 +1,4 @@
-# The one place that knows every room. The program itself, main.c, is declared in the top meson.build, so that it stands at the top of
+# The agent as a library. Its executable is declared in the top-level meson.build, so that it is built at the top of
 # the build directory.
 version_h = vcs_tag(
   command: [meson.project_source_root() / 'tools/commit.sh'],

@@ -8,7 +8,7 @@
 #include "http/client/client.h"
 
 #define TIMEOUT_MS  5000
-#define SHOWN_BYTES 400 /* of the response body */
+#define SHOWN_BYTES 400 /* The most bytes of the response body to print. */
 
 struct readiness_probe {
     struct loop *loop;
@@ -34,7 +34,7 @@ static void add_host(struct buf *out, const char *bind)
 static enum err choose_listener(struct readiness_probe *probe, const struct config *config,
                                 struct error *error)
 {
-    const char *key = config->http_enable ? "http.port" : "grpc.port"; /* both serve HTTP */
+    const char *key = config->http_enable ? "http.port" : "grpc.port"; /* Both ports serve /readyz. */
     int port = config->http_enable ? config->http_port : config->grpc_port;
     probe->tls = config->tls_cert != NULL;
     probe->needs_certificate = config->tls_client_ca != NULL && !config->tls_client_optional;
@@ -103,7 +103,10 @@ static enum err send_request(struct readiness_probe *probe, const struct config 
     return err;
 }
 
-/* Only a warning: a restart would not help, and would close the connections that still work. */
+/*
+ * An expired certificate does not fail the probe, because a restart would not help and would close the
+ * connections that still work.
+ */
 static void warn_if_expired(const struct config *config)
 {
     const struct tls_options options = {

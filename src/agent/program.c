@@ -24,11 +24,11 @@ static const char *const drivers[] = {
 struct startup {
     struct config_io io;
     struct agent_test_hooks hooks;
-    struct buf warnings; /* a line each */
+    struct buf warnings; /* Configuration warnings that wait for the log, one per line. */
     bool has_log;
 };
 
-/* Before there is a log they wait for it. */
+/* Logs a configuration warning, or buffers it if the log is not set up yet. */
 static void warn(void *arg, const char *text)
 {
     struct startup *startup = arg;
@@ -53,7 +53,7 @@ static void flush_warnings(struct startup *startup)
     buf_fini(&startup->warnings);
 }
 
-/* Before there is a log: in words, to whoever started the program. */
+/* Prints an error as plain text on stderr, and returns the exit code. */
 static int print_error(const struct error *error)
 {
     fprintf(stderr, "election-agent: %s\n", error->text);
@@ -138,7 +138,7 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
         config_free(config);
         flush_warnings(&startup);
         return print_output(&text);
-    case CONFIG_PROBE: { /* each time in silence: who started the agent was told what is odd */
+    case CONFIG_PROBE: { /* Omit configuration warnings, which the agent has already logged. */
         int code = agent_probe(config);
         config_free(config);
         buf_fini(&startup.warnings);

@@ -1,3 +1,4 @@
+/* Handles the agent's signals during startup, operation and shutdown. */
 #include "agent/internal.h"
 
 #include <pthread.h>
@@ -10,7 +11,7 @@
 
 static const int handled_signals[AGENT_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 
-/* The flight recorder, a log line a record. */
+/* Logs each record of the flight recorder as one line. */
 static void log_flight_recorder(void)
 {
     struct buf text = BUF_EMPTY;
@@ -52,8 +53,10 @@ static void exit_immediately(int number)
     _exit(err_exit(EA_OK));
 }
 
-/* Until the loop runs nothing was promised to anybody: whoever ends the agent while it starts has it ended at once, and
- * as cleanly as later. What is asked of a running agent means nothing yet. */
+/*
+ * During startup no lease has been granted, so SIGTERM and SIGINT can exit immediately with status 0. SIGHUP
+ * and SIGUSR1 are ignored.
+ */
 void agent_before_start(void)
 {
     for (unsigned i = 0; i < AGENT_SIGNALS; i++) {
@@ -92,8 +95,10 @@ void signals_block(sigset_t *before)
     pthread_sigmask(SIG_BLOCK, &all, before);
 }
 
-/* From here on the agent is ending, and a signal that comes late must not turn its exit code into a death: libuv puts
- * the default action back, so signals are held until they are ignored. */
+/*
+ * A late signal must not kill the process and change its exit status. uv_close() restores the default action,
+ * so signals are blocked until they are set to be ignored.
+ */
 void signals_close(struct agent *agent)
 {
     sigset_t before;

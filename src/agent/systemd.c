@@ -1,6 +1,6 @@
 /*
- * What systemd, or whoever speaks as it does, gives and wants to know: listening sockets that outlive the agent
- * (sd_listen_fds(3)), and words about its state (sd_notify(3)).
+ * Integration with systemd: socket activation (sd_listen_fds(3)), state notifications (sd_notify(3)) and the
+ * watchdog.
  */
 #include "agent/internal.h"
 
@@ -28,7 +28,7 @@ static int64_t env_number(const char *variable)
     return text != NULL && str_to_i64(str_of(text), &number) ? number : 0;
 }
 
-/* -1: it is no listening socket; 0: a unix one. */
+/* Returns the socket's port, 0 for a Unix socket, or -1 if `fd` is not a listening socket. */
 static int port_of(int fd)
 {
     struct sockaddr_storage address;
@@ -52,7 +52,7 @@ static int port_of(int fd)
 enum err agent_adopt_sockets(struct agent *agent, struct error *error)
 {
     int64_t count = env_number("LISTEN_PID") == getpid() ? env_number("LISTEN_FDS") : 0;
-    (void)unsetenv("LISTEN_PID"); /* they are ours, and not of a program that we may start */
+    (void)unsetenv("LISTEN_PID"); /* Child processes must not inherit these variables. */
     (void)unsetenv("LISTEN_FDS");
     (void)unsetenv("LISTEN_FDNAMES");
     if (count > PASSED_SOCKETS_MAX) {
@@ -99,7 +99,10 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
     return EA_OK;
 }
 
-/* A store that can't decide is no reason to leave everybody without an answer. */
+/*
+ * If the store stays unavailable this long, accept connections anyway, so that clients get an error instead
+ * of waiting.
+ */
 #define READY_TIMEOUT_MS 10000
 #define READY_POLL_MS    10
 
@@ -126,12 +129,12 @@ void agent_accept_when_ready(struct agent *agent)
     poll_readiness(loop, &agent->ready_timer);
 }
 
-/* --- words --- */
+/* --- notifications --- */
 
 void agent_notify_reloading(void)
 {
     char message[64];
-    struct timespec now; /* what systemd compares with its own */
+    struct timespec now; /* systemd requires CLOCK_MONOTONIC here. */
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
     (void)snprintf(message, sizeof message, "RELOADING=1\nMONOTONIC_USEC=%lld",
                    (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
@@ -146,7 +149,7 @@ static void on_alive(struct loop *loop, struct loop_message *message)
     (void)atomic_fetch_sub(&worker->agent->unresponsive_workers, 1);
 }
 
-/* Says that the agent is well only if every loop has run since the last time. */
+/* Notifies the watchdog only if every worker has handled the previous round's message. */
 static void feed_watchdog(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, watchdog_timer);

@@ -1,4 +1,4 @@
-/* What the listeners show and ask for: certificates (tls.*). */
+/* Loads the listeners' TLS certificates, logs the listen addresses, and warns about insecure settings. */
 #include "agent/internal.h"
 
 #include <string.h>
@@ -13,7 +13,8 @@ static enum err open_identity(struct identity **out, const struct config *config
         .cert_file = config->tls_cert,
         .key_file = config->tls_key,
         .ca_file = config->tls_client_ca,
-        .ca_optional = is_admin || config->tls_client_optional, /* a kubelet has no certificate */
+        /* A kubelet's probe has no client certificate. */
+        .ca_optional = is_admin || config->tls_client_optional,
         .alpn = {"h2", "http/1.1"},
         .plain = http_answer_plain,
     };

@@ -1,4 +1,7 @@
-/* Who may ask: the rules of auth.tokens_file, read again when the file changes; and new tokens for it. */
+/*
+ * Loads the access rules from auth.tokens_file, reloads them when the file changes, and implements
+ * --new-token.
+ */
 #include "agent/internal.h"
 
 #include <stdio.h>

@@ -1,3 +1,4 @@
+/* A worker thread: its event loop, listeners and HTTP servers. */
 #include "agent/internal.h"
 
 #include <assert.h>
@@ -57,9 +58,9 @@ static enum err add_listener(struct agent_worker *worker, int *port, int passed,
     struct listener_options options = {
         .address = str_of(worker->agent->config->bind),
         .port = (uint16_t)*port,
-        /* The first loop proves that the address is free; the others join it there. */
+        /* Worker 0 checks that the address is free, and the other workers then share it. */
         .sibling = worker->index > 0 ? worker->agent->workers[0].listeners[worker->n_listeners] : NULL,
-        /* Whoever looks after the agent gets through when clients have used up its connections. */
+        /* The admin port is exempt from connection limits, so that probes work under overload. */
         .admit = is_admin ? NULL : admit,
         .on_accept = is_admin ? accept_admin : accept_client,
         .user = worker,
@@ -104,7 +105,7 @@ enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_po
     const struct config *config = worker->agent->config;
     enum err err = EA_OK;
     worker->server = make_server(worker, &api_handler);
-    /* A unix socket is one address: what would be two ports is one listener. */
+    /* With a Unix socket, one listener serves both gRPC and HTTP. */
     bool is_unix = strncmp(config->bind, "unix:", 5) == 0;
     bool same = is_unix || (*grpc_port == *http_port && *grpc_port != 0);
     if (config->grpc_enable) {
@@ -195,7 +196,7 @@ void worker_drain(struct agent_worker *worker)
     loop_post(worker->loop, &worker->drain_message);
 }
 
-/* A message of its own each time: the last one may still be under way. */
+/* Allocated for each reload, because the previous message may still be queued. */
 struct limits_message {
     struct loop_message message;
     struct agent_worker *worker;

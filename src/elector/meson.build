@@ -1,5 +1,5 @@
-# The sidecar. All but main is a library, so that its parts have unit tests. The program itself is declared in the top meson.build,
-# so that it stands at the top of the build directory.
+# The sidecar. Everything but main.c is a library, for the unit tests. The executable is declared in the top-level
+# meson.build, so that it is built at the top of the build directory.
 elector_version_h = vcs_tag(
   command: [meson.project_source_root() / 'tools/commit.sh'],
   fallback: 'unknown',
