@@ -21,7 +21,7 @@ static const char *const drivers[] = {
     NULL,
 };
 
-struct startup {
+struct program_state {
     struct config_io io;
     struct agent_test_hooks hooks;
     struct buf warnings; /* Configuration warnings that wait for the log, one per line. */
@@ -31,7 +31,7 @@ struct startup {
 /* Logs a configuration warning, or buffers it if the log is not set up yet. */
 static void warn(void *arg, const char *text)
 {
-    struct startup *startup = arg;
+    struct program_state *startup = arg;
     if (startup->has_log) {
         log_warning("config", text);
     } else {
@@ -39,7 +39,7 @@ static void warn(void *arg, const char *text)
     }
 }
 
-static void flush_warnings(struct startup *startup)
+static void flush_warnings(struct program_state *startup)
 {
     struct str rest = buf_str(&startup->warnings);
     for (struct str line; str_split(&rest, '\n', &line) && line.n > 0;) {
@@ -70,13 +70,13 @@ static int print_output(struct buf *text)
 
 static struct config *reload(void *user, struct error *error)
 {
-    struct startup *startup = user;
+    struct program_state *startup = user;
     struct config *config = NULL;
     enum config_action action;
     return config_load(&config, &startup->io, &action, error) == EA_OK ? config : NULL;
 }
 
-static void set_up_log(struct startup *startup, const struct config *config, enum log_level level)
+static void set_up_log(struct program_state *startup, const struct config *config, enum log_level level)
 {
     log_set_sink(&(struct log_sink){.format = config->log_format, .fd = STDERR_FILENO});
     log_set_level(level);
@@ -84,7 +84,7 @@ static void set_up_log(struct startup *startup, const struct config *config, enu
     flush_warnings(startup);
 }
 
-static int serve(struct config *config, struct startup *startup)
+static int serve(struct config *config, struct program_state *startup)
 {
     struct agent *agent;
     struct error error = ERROR_NONE;
@@ -114,7 +114,7 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
     struct config *config = NULL;
     enum config_action action = CONFIG_RUN;
     struct buf text = BUF_EMPTY;
-    struct startup startup = {
+    struct program_state startup = {
         .io = {.env = environ, .argc = argc, .argv = argv, .dotenv = ".env", .drivers = drivers},
         .hooks = *hooks,
         .warnings = BUF_EMPTY,

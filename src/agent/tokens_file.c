@@ -34,7 +34,7 @@ static enum err read_rules(struct auth **out, const struct config *config, struc
     char shown[CONFIG_SHOWN_PATH_BYTES];
     struct buf text = BUF_EMPTY;
     *out = NULL;
-    config_file_show(file, shown);
+    config_file_format_path(file, shown);
     enum err err = config_file_read(file, &text, error);
     if (err == EA_OK) {
         err = auth_new(out, buf_str(&text), shown, error);

@@ -1,5 +1,5 @@
 /*
- * The backend for a Kubernetes Lease. It sends the requests that the state machine in elector/contest.h
+ * The backend for a Kubernetes Lease. It sends the requests that the state machine (struct lease_election)
  * chooses, and passes responses and watch events back to it.
  */
 #include <assert.h>

@@ -22,7 +22,7 @@ struct elector {
     struct loop_timer publish_timer; /* Publishes a change that get_view() noticed during an HTTP request. */
     struct loop_late late;
     struct http_api *api;
-    struct health_check *health; /* NULL without --health-url and --health-file. */
+    struct health_monitor *health; /* NULL without --health-url and --health-file. */
     uv_signal_t signals[SIGNALS];
     unsigned open_signals;
     struct loop_timer release_timer;

@@ -12,7 +12,7 @@
 #define FAILURE_THRESHOLD 3
 #define HOST_BYTES        256
 
-struct health_check {
+struct health_monitor {
     struct health_options options;
     struct http_client *client; /* NULL if no URL is checked. */
     const char *path;
@@ -23,7 +23,7 @@ struct health_check {
 };
 
 /* Parses http://host[:port][/path] and creates the HTTP client. */
-static enum err read_url(struct health_check *h, const char *url, struct error *error)
+static enum err read_url(struct health_monitor *h, const char *url, struct error *error)
 {
     const char *host = url + strlen("http://");
     size_t n = strcspn(host, "/?#");
@@ -46,7 +46,7 @@ static enum err read_url(struct health_check *h, const char *url, struct error *
         error);
 }
 
-static bool file_is_fresh(const struct health_check *h)
+static bool file_is_fresh(const struct health_monitor *h)
 {
     struct stat st;
     if (h->options.file[0] == '\0') {
@@ -59,7 +59,7 @@ static bool file_is_fresh(const struct health_check *h)
     return loop_wall(h->options.loop).us - modified_us <= h->options.file_age_us;
 }
 
-static void record_result(struct health_check *h, bool passed)
+static void record_result(struct health_monitor *h, bool passed)
 {
     bool was_healthy = h->healthy;
     h->failures = passed ? 0 : h->failures + 1;
@@ -74,13 +74,13 @@ static void record_result(struct health_check *h, bool passed)
 
 static void on_response(struct http_request *request)
 {
-    struct health_check *h = request->user;
+    struct health_monitor *h = request->user;
     record_result(h, request->err == EA_OK && request->status / 100 == 2 && file_is_fresh(h));
 }
 
 static void run_check(struct loop *loop, struct loop_timer *timer)
 {
-    struct health_check *h = CONTAINER_OF(timer, struct health_check, timer);
+    struct health_monitor *h = CONTAINER_OF(timer, struct health_monitor, timer);
     if (h->client == NULL) {
         record_result(h, file_is_fresh(h));
         return;
@@ -94,9 +94,9 @@ static void run_check(struct loop *loop, struct loop_timer *timer)
     http_send(h->client, &h->request);
 }
 
-enum err health_open(struct health_check **out, const struct health_options *options, struct error *error)
+enum err health_open(struct health_monitor **out, const struct health_options *options, struct error *error)
 {
-    struct health_check *h = mem_zalloc(sizeof *h);
+    struct health_monitor *h = mem_zalloc(sizeof *h);
     h->options = *options;
     h->timer.fire = run_check;
     enum err err = options->url[0] != '\0' ? read_url(h, options->url, error) : EA_OK;
@@ -109,7 +109,7 @@ enum err health_open(struct health_check **out, const struct health_options *opt
     return EA_OK;
 }
 
-void health_close(struct health_check *h)
+void health_close(struct health_monitor *h)
 {
     loop_timer_stop(h->options.loop, &h->timer);
     if (h->client != NULL) {

@@ -8,7 +8,7 @@
 #include "base/error.h"
 #include "net/loop.h"
 
-struct health_check;
+struct health_monitor;
 
 struct health_options {
     struct loop *loop;
@@ -20,8 +20,8 @@ struct health_options {
 };
 
 /* Starts checking. Returns EA_CONFIG if the URL is invalid. */
-enum err health_open(struct health_check **out, const struct health_options *options,
+enum err health_open(struct health_monitor **out, const struct health_options *options,
                      struct error *error) EA_MUST_CHECK;
 
 /* Stops checking and frees the check. Its connection closes in a later loop iteration. */
-void health_close(struct health_check *health);
+void health_close(struct health_monitor *health);

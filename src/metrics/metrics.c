@@ -59,10 +59,10 @@ struct metrics *metrics_new(const struct metrics_options *options)
     }
     buf_add_str(&labels, STR("\""));
     metrics->labels = buf_str(&labels);
-    metrics->n_workers = options->n_workers;
+    metrics->n_workers = options->workers;
     /* The elements are pointers. NOLINTNEXTLINE(bugprone-sizeof-expression) */
-    metrics->workers = mem_zalloc(options->n_workers * sizeof *metrics->workers);
-    for (unsigned i = 0; i < options->n_workers; i++) {
+    metrics->workers = mem_zalloc(options->workers * sizeof *metrics->workers);
+    for (unsigned i = 0; i < options->workers; i++) {
         metrics->workers[i] = mem_zalloc(sizeof **metrics->workers);
         metrics->workers[i]->metrics = metrics;
     }

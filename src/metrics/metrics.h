@@ -52,7 +52,7 @@ enum metrics_action {
 };
 
 struct metrics_options {
-    unsigned n_workers;
+    unsigned workers;
     struct str agent;      /* The value of the constant label `agent`. */
     struct str zone;       /* The value of the constant label `zone`. Empty omits the label. */
     const double *buckets; /* Ascending bounds of the latency histograms, in seconds. */

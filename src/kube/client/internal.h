@@ -115,7 +115,7 @@ struct kube_plugin_output {
 /* Parses an ExecCredential, without I/O. Returns EA_PROTOCOL if it is invalid. */
 enum err kube_plugin_parse_output(struct str json, const char *api_version, struct wall now,
                                   struct kube_plugin_output *out, struct error *error) EA_MUST_CHECK;
-void kube_plugin_output_fini(struct kube_plugin_output *answer);
+void kube_plugin_output_fini(struct kube_plugin_output *output);
 void kube_credential_exec_done(struct kube *kube, enum err err, struct str output, const struct error *error);
 
 /* --- ../auth/exec.c --- */

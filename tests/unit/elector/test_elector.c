@@ -245,15 +245,15 @@ void http_api_close(struct http_api *pages, void (*closed)(void *user))
     closed(scene.pages.user);
 }
 
-enum err health_open(struct health_check **out, const struct health_options *options, struct error *error)
+enum err health_open(struct health_monitor **out, const struct health_options *options, struct error *error)
 {
     scene.health = *options;
     scene.health_open = true;
-    *out = (struct health_check *)(void *)&scene;
+    *out = (struct health_monitor *)(void *)&scene;
     return EA_OK;
 }
 
-void health_close(struct health_check *health)
+void health_close(struct health_monitor *health)
 {
     scene.health_open = false;
 }

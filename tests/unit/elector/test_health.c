@@ -36,9 +36,9 @@ static void on_changed(void *user, bool healthy)
     scene.changes++;
 }
 
-static struct health_check *open_health(const char *url, const char *file, int64_t file_age_us)
+static struct health_monitor *open_health(const char *url, const char *file, int64_t file_age_us)
 {
-    struct health_check *h = NULL;
+    struct health_monitor *h = NULL;
     struct error error = ERROR_NONE;
     scene.healthy = false;
     scene.changes = 0;
@@ -52,7 +52,7 @@ static struct health_check *open_health(const char *url, const char *file, int64
     return h;
 }
 
-static void close_health(struct health_check *h)
+static void close_health(struct health_monitor *h)
 {
     health_close(h);
     dial_turn();
@@ -92,7 +92,7 @@ static void the_page_is_asked_for_as_the_url_says(void **state)
         {"http://app:65535", "app", 65535, "GET / HTTP/1.1\r\nHost: app:65535\r\n"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct health_check *h = open_health(rows[i].url, "", 0);
+        struct health_monitor *h = open_health(rows[i].url, "", 0);
         assert_true(str_eq(dial.options.host, str_of(rows[i].host)));
         assert_int_equal(dial.options.port, rows[i].port);
         dial_accept(0);
@@ -124,7 +124,7 @@ static void a_url_that_is_none_is_refused_with_words(void **state)
         {"http://app?x", "path must begin with /"},
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
-        struct health_check *h = NULL;
+        struct health_monitor *h = NULL;
         struct error error = ERROR_NONE;
         const struct health_options options = {
             .loop = dial.loop, .url = rows[i].url, .file = "", .changed = on_changed};
@@ -157,7 +157,7 @@ static void only_2xx_is_well(void **state)
     };
     for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
         for (size_t fragment = 0; fragment < 2; fragment++) {
-            struct health_check *h = open_health("http://app", "", 0);
+            struct health_monitor *h = open_health("http://app", "", 0);
             dial_accept(fragment);
             answer(rows[i].text);
             if (scene.healthy != rows[i].well || scene.changes != (rows[i].well ? 1 : 0)) {
@@ -171,7 +171,7 @@ static void only_2xx_is_well(void **state)
 
 static void three_failures_in_a_row_make_it_sick_and_one_success_well(void **state)
 {
-    struct health_check *h = open_health("http://app", "", 0);
+    struct health_monitor *h = open_health("http://app", "", 0);
     assert_false(scene.healthy); /* it begins so */
     dial_accept(0);
     answer(WELL);
@@ -195,7 +195,7 @@ static void three_failures_in_a_row_make_it_sick_and_one_success_well(void **sta
 
 static void a_page_that_does_not_answer_within_a_second_has_failed(void **state)
 {
-    struct health_check *h = open_health("http://app", "", 0);
+    struct health_monitor *h = open_health("http://app", "", 0);
     dial_accept(0);
     answer(WELL);
     for (unsigned i = 0; i < 3; i++) {
@@ -215,7 +215,7 @@ static void a_page_that_does_not_answer_within_a_second_has_failed(void **state)
 
 static void it_is_looked_at_every_second(void **state)
 {
-    struct health_check *h = open_health("http://app", "", 0);
+    struct health_monitor *h = open_health("http://app", "", 0);
     assert_int_equal(dial.connects, 1); /* at once */
     dial_accept(0);
     answer(WELL);
@@ -246,7 +246,7 @@ static void touch(int64_t age_us)
 static void a_file_must_be_touched_in_time(void **state)
 {
     (void)snprintf(path, sizeof path, "test-health-%ld", (long)getpid());
-    struct health_check *h = open_health("", path, 5 * SECOND_US);
+    struct health_monitor *h = open_health("", path, 5 * SECOND_US);
     assert_false(scene.healthy); /* it is not there */
     touch(0);
     dial_wait_us(LOOK_US);
@@ -276,7 +276,7 @@ static void page_and_file_must_both_be_well(void **state)
 {
     (void)snprintf(path, sizeof path, "test-health-%ld", (long)getpid());
     touch(10 * SECOND_US);
-    struct health_check *h = open_health("http://app", path, 5 * SECOND_US);
+    struct health_monitor *h = open_health("http://app", path, 5 * SECOND_US);
     dial_accept(0);
     answer(WELL);
     assert_false(scene.healthy);
@@ -291,7 +291,7 @@ static void page_and_file_must_both_be_well(void **state)
 
 static void it_may_be_closed_at_any_moment(void **state)
 {
-    struct health_check *h = NULL;
+    struct health_monitor *h = NULL;
     struct error error = ERROR_NONE;
     const struct health_options options = {
         .loop = dial.loop, .url = "http://app", .file = "", .changed = on_changed};

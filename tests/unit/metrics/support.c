@@ -7,7 +7,7 @@ struct metrics *make_metrics(unsigned workers)
 {
     static const double buckets[] = {0.001, 0.0025, 1.0};
     return metrics_new(&(const struct metrics_options){
-        .n_workers = workers,
+        .workers = workers,
         .agent = STR("a"),
         .buckets = buckets,
         .n_buckets = 3,

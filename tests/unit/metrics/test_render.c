@@ -205,7 +205,7 @@ static void elections_of_a_flood_of_kinds_count_as_other(void **state)
 static void labels_from_outside_are_escaped(void **state)
 {
     static const double bucket = 1;
-    const struct metrics_options options = {.n_workers = 1,
+    const struct metrics_options options = {.workers = 1,
                                             .agent = STR("a\"\\\n\xff\xc3\xa4"),
                                             .buckets = &bucket,
                                             .n_buckets = 1,
@@ -300,7 +300,7 @@ static void openmetrics_spells_bounds_with_a_fraction(void **state)
 static void the_zone_is_a_label_where_there_is_one(void **state)
 {
     static const double buckets[] = {1.0};
-    struct metrics *metrics = metrics_new(&(const struct metrics_options){.n_workers = 1,
+    struct metrics *metrics = metrics_new(&(const struct metrics_options){.workers = 1,
                                                                           .agent = STR("a"),
                                                                           .zone = STR("east\"1"),
                                                                           .buckets = buckets,
