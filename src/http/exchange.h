@@ -71,7 +71,7 @@ struct exchange_ops {
                    struct str body);
     size_t (*write)(struct exchange *ex, struct str bytes);
     void (*finish)(struct exchange *ex, const struct http_field *trailers, size_t n);
-    void (*consumed)(struct exchange *ex, size_t n);
+    void (*consumed)(struct exchange *ex, size_t n);   /* Needed only for HTTP_STREAM. */
     void (*patience)(struct exchange *ex, int64_t ms); /* Optional. */
     /* Optional. Frees the request's memory for exchange_discard_request(). */
     void (*forget)(struct exchange *ex);

@@ -111,8 +111,7 @@ void h1_update_pause(struct h1_conn *h1)
     if (h1_state(h1) == H1_CLOSING) {
         return;
     }
-    bool full = h1->hx != NULL && h1->hx->unconsumed > EXCHANGE_HIGH_BYTES;
-    bool pause = full || h1->pending != NULL;
+    bool pause = h1->pending != NULL;
     if (pause == h1->paused) {
         return;
     }

@@ -45,9 +45,7 @@ struct h1_exchange {
     char *gathered; /* pieces of the head, then of the body; in the arena */
     size_t gathered_bytes;
     size_t gathered_capacity;
-    size_t unconsumed; /* HTTP_STREAM: given to the handler, not given back */
-    size_t discarded;  /* of a body that nobody wants */
-    enum http_intake intake;
+    size_t discarded;        /* of a body that nobody wants */
     enum h1_framing framing; /* of a streamed answer */
     uint8_t minor;           /* HTTP/1.minor */
     bool discard;            /* nobody wants the rest of the body */

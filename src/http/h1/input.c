@@ -1,4 +1,6 @@
 /* Bytes to requests: see h1.c for the whole. */
+#include <assert.h>
+
 #include "base/slab.h"
 #include "http/h1/h1.h"
 #include "net/tls/tls.h"
@@ -75,14 +77,15 @@ static void head_end(struct h1_conn *h1, const struct h1_head *head)
     void *user;
     const struct http_handler *handler = http_server_handler(h1->conn.server, &user);
     h1->in_handler = true;
-    hx->intake = handler->on_head(ex, user);
+    enum http_intake intake = handler->on_head(ex, user);
     h1->in_handler = false;
-    hx->discard = hx->intake == HTTP_DONE || ex->finished;
-    if (!hx->discard && hx->intake == HTTP_BUFFER && head->length > h1_limits(h1)->body_bytes) {
+    assert(intake != HTTP_STREAM);
+    hx->discard = intake == HTTP_DONE || ex->finished;
+    if (!hx->discard && head->length > h1_limits(h1)->body_bytes) {
         h1_reject(h1, FAULT_BODY_TOO_LARGE);
         return;
     }
-    if (hx->intake == HTTP_BUFFER) {
+    if (intake == HTTP_BUFFER) {
         hx->body.allowance = h1_limits(h1)->body_bytes;
     }
     if (hx->awaits_continue && !hx->discard) {
@@ -129,24 +132,11 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 
 /* --- the body --- */
 
-static void give_piece(struct h1_conn *h1, struct str piece, bool last)
-{
-    struct exchange *ex = &h1->hx->ex;
-    h1->hx->unconsumed += piece.n;
-    h1->in_handler = true;
-    ex->on_data(ex, piece, last);
-    h1->in_handler = false;
-}
-
 static enum http_fault on_body_piece(void *user, struct str piece)
 {
     struct h1_conn *h1 = user;
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
-    if (hx->intake == HTTP_STREAM && !hx->discard) {
-        give_piece(h1, piece, false);
-        return FAULT_NONE;
-    }
     size_t had = hx->discard ? hx->discarded : hx->gathered_bytes;
     if (had + piece.n > h1_limits(h1)->body_bytes) {
         return FAULT_BODY_TOO_LARGE;
@@ -184,15 +174,11 @@ static void body_end(struct h1_conn *h1)
     if (hx->gathered_bytes > 0) {
         ex->body = str_from(hx->gathered, hx->gathered_bytes);
     }
-    if (!hx->discard && hx->intake == HTTP_STREAM) {
-        give_piece(h1, STR(""), true);
-    } else if (!hx->discard) {
-        if (!h1_start_probe(h1)) {
-            h1_dispatch(h1);
-        }
-        return;
+    if (hx->discard) {
+        h1_complete_if_finished(h1);
+    } else if (!h1_start_probe(h1)) {
+        h1_dispatch(h1);
     }
-    h1_complete_if_finished(h1);
 }
 
 static size_t read_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)

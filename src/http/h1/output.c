@@ -194,16 +194,6 @@ static void hx_finish(struct exchange *ex, const struct http_field *trailers, si
     h1_complete_if_finished(h1);
 }
 
-static void hx_consumed(struct exchange *ex, size_t n)
-{
-    struct h1_exchange *hx = hx_of(ex);
-    assert(n <= hx->unconsumed);
-    hx->unconsumed -= n;
-    if (hx->h1 != NULL && !hx->h1->in_handler) {
-        h1_update_pause(hx->h1);
-    }
-}
-
 static void hx_set_ack_timeout(struct exchange *ex, int64_t ms)
 {
     stream_set_ack_timeout(hx_of(ex)->h1->conn.stream, ms);
@@ -214,7 +204,6 @@ const struct exchange_ops h1_exchange_ops = {
     .answer = hx_respond,
     .write = hx_write,
     .finish = hx_finish,
-    .consumed = hx_consumed,
     .patience = hx_set_ack_timeout,
     .released = hx_released,
 };

@@ -41,21 +41,6 @@ static void hold(struct exchange *ex)
     fixture_of(ex)->held = ex;
 }
 
-static void on_piece(struct exchange *ex, struct str piece, bool last)
-{
-    struct fixture *f = fixture_of(ex);
-    f->uploaded += piece.n;
-    if (str_eq(ex->path, STR("/slow"))) {
-        f->unconsumed += piece.n;
-        return;
-    }
-    exchange_consumed(ex, piece.n);
-    if (last) {
-        struct str text = arena_format(&ex->arena, "%zu", f->uploaded);
-        exchange_respond(ex, 200, NULL, 0, text);
-    }
-}
-
 static enum http_intake on_head(struct exchange *ex, void *user)
 {
     struct fixture *f = user;
@@ -65,14 +50,6 @@ static enum http_intake on_head(struct exchange *ex, void *user)
     if (str_eq(ex->path, STR("/early"))) {
         exchange_respond(ex, 200, NULL, 0, STR("early"));
         return HTTP_DONE;
-    }
-    if (str_eq(ex->path, STR("/upload")) || str_eq(ex->path, STR("/slow"))) {
-        f->uploaded = 0;
-        ex->on_data = on_piece;
-        if (str_eq(ex->path, STR("/slow"))) {
-            hold(ex);
-        }
-        return HTTP_STREAM;
     }
     return HTTP_BUFFER;
 }

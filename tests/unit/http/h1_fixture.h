@@ -7,8 +7,6 @@
  *     /early    answered in on_head, before the body
  *     /stream   an answer in pieces: "one", "two", end
  *     /flood    pieces without end, as long as the client takes them
- *     /upload   input in pieces; answers how many bytes there were
- *     /slow     input in pieces that the test consumes
  *     /reset    the connection is torn
  *     /empty    204
  *     /big      100,000 bytes at once
@@ -43,7 +41,7 @@ struct fixture {
     struct clock_fake clock;
     struct loop *loop;
     struct http_server *server;
-    struct exchange *held; /* the last of /hold, /flood and /slow */
+    struct exchange *held; /* the last of /hold and /flood */
     unsigned heads;
     unsigned requests;
     unsigned gone;
@@ -52,8 +50,6 @@ struct fixture {
     unsigned drained;
     unsigned left;   /* what guests were counted as, together */
     bool keeps_gone; /* on_gone does not let the held one go */
-    size_t uploaded;
-    size_t unconsumed;
 };
 
 struct client {

@@ -168,10 +168,6 @@ static const struct row rows[] = {
     /* other handlers */
     {"GET /early HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, "early", false},
     {"POST /early HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello", 0, 200, "early", false},
-    {"POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: 5\r\n\r\nhello", 0, 200, "5", false},
-    {"POST /upload HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, "0", false},
-    {"POST /upload HTTP/1.1\r\nHost: a\r\nTransfer-Encoding: chunked\r\n\r\n3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n",
-     0, 200, "5", false},
     {"GET /stream HTTP/1.1\r\nHost: a\r\n\r\n", 0, 200, "3\r\none\r\n14\r\ntwo-and-a-half-of-it\r\n0\r\n\r\n",
      false},
     {"GET /stream HTTP/1.0\r\n\r\n", 0, 200, "onetwo-and-a-half-of-it", true},

@@ -146,29 +146,6 @@ static void a_client_that_takes_nothing_for_20_s_is_cut_off(void **state)
     fixture_fini(&f);
 }
 
-static void streamed_input_is_read_only_as_it_is_consumed(void **state)
-{
-    struct one *one = *state;
-    say(one, "POST /slow HTTP/1.1\r\nHost: a\r\nContent-Length: 1000000\r\n\r\n");
-    for (int i = 0; i < 100; i++) {
-        repeat(&text, 'x', 10000);
-        client_send_buf(&one->client, &text);
-        fixture_settle(&one->f);
-    }
-    assert_in_range(one->f.uploaded, 1, 150000);
-    while (one->f.unconsumed > 0) {
-        size_t n = one->f.unconsumed;
-        one->f.unconsumed = 0;
-        exchange_consumed(one->f.held, n);
-        fixture_settle(&one->f);
-    }
-    assert_int_equal(one->f.uploaded, 1000000);
-    exchange_respond(one->f.held, 200, NULL, 0, STR("all"));
-    exchange_release(one->f.held);
-    fixture_settle(&one->f);
-    assert_string_equal(body_of(client_take(&one->client)), "all");
-}
-
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -182,7 +159,6 @@ int main(void)
         ONE(a_long_piece_is_one_chunk),
         cmocka_unit_test(a_producer_stops_at_the_mark_and_goes_on_when_the_client_reads),
         cmocka_unit_test(a_client_that_takes_nothing_for_20_s_is_cut_off),
-        ONE(streamed_input_is_read_only_as_it_is_consumed),
     };
     int failed = cmocka_run_group_tests(tests, NULL, NULL);
     buf_fini(&text);
