@@ -1,16 +1,5 @@
 #include "http/client/response_parser.h"
 
-#include <assert.h>
-#include <llhttp.h>
-
-static_assert(sizeof(llhttp_t) <= H1_REPLY_PARSER_BYTES,
-              "H1_REPLY_PARSER_BYTES is too small for this llhttp");
-
-static llhttp_t *llhttp_of(struct http_response_parser *parser)
-{
-    return (llhttp_t *)(void *)parser->llhttp;
-}
-
 /*
  * Appends as much as fits. Truncation is harmless, because the names and types that we compare against are
  * shorter.
@@ -89,12 +78,12 @@ void http_response_parser_init(struct http_response_parser *parser,
                                void (*piece)(void *user, struct str piece), void *user)
 {
     *parser = (struct http_response_parser){.piece = piece, .user = user};
-    llhttp_init(llhttp_of(parser), HTTP_RESPONSE, &settings);
+    llhttp_init(&parser->llhttp, HTTP_RESPONSE, &settings);
 }
 
 enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes)
 {
-    llhttp_t *llhttp = llhttp_of(parser);
+    llhttp_t *llhttp = &parser->llhttp;
     llhttp->data = parser; /* Set on every call, because the caller may have moved the struct. */
     enum llhttp_errno result = llhttp_execute(llhttp, bytes.p, bytes.n);
     /* Extra bytes after the response make the connection unsafe to reuse. */
@@ -126,7 +115,7 @@ enum err http_response_parser_read_status(struct http_response_parser *parser, s
 
 enum err http_response_parser_finish(struct http_response_parser *parser)
 {
-    llhttp_t *llhttp = llhttp_of(parser);
+    llhttp_t *llhttp = &parser->llhttp;
     llhttp->data = parser;
     if (!parser->complete) {
         (void)llhttp_finish(llhttp);

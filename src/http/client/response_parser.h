@@ -4,12 +4,12 @@
  */
 #pragma once
 
-#include <stdalign.h>
 #include <stdbool.h>
+
+#include <llhttp.h>
 
 #include "base/error.h"
 
-#define H1_REPLY_PARSER_BYTES    96
 #define HTTP_RESPONSE_TEXT_BYTES 64
 #define HTTP_STATUS_PREFIX_BYTES 12 /* The length of "HTTP/1.1 200". */
 
@@ -21,7 +21,7 @@ struct http_response_parser {
     bool keep_alive;                     /* The response is complete, and the connection can be reused. */
 
     /* --- private --- */
-    alignas(8) unsigned char llhttp[H1_REPLY_PARSER_BYTES];
+    llhttp_t llhttp;
     char name[HTTP_RESPONSE_TEXT_BYTES]; /* The current header name, truncated if necessary. */
     size_t name_bytes;
     size_t type_bytes;

@@ -11,13 +11,18 @@
 
 #include "base/sm.h"
 #include "http/conn.h"
-#include "http/h1/body.h"
-#include "http/h1/response.h"
+#include "http/h1/parser.h"
 
 enum h1_state { H1_IDLE, H1_HEAD, H1_BODY, H1_RESPONSE, H1_CLOSING, H1_STATES };
 
 /* Of an exchange's arena, in the slab. Enough for an election's request and answer. */
 #define H1_ARENA_BYTES 2048
+
+enum h1_framing {
+    H1_BY_LENGTH, /* content-length */
+    H1_BY_CHUNKS, /* transfer-encoding: chunked */
+    H1_BY_CLOSE   /* until the connection is closed (HTTP/1.0) */
+};
 
 struct h1_exchange;
 
@@ -39,7 +44,7 @@ struct h1_exchange {
     struct exchange ex;
     struct h1_conn *h1; /* NULL: no longer the connection's */
     struct str header[HTTP_HEADERS];
-    struct h1_llhttp parser;
+    llhttp_t llhttp;
     struct h1_scan scan;
     struct h1_body body;
     char *gathered; /* pieces of the head, then of the body; in the arena */
@@ -109,3 +114,29 @@ extern const struct exchange_ops h1_exchange_ops;
 
 /* The request broke a rule: answers if that is still possible, lets the exchange go, and closes. */
 void h1_reject(struct h1_conn *h1, enum http_fault fault);
+
+/* What every answer begins with. */
+#define H1_RESPONSE_PREFIX "HTTP/1.1 "
+
+struct h1_response {
+    int status;
+    enum h1_framing framing;
+    uint64_t length;
+    const struct http_field *fields;
+    size_t n_fields;
+    struct str date;
+    bool close;       /* says that this is the connection's last answer */
+    uint32_t alive_s; /* else: says that the connection stays open for so long; 0: does not say how long */
+};
+
+/* How many bytes h1_response_write() needs at most. */
+size_t h1_response_max_bytes(const struct h1_response *response);
+
+/* Returns how many it wrote. */
+size_t h1_response_write(const struct h1_response *response, char *out);
+
+/* Whether an answer with this status has a body at all (RFC 9112, 6.3). */
+bool h1_status_has_body(int status);
+
+/* "Not Found"; empty for a status that has no registered name. */
+struct str h1_reason(int status);

@@ -120,7 +120,7 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             hx->gathered_bytes = hx->gathered_capacity = 0;
             hx->ex.stable = true;
         }
-        fault = h1_head_parse(&head, &hx->parser, whole, whole_bytes, hx->ex.header, &hx->ex.arena);
+        fault = h1_head_parse(&head, &hx->llhttp, whole, whole_bytes, hx->ex.header, &hx->ex.arena);
     }
     if (fault != FAULT_NONE) {
         h1_reject(h1, fault);
@@ -185,7 +185,7 @@ static size_t read_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 {
     struct h1_exchange *hx = h1->hx;
     enum http_fault fault;
-    size_t used = h1_body_read(&hx->body, &hx->parser, h1_limits(h1), bytes, n, on_body_piece, h1, &fault);
+    size_t used = h1_body_read(&hx->body, &hx->llhttp, h1_limits(h1), bytes, n, on_body_piece, h1, &fault);
     if (fault != FAULT_NONE) {
         h1_reject(h1, fault);
     } else if (hx->body.done) {

@@ -8,6 +8,9 @@
 /* Head and body of an answer up to this size are written together. */
 #define COALESCE_BYTES ((size_t)8 * 1024)
 
+/* Status line, date, framing and connection fields, with the longest numbers. */
+#define FIXED_BYTES 192
+
 const size_t http1_exchange_bytes = sizeof(struct h1_exchange);
 
 static struct h1_exchange *hx_of(struct exchange *ex)
@@ -45,7 +48,125 @@ static void hx_released(struct exchange *ex)
     }
 }
 
-/* --- answers --- */
+/* --- the response head --- */
+
+struct str h1_reason(int status)
+{
+    static const struct {
+        int status;
+        const char *text;
+    } reasons[] = {
+        {100, "Continue"},
+        {200, "OK"},
+        {201, "Created"},
+        {202, "Accepted"},
+        {204, "No Content"},
+        {304, "Not Modified"},
+        {400, "Bad Request"},
+        {401, "Unauthorized"},
+        {403, "Forbidden"},
+        {404, "Not Found"},
+        {405, "Method Not Allowed"},
+        {406, "Not Acceptable"},
+        {408, "Request Timeout"},
+        {409, "Conflict"},
+        {412, "Precondition Failed"},
+        {413, "Content Too Large"},
+        {414, "URI Too Long"},
+        {415, "Unsupported Media Type"},
+        {417, "Expectation Failed"},
+        {429, "Too Many Requests"},
+        {431, "Request Header Fields Too Large"},
+        {500, "Internal Server Error"},
+        {501, "Not Implemented"},
+        {503, "Service Unavailable"},
+        {504, "Gateway Timeout"},
+        {505, "HTTP Version Not Supported"},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(reasons); i++) {
+        if (reasons[i].status == status) {
+            return str_of(reasons[i].text);
+        }
+    }
+    return STR("");
+}
+
+bool h1_status_has_body(int status)
+{
+    return status >= 200 && status != 204 && status != 304;
+}
+
+static char *put(char *out, struct str s)
+{
+    if (s.n > 0) {
+        memcpy(out, s.p, s.n);
+    }
+    return out + s.n;
+}
+
+size_t h1_response_max_bytes(const struct h1_response *response)
+{
+    size_t capacity = FIXED_BYTES;
+    for (size_t i = 0; i < response->n_fields; i++) {
+        capacity += response->fields[i].name.n + response->fields[i].value.n + 4;
+    }
+    return capacity;
+}
+
+static char *put_status(char *out, int status)
+{
+    if (status == 200) {
+        return put(out, STR(H1_RESPONSE_PREFIX "200 OK\r\n"));
+    }
+    assert(status >= 100 && status <= 999);
+    out = put(out, STR(H1_RESPONSE_PREFIX));
+    out += str_from_u64((uint64_t)status, out);
+    *out++ = ' ';
+    out = put(out, h1_reason(status));
+    return put(out, STR("\r\n"));
+}
+
+static char *put_framing(char *out, const struct h1_response *response)
+{
+    if (!h1_status_has_body(response->status) || response->framing == H1_BY_CLOSE) {
+        return out;
+    }
+    if (response->framing == H1_BY_CHUNKS) {
+        return put(out, STR("transfer-encoding: chunked\r\n"));
+    }
+    out = put(out, STR("content-length: "));
+    out += str_from_u64(response->length, out);
+    return put(out, STR("\r\n"));
+}
+
+size_t h1_response_write(const struct h1_response *response, char *out)
+{
+    char *at = put_status(out, response->status);
+    at = put(at, STR("date: "));
+    at = put(at, response->date);
+    at = put(at, STR("\r\n"));
+    for (size_t i = 0; i < response->n_fields; i++) {
+        at = put(at, response->fields[i].name);
+        at = put(at, STR(": "));
+        at = put(at, response->fields[i].value);
+        at = put(at, STR("\r\n"));
+    }
+    at = put_framing(at, response);
+    if (response->close) {
+        at = put(at, STR("connection: close\r\n"));
+    } else {
+        at = put(at, STR("connection: keep-alive\r\n"));
+        if (response->alive_s > 0) {
+            at = put(at, STR("keep-alive: timeout="));
+            at += str_from_u64(response->alive_s, at);
+            at = put(at, STR("\r\n"));
+        }
+    }
+    at = put(at, STR("\r\n"));
+    return (size_t)(at - out);
+}
+
+/* --- exchange operations --- */
 
 /* For how long the client may count on the connection: a little less than it is kept, so that no request crosses its
  * end on the way. */

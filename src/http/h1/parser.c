@@ -1,30 +1,217 @@
+/*
+ * Where we are stricter than llhttp 8 in its strict mode, because some other server or proxy reads each of
+ * these differently, and from such differences request smuggling is made (RFC 9112, 11.2):
+ *
+ *     several spaces in the request line; RTSP/1.1 and HTTP/0.9 request lines; a fragment in the target;
+ *     an empty field name; transfer codings before "chunked"
+ *
+ * (scan.c holds the rest: bare LF, folded lines.)
+ */
 #include "http/h1/parser.h"
 
-#include <assert.h>
-#include <llhttp.h>
+#include <string.h>
 
-static_assert(sizeof(llhttp_t) <= H1_LLHTTP_BYTES, "H1_LLHTTP_BYTES is too small for this llhttp");
+#define NAME_BYTES_MAX 24
+/* Each field that is added to a list copies the list. */
+#define JOINED_BYTES_MAX ((size_t)16 * 1024)
+
+/* Framing that a byte of content may cost: one-byte chunks take 5. More is extensions, which nobody here
+ * reads and which must not be a way to send without end. */
+#define OVERHEAD_PER_BYTE 8
 
 /* What one call of llhttp_execute() works on; llhttp_t.data points to it during the call. */
 struct h1_parse_context {
-    struct str target;
-    struct str name;
-    struct str value;
-    h1_on_field *on_field;
-    h1_on_piece *on_piece;
-    uint64_t *allowance; /* for chunks that have not begun */
-    void *user;
     enum http_fault fault; /* of a callback */
     bool head_done;
-    bool last_chunk;
     bool message_done;
-    bool coded;
+
+    /* --- the head --- */
+    struct str *header; /* NULL in trailers */
+    struct arena *arena;
+    struct str target;
+    struct str name; /* the current field */
+    struct str value;
+    struct str host;
+    struct str expect;
+    struct str coding;
+    size_t joined; /* bytes of the arena that lists have taken */
+
+    /* --- chunks --- */
+    struct h1_body *body;
+    const struct http_limits *limits;
+    h1_on_piece *on_piece;
+    void *user;
+    const char *counted_to; /* up to here everything is counted */
 };
 
-static llhttp_t *state_of(struct h1_llhttp *parser)
+/* --- scanning --- */
+
+bool h1_is_token_char(uint8_t c)
 {
-    return (llhttp_t *)(void *)parser->state;
+    static const bool token[256] = {
+        ['0' ... '9'] = true, ['A' ... 'Z'] = true, ['a' ... 'z'] = true, ['!'] = true,  ['#'] = true,
+        ['$'] = true,         ['%'] = true,         ['&'] = true,         ['\''] = true, ['*'] = true,
+        ['+'] = true,         ['-'] = true,         ['.'] = true,         ['^'] = true,  ['_'] = true,
+        ['`'] = true,         ['|'] = true,         ['~'] = true,
+    };
+    return token[c];
 }
+
+/* Bytes that the current line may still have. */
+static size_t line_capacity(const struct h1_scan *scan, const struct http_limits *limits)
+{
+    size_t limit = limits->request_line_bytes;
+    size_t used = scan->line_bytes;
+    if (scan->line > 0) {
+        limit = limits->header_bytes;
+        used += scan->field_bytes + 2;
+    }
+    return limit > used ? limit - used : 0;
+}
+
+static enum http_fault line_begin(const struct h1_scan *scan, uint8_t first)
+{
+    if (first == '\r') {
+        return FAULT_NONE;
+    }
+    if (first == '\n') {
+        return FAULT_LONE_LF;
+    }
+    if (scan->line == 0) {
+        return h1_is_token_char(first) ? FAULT_NONE : FAULT_NOT_HTTP;
+    }
+    return first == ' ' || first == '\t' ? FAULT_FOLDED : FAULT_NONE;
+}
+
+/* CRLF was seen. */
+static enum http_fault line_end(struct h1_scan *scan, const struct http_limits *limits)
+{
+    scan->cr = false;
+    if (scan->line_bytes == 0) {
+        if (scan->line > 0) {
+            scan->done = true;
+        } else if (++scan->empty_lines > H1_EMPTY_LINES_MAX) {
+            return FAULT_EMPTY_LINES;
+        }
+        return FAULT_NONE;
+    }
+    if (scan->line > 0) {
+        scan->field_bytes += scan->line_bytes + 2;
+        if (scan->line > limits->header_count) {
+            return FAULT_TOO_MANY_FIELDS;
+        }
+    }
+    scan->line++;
+    scan->line_bytes = 0;
+    return FAULT_NONE;
+}
+
+/* Takes bytes of a line up to its CR, or up to the first that is wrong. */
+static size_t line_text(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes,
+                        size_t n, enum http_fault *fault)
+{
+    /* One byte more than fits is looked at, so that the first thing wrong is what is told. */
+    size_t capacity = line_capacity(scan, limits);
+    size_t span = n <= capacity ? n : capacity + 1;
+    const uint8_t *cr = memchr(bytes, '\r', span);
+    size_t text = cr != NULL ? (size_t)(cr - bytes) : span;
+    const uint8_t *lf = memchr(bytes, '\n', text);
+    if (lf != NULL) {
+        *fault = FAULT_LONE_LF;
+        return (size_t)(lf - bytes);
+    }
+    if (text > capacity) {
+        *fault = scan->line == 0 ? FAULT_LINE_TOO_LONG : FAULT_FIELDS_TOO_LARGE;
+        return capacity;
+    }
+    scan->line_bytes += (uint32_t)text;
+    scan->cr = cr != NULL;
+    return text + scan->cr;
+}
+
+size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes, size_t n,
+               enum http_fault *fault)
+{
+    size_t at = 0;
+    *fault = FAULT_NONE;
+    while (at < n && !scan->done && *fault == FAULT_NONE) {
+        if (scan->cr) {
+            if (bytes[at] != '\n') {
+                *fault = FAULT_LONE_CR;
+                break;
+            }
+            *fault = line_end(scan, limits);
+            at++;
+            continue;
+        }
+        if (scan->line_bytes == 0) {
+            *fault = line_begin(scan, bytes[at]);
+        }
+        if (*fault == FAULT_NONE) {
+            at += line_text(scan, limits, bytes + at, n - at, fault);
+        }
+    }
+    return at;
+}
+
+/* --- header fields --- */
+
+/* RFC 9110, 5.3: fields of one name are one list. */
+static enum http_fault join(struct h1_parse_context *context, struct str *list, struct str value)
+{
+    if (list->p == NULL) {
+        *list = value;
+        return FAULT_NONE;
+    }
+    context->joined += list->n + 2 + value.n;
+    if (context->joined > JOINED_BYTES_MAX) {
+        return FAULT_LISTS_TOO_LARGE;
+    }
+    char *joined = arena_alloc(context->arena, list->n + 2 + value.n);
+    memcpy(joined, list->p, list->n);
+    joined[list->n] = ',';
+    joined[list->n + 1] = ' ';
+    if (value.n > 0) {
+        memcpy(joined + list->n + 2, value.p, value.n);
+    }
+    *list = str_from(joined, list->n + 2 + value.n);
+    return FAULT_NONE;
+}
+
+static enum http_fault store_field(struct h1_parse_context *context, struct str name, struct str value)
+{
+    if (name.n == 0) {
+        return FAULT_BAD_FIELD;
+    }
+    if (value.p == NULL) {
+        value.p = ""; /* p NULL says: not there */
+    }
+    if (name.n > NAME_BYTES_MAX) {
+        return FAULT_NONE;
+    }
+    /* Names are tokens: among their characters, setting this bit makes the letters lower-case and nothing
+     * else one of our names'. */
+    char lower[NAME_BYTES_MAX];
+    for (size_t i = 0; i < name.n; i++) {
+        lower[i] = (char)(name.p[i] | 0x20);
+    }
+    struct str lower_name = str_from(lower, name.n);
+    enum http_header id = http_header_find(lower_name);
+    if (id != HTTP_HEADERS) {
+        return join(context, &context->header[id], value);
+    } else if (str_eq(lower_name, STR("host"))) {
+        bool duplicate = context->host.p != NULL;
+        context->host = value;
+        return duplicate ? FAULT_TWO_HOSTS : FAULT_NONE;
+    } else if (str_eq(lower_name, STR("expect"))) {
+        return join(context, &context->expect, value);
+    } else if (str_eq(lower_name, STR("transfer-encoding"))) {
+        return join(context, &context->coding, value);
+    }
+    return FAULT_NONE;
+}
+
+/* --- llhttp's callbacks --- */
 
 /* All pieces of a slice come out of one buffer, side by side. */
 static void extend_slice(struct str *s, const char *at, size_t n)
@@ -71,10 +258,10 @@ static int on_header_value_complete(llhttp_t *llhttp)
     while (value.n > 0 && (value.p[value.n - 1] == ' ' || value.p[value.n - 1] == '\t')) {
         value.n--;
     }
-    if (context->on_field == NULL) {
+    if (context->header == NULL) {
         return HPE_OK;
     }
-    context->fault = context->on_field(context->user, name, value);
+    context->fault = store_field(context, name, value);
     return context->fault == FAULT_NONE ? HPE_OK : -1;
 }
 
@@ -85,21 +272,37 @@ static int on_headers_complete(llhttp_t *llhttp)
     return HPE_PAUSED;
 }
 
+/* Counts framing up to `at`. */
+static enum http_fault count_overhead(struct h1_parse_context *context, const char *at)
+{
+    struct h1_body *body = context->body;
+    body->overhead += (size_t)(at - context->counted_to);
+    context->counted_to = at;
+    uint64_t limit = context->limits->header_bytes + OVERHEAD_PER_BYTE * body->content;
+    return body->overhead > limit ? FAULT_CHUNK_OVERHEAD : FAULT_NONE;
+}
+
 static int on_body(llhttp_t *llhttp, const char *at, size_t n)
 {
     struct h1_parse_context *context = llhttp->data;
+    enum http_fault fault = count_overhead(context, at);
+    if (fault != FAULT_NONE) {
+        return stop(context, fault);
+    }
+    context->body->content += n;
+    context->counted_to = at + n;
     return stop(context, context->on_piece(context->user, str_from(at, n)));
 }
 
 static int on_chunk_header(llhttp_t *llhttp)
 {
     struct h1_parse_context *context = llhttp->data;
-    if (llhttp->content_length > *context->allowance) {
+    if (llhttp->content_length > context->body->allowance) {
         return stop(context, FAULT_BODY_TOO_LARGE);
     }
-    *context->allowance -= llhttp->content_length;
-    context->last_chunk = llhttp->content_length == 0;
-    return context->last_chunk ? HPE_PAUSED : HPE_OK;
+    context->body->allowance -= llhttp->content_length;
+    context->body->in_trailers = llhttp->content_length == 0;
+    return context->body->in_trailers ? HPE_PAUSED : HPE_OK;
 }
 
 static int on_message_complete(llhttp_t *llhttp)
@@ -129,6 +332,98 @@ static enum llhttp_errno execute(llhttp_t *llhttp, struct h1_parse_context *cont
     return result;
 }
 
+/* --- target and host --- */
+
+/* RFC 3986, 3.2.2: unreserved, percent-encoded, sub-delims. */
+static const bool reg_name_char[256] = {
+    ['0' ... '9'] = true, ['A' ... 'Z'] = true, ['a' ... 'z'] = true, ['-'] = true, ['.'] = true,
+    ['_'] = true,         ['~'] = true,         ['%'] = true,         ['!'] = true, ['$'] = true,
+    ['&'] = true,         ['\''] = true,        ['('] = true,         [')'] = true, ['*'] = true,
+    ['+'] = true,         [','] = true,         [';'] = true,         ['='] = true,
+};
+
+/* uri-host [ ":" port ] (RFC 9110, 7.2; RFC 3986, 3.2.2); empty is allowed. */
+static bool is_host(struct str host)
+{
+    size_t at = 0;
+    if (host.n > 0 && host.p[0] == '[') {
+        for (at = 1; at < host.n && host.p[at] != ']'; at++) {
+            char c = host.p[at];
+            if (c != ':' && c != '.' && !(c >= '0' && c <= '9') &&
+                !((c | 0x20) >= 'a' && (c | 0x20) <= 'f')) {
+                return false;
+            }
+        }
+        if (at == host.n) {
+            return false;
+        }
+        at++;
+    } else {
+        for (; at < host.n && host.p[at] != ':'; at++) {
+            if (!reg_name_char[(uint8_t)host.p[at]]) {
+                return false;
+            }
+        }
+    }
+    if (at == host.n) {
+        return true;
+    }
+    if (host.p[at] != ':') {
+        return false;
+    }
+    for (at++; at < host.n; at++) {
+        if (host.p[at] < '0' || host.p[at] > '9') {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* RFC 9112, 3.2: origin-form, absolute-form, asterisk-form. (authority-form belongs to CONNECT.) */
+static bool split_target(struct h1_head *head, struct str target)
+{
+    if (memchr(target.p, '#', target.n) != NULL) {
+        return false;
+    }
+    if (str_eq(target, STR("*"))) {
+        head->path = target;
+        return head->method == HTTP_METHOD_OPTIONS;
+    }
+    if (target.p[0] != '/') {
+        size_t scheme = 0;
+        if (target.n > 7 && str_eq_nocase(str_from(target.p, 7), STR("http://"))) {
+            scheme = 7;
+        } else if (target.n > 8 && str_eq_nocase(str_from(target.p, 8), STR("https://"))) {
+            scheme = 8;
+        }
+        struct str rest = str_from(target.p + scheme, target.n - scheme);
+        size_t n = 0;
+        while (n < rest.n && rest.p[n] != '/' && rest.p[n] != '?') {
+            n++;
+        }
+        head->host = str_from(rest.p, n);
+        /* An empty host and user information are to be refused (RFC 9110, 4.2.1, 4.2.4); '@' is none of a
+         * host's characters. */
+        if (scheme == 0 || n == 0 || !is_host(head->host)) {
+            return false;
+        }
+        target = str_from(rest.p + n, rest.n - n);
+    }
+    const char *query_mark = target.n > 0 ? memchr(target.p, '?', target.n) : NULL;
+    head->path = target;
+    if (query_mark != NULL) {
+        head->path.n = (size_t)(query_mark - target.p);
+        head->query = str_from(query_mark + 1, target.n - head->path.n - 1);
+    }
+    if (head->path.n == 0) {
+        /* RFC 9112, 3.2.4: OPTIONS of an absolute-form without path and query is of the server as such. */
+        head->path = head->method == HTTP_METHOD_OPTIONS && query_mark == NULL ? STR("*") : STR("/");
+    }
+    return true;
+}
+
+/* --- the head --- */
+
 static enum http_fault head_fault(const struct h1_parse_context *context, const llhttp_t *llhttp,
                                   enum llhttp_errno result)
 {
@@ -153,58 +448,176 @@ static enum http_fault head_fault(const struct h1_parse_context *context, const 
     }
 }
 
-enum http_fault h1_llhttp_head(struct h1_llhttp *parser, const char *bytes, size_t n, size_t method_bytes,
-                               struct h1_llhttp_head *head, h1_on_field *on_field, void *user)
+/* The method, if the line begins with one and a single space. */
+static struct str method_of(struct str line)
 {
-    llhttp_t *llhttp = state_of(parser);
-    struct h1_parse_context context = {.on_field = on_field, .user = user};
+    size_t n = 0;
+    while (n < line.n && h1_is_token_char((uint8_t)line.p[n])) {
+        n++;
+    }
+    bool well_formed = n > 0 && n + 1 < line.n && line.p[n] == ' ' && line.p[n + 1] != ' ';
+    return str_from(line.p, well_formed ? n : 0);
+}
+
+/* llhttp also takes "RTSP/1.1", several spaces, and no version at all. */
+static enum http_fault check_version(const llhttp_t *llhttp, struct str target, const char *end)
+{
+    const char *at = target.p + target.n;
+    if (end - at < 9 || memcmp(at, " HTTP/", 6) != 0) {
+        return FAULT_BAD_LINE;
+    }
+    return llhttp->http_major == 1 && llhttp->http_minor <= 1 ? FAULT_NONE : FAULT_BAD_VERSION;
+}
+
+/* RFC 9112, 6.1 and 6.3 */
+static enum http_fault check_coding(const llhttp_t *llhttp, struct str coding)
+{
+    if ((llhttp->flags & F_TRANSFER_ENCODING) == 0) {
+        return FAULT_NONE;
+    }
+    if (llhttp->http_minor == 0) {
+        return FAULT_BAD_CODING;
+    }
+    if (!str_eq_nocase(coding, STR("chunked"))) {
+        return FAULT_UNKNOWN_CODING;
+    }
+    return (llhttp->flags & F_CHUNKED) != 0 ? FAULT_NONE : FAULT_BAD_CODING;
+}
+
+enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint8_t *bytes, size_t n,
+                              struct str header[HTTP_HEADERS], struct arena *arena)
+{
+    struct str text = str_from(bytes, n);
+    while (text.n > 0 && text.p[0] == '\r') { /* empty lines, which h1_scan() has counted */
+        text = str_from(text.p + 2, text.n - 2);
+    }
+    struct str method = method_of(text);
+    if (method.n == 0) {
+        return FAULT_BAD_LINE;
+    }
+    if (str_eq(method, STR("CONNECT"))) {
+        return FAULT_CONNECT;
+    }
+    *head = (struct h1_head){.method = http_method_find(method)};
+
+    struct h1_parse_context context = {.header = header, .arena = arena};
     llhttp_init(llhttp, HTTP_REQUEST, &settings);
     enum llhttp_errno result = HPE_OK;
-    if (method_bytes > 0) {
+    if (head->method == HTTP_METHOD_OTHER) {
+        /* llhttp rejects methods that it does not know, so give it a known one instead. */
         result = execute(llhttp, &context, "PUT", 3);
+        text = str_from(text.p + method.n, text.n - method.n);
     }
     if (result == HPE_OK) {
-        result = execute(llhttp, &context, bytes + method_bytes, n - method_bytes);
+        result = execute(llhttp, &context, text.p, text.n);
     }
     if (!context.head_done) {
         return head_fault(&context, llhttp, result);
     }
-    head->target = context.target;
-    head->length = llhttp->content_length;
-    head->major = llhttp->http_major;
-    head->minor = llhttp->http_minor;
-    head->keep_alive = llhttp_should_keep_alive(llhttp) != 0;
-    head->coded = (llhttp->flags & F_TRANSFER_ENCODING) != 0;
-    head->chunked = (llhttp->flags & F_CHUNKED) != 0;
     llhttp_resume(llhttp);
+
+    enum http_fault fault = check_version(llhttp, context.target, text.p + text.n);
+    if (fault == FAULT_NONE && !split_target(head, context.target)) {
+        fault = FAULT_BAD_TARGET;
+    }
+    if (fault == FAULT_NONE) {
+        fault = check_coding(llhttp, context.coding);
+    }
+    if (fault == FAULT_NONE && context.host.p == NULL && llhttp->http_minor == 1) {
+        fault = FAULT_NO_HOST;
+    }
+    if (fault == FAULT_NONE && !is_host(context.host)) {
+        fault = FAULT_BAD_HOST;
+    }
+    if (fault != FAULT_NONE) {
+        return fault;
+    }
+    if (head->host.p == NULL) { /* RFC 9112, 3.2.2: a host in the target overrides the field */
+        head->host = context.host;
+    }
+    head->expect = llhttp->http_minor == 1 ? context.expect : (struct str){NULL, 0};
+    head->length = llhttp->content_length;
+    head->chunked = (llhttp->flags & F_CHUNKED) != 0;
+    head->keep_alive = llhttp_should_keep_alive(llhttp) != 0;
+    head->minor = llhttp->http_minor;
     return FAULT_NONE;
 }
 
-size_t h1_llhttp_chunks(struct h1_llhttp *parser, const char *bytes, size_t n, uint64_t *capacity,
-                        h1_on_piece *on_piece, void *user, bool *last, enum http_fault *fault)
+/* --- the body --- */
+
+void h1_body_init(struct h1_body *body, const struct h1_head *head)
 {
-    llhttp_t *llhttp = state_of(parser);
-    struct h1_parse_context context = {.on_piece = on_piece, .allowance = capacity, .user = user};
-    enum llhttp_errno result = execute(llhttp, &context, bytes, n);
-    *last = context.last_chunk && result == HPE_PAUSED;
-    *fault = FAULT_NONE;
-    if (result == HPE_OK) {
-        return n;
+    *body = (struct h1_body){
+        .remaining = head->length,
+        .allowance = UINT64_MAX,
+        .chunked = head->chunked,
+        .done = !head->chunked && head->length == 0,
+        .scan = H1_SCAN_TRAILERS,
+    };
+}
+
+static size_t read_fixed_length(struct h1_body *body, const uint8_t *bytes, size_t n, h1_on_piece *on_piece,
+                                void *user, enum http_fault *fault)
+{
+    size_t take = n < body->remaining ? n : (size_t)body->remaining;
+    body->remaining -= take;
+    body->done = body->remaining == 0;
+    *fault = on_piece(user, str_from(bytes, take));
+    return take;
+}
+
+static size_t read_chunks(struct h1_body *body, llhttp_t *llhttp, const struct http_limits *limits,
+                          const uint8_t *bytes, size_t n, h1_on_piece *on_piece, void *user,
+                          enum http_fault *fault)
+{
+    const char *text = (const char *)bytes;
+    struct h1_parse_context context = {
+        .body = body, .limits = limits, .on_piece = on_piece, .user = user, .counted_to = text};
+    size_t used = n;
+    if (execute(llhttp, &context, text, n) != HPE_OK) {
+        used = (size_t)(llhttp_get_error_pos(llhttp) - text);
+        if (body->in_trailers) {
+            llhttp_resume(llhttp);
+        } else {
+            *fault = context.fault != FAULT_NONE ? context.fault : FAULT_BAD_CHUNK;
+        }
     }
-    size_t used = (size_t)(llhttp_get_error_pos(llhttp) - bytes);
-    if (*last) {
-        llhttp_resume(llhttp);
-    } else {
-        *fault = context.fault != FAULT_NONE ? context.fault : FAULT_BAD_CHUNK;
+    /* Not after a fault of a piece: the position is before it then. */
+    if (text + used >= context.counted_to && count_overhead(&context, text + used) != FAULT_NONE) {
+        *fault = FAULT_CHUNK_OVERHEAD;
     }
     return used;
 }
 
-enum http_fault h1_llhttp_trailers(struct h1_llhttp *parser, const char *bytes, size_t n, bool *end)
+static size_t read_trailers(struct h1_body *body, llhttp_t *llhttp, const struct http_limits *limits,
+                            const uint8_t *bytes, size_t n, enum http_fault *fault)
 {
-    llhttp_t *llhttp = state_of(parser);
-    struct h1_parse_context context = {.user = NULL};
-    enum llhttp_errno result = execute(llhttp, &context, bytes, n);
-    *end = context.message_done;
-    return result == HPE_OK || context.message_done ? FAULT_NONE : FAULT_BAD_FIELD;
+    size_t used = h1_scan(&body->scan, limits, bytes, n, fault);
+    struct h1_parse_context context = {.header = NULL};
+    enum llhttp_errno result = execute(llhttp, &context, (const char *)bytes, used);
+    body->done = context.message_done;
+    if (result != HPE_OK && !body->done) {
+        *fault = FAULT_BAD_FIELD;
+    } else if (*fault == FAULT_NONE && body->done != body->scan.done) {
+        *fault = FAULT_BAD_CHUNK;
+    }
+    return used;
+}
+
+size_t h1_body_read(struct h1_body *body, llhttp_t *llhttp, const struct http_limits *limits,
+                    const uint8_t *bytes, size_t n, h1_on_piece *on_piece, void *user, enum http_fault *fault)
+{
+    size_t used = 0;
+    *fault = FAULT_NONE;
+    while (used < n && !body->done && *fault == FAULT_NONE) {
+        const uint8_t *at = bytes + used;
+        if (!body->chunked) {
+            used += read_fixed_length(body, at, n - used, on_piece, user, fault);
+        } else if (!body->in_trailers) {
+            used += read_chunks(body, llhttp, limits, at, n - used, on_piece, user, fault);
+        } else {
+            used += read_trailers(body, llhttp, limits, at, n - used, fault);
+        }
+    }
+    return used;
 }

@@ -5,7 +5,6 @@ foreach path : [
   'h1/test_body',
   'test_fault',
   'h1/test_head',
-  'h1/test_parser',
   'h1/test_response',
   'h1/test_scan',
   'test_exchange',

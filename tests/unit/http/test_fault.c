@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "http/fault.h"
-#include "http/h1/response.h"
+#include "http/h1/h1.h"
 #include "http/server.h"
 
 static const struct http_limits longest = {

@@ -7,11 +7,11 @@
 #include <string.h>
 
 #include "base/buf.h"
-#include "http/h1/body.h"
+#include "http/h1/parser.h"
 
 static struct {
     struct h1_body body;
-    struct h1_llhttp parser;
+    llhttp_t parser;
     struct buf content;
     enum http_fault piece_fault; /* what on_piece returns */
 } t;
@@ -155,6 +155,24 @@ static void a_size_of_zeros_without_end_is_a_fault(void **state)
     assert_int_equal(fault, FAULT_CHUNK_OVERHEAD);
 }
 
+/* Detects a version of llhttp that is more lenient than we assume. */
+static void a_chunk_that_is_not_strict_is_a_fault_at_its_place(void **state)
+{
+    static const struct {
+        const char *chunks;
+        size_t used;
+    } rows[] = {{"2\nhi\r\n", 1}, {"2\r\nhi\n", 5}, {"g\r\n", 0}, {"2\r\nhi!\r\n", 5}};
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        enum http_fault fault;
+        begin_chunks();
+        size_t used = take(str_of(rows[i].chunks), &fault);
+        assert_int_equal(fault, FAULT_BAD_CHUNK);
+        assert_false(t.body.in_trailers);
+        assert_in_range(used, rows[i].used, rows[i].used + 1); /* llhttp 9 consumes a bare LF */
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -165,6 +183,7 @@ int main(void)
         cmocka_unit_test_teardown(a_chunk_that_is_too_large_is_refused_before_it_comes, teardown),
         cmocka_unit_test_teardown(extensions_without_end_are_a_fault_even_of_one_chunk, teardown),
         cmocka_unit_test_teardown(a_size_of_zeros_without_end_is_a_fault, teardown),
+        cmocka_unit_test_teardown(a_chunk_that_is_not_strict_is_a_fault_at_its_place, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -7,12 +7,12 @@
 
 #include <string.h>
 
-#include "http/h1/head.h"
+#include "http/h1/parser.h"
 
 struct parsed {
     enum http_fault fault;
     struct h1_head head;
-    struct h1_llhttp parser;
+    llhttp_t parser;
     struct str header[HTTP_HEADERS];
     struct arena arena;
 };
@@ -117,6 +117,48 @@ static void a_method_that_llhttp_does_not_know_is_parsed_all_the_same(void **sta
     assert_int_equal(parsed.head.length, 3);
 }
 
+static void values_come_without_the_space_around_them(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("GET /p HTTP/1.1\r\nHost: a\r\nAccept:  b c \t\r\nContent-Length: 3 \r\n\r\n"),
+                     FAULT_NONE);
+    assert_true(str_eq(parsed.header[HTTP_ACCEPT], STR("b c")));
+    assert_int_equal(parsed.head.length, 3);
+}
+
+static void a_fault_of_a_field_ends_the_parse(void **state)
+{
+    (void)state;
+    assert_int_equal(parse("GET / HTTP/1.1\r\nHost: a\r\nHost: b\r\nAccept: c\r\n\r\n"), FAULT_TWO_HOSTS);
+    assert_null(parsed.header[HTTP_ACCEPT].p);
+}
+
+/* Detects a version of llhttp that is more lenient than we assume. */
+static void faults_are_told_apart(void **state)
+{
+    static const struct {
+        const char *text;
+        enum http_fault fault;
+    } rows[] = {
+        {"GET / HTTP/3.0\r\n\r\n", FAULT_BAD_VERSION},
+        {"GET / HTPP/1.1\r\n\r\n", FAULT_BAD_LINE},
+        {"GET /\x01 HTTP/1.1\r\n\r\n", FAULT_BAD_TARGET},
+        {"GET /\x80 HTTP/1.1\r\n\r\n", FAULT_BAD_TARGET},
+        {"GET / HTTP/1.1\r\nA : b\r\n\r\n", FAULT_BAD_FIELD},
+        {"GET / HTTP/1.1\r\nA: \x02\r\n\r\n", FAULT_BAD_FIELD},
+        {"GET / HTTP/1.1\r\nA: b\rC: d\r\n\r\n", FAULT_BAD_FIELD},
+        {"GET / HTTP/1.1\r\nContent-Length: x\r\n\r\n", FAULT_BAD_LENGTH},
+        {"GET / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 1\r\n\r\n", FAULT_BAD_LENGTH},
+        {"GET / HTTP/1.1\r\nContent-Length: 1\r\nTransfer-Encoding: chunked\r\n\r\n",
+         FAULT_LENGTH_AND_CODING},
+        {"GET / HTTP/1.1\r\nTransfer-Encoding: chunked, x\r\n\r\n", FAULT_BAD_CODING},
+    };
+    (void)state;
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(parse(rows[i].text), rows[i].fault);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -127,6 +169,9 @@ int main(void)
         cmocka_unit_test_teardown(persistence_follows_version_and_connection_field, teardown),
         cmocka_unit_test_teardown(expectations_of_http_1_0_are_ignored, teardown),
         cmocka_unit_test_teardown(a_method_that_llhttp_does_not_know_is_parsed_all_the_same, teardown),
+        cmocka_unit_test_teardown(values_come_without_the_space_around_them, teardown),
+        cmocka_unit_test_teardown(a_fault_of_a_field_ends_the_parse, teardown),
+        cmocka_unit_test_teardown(faults_are_told_apart, teardown),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "http/h1/response.h"
+#include "http/h1/h1.h"
 
 /* The longest there is: the date of RFC 9110 has 29 characters. */
 #define DATE "Thu, 01 Jan 2026 00:00:00 GMT"

@@ -6,7 +6,7 @@
 
 #include <string.h>
 
-#include "http/h1/scan.h"
+#include "http/h1/parser.h"
 
 static const struct http_limits limits = {.request_line_bytes = 10, .header_bytes = 12, .header_count = 2};
 
