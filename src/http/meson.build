@@ -23,7 +23,6 @@ http_lib = static_library(
     'grpc/grpc.c',
     'grpc/gzip.c',
     'grpc/message.c',
-    'grpc/response.c',
     'fault.c',
     'h1/h1.c',
     'h1/input.c',

@@ -19,7 +19,6 @@
 #include "net/loop_private.h"
 #include "net/output.h"
 #include "net/read_fairness.h"
-#include "net/tasks.h"
 
 /*
  * At most this many timers fire before sockets are polled again, so that a burst of expirations does not

@@ -9,7 +9,6 @@
 
 struct chunk_pool;
 struct read_fairness;
-struct tasks;
 
 struct chunk_pool *loop_chunks(struct loop *loop);
 
@@ -48,5 +47,29 @@ void loop_defer(struct loop *loop, struct loop_task *task);
 
 /* Returns true if tasks queued by loop_defer() are waiting. */
 bool loop_has_deferred_tasks(struct loop *loop);
+
+/* --- the queues behind loop_at_start(), loop_at_end() and loop_defer(), in tasks.c --- */
+
+struct task_list {
+    struct loop_task *head;
+    struct loop_task *tail;
+};
+
+struct tasks {
+    struct task_list starts;
+    struct task_list stages[LOOP_STAGES];
+    /* Tasks that queued themselves while running. They run in the next iteration. */
+    struct task_list requeued[LOOP_STAGES];
+    struct task_list deferred;
+    const struct loop_task *current;
+    uint64_t queued; /* The total number of tasks ever queued. */
+    uint64_t ran;
+};
+
+void tasks_run_starts(struct tasks *tasks, struct loop *loop);
+void tasks_run_stages(struct tasks *tasks, struct loop *loop);
+
+/* Returns true if any task is queued, in which case the loop must not sleep. */
+bool tasks_are_pending(const struct tasks *tasks);
 
 struct tasks *loop_tasks(struct loop *loop);

@@ -13,7 +13,6 @@ net_lib = static_library(
     'tasks.c',
     'tls/handshake.c',
     'tls/context.c',
-    'tls/diagnose.c',
     'tls/identity.c',
     'tls/names.c',
     'tls/tls.c',

@@ -1,5 +1,4 @@
-#include "net/tasks.h"
-
+/* The loop's task queues: loop_at_start(), loop_at_end() and loop_defer(). */
 #include "net/loop_private.h"
 
 static void push(struct tasks *tasks, struct task_list *list, struct loop_task *task)

@@ -1,7 +1,3 @@
-/*
- * The request side of gRPC: method lookup, request headers and incoming messages. response.c has the response
- * side.
- */
 #include "http/grpc/grpc.h"
 
 #include <assert.h>
@@ -10,8 +6,163 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "http/conn.h"
-#include "http/grpc/call.h"
 #include "http/grpc/gzip.h"
+#include "http/grpc/message.h"
+
+/* exchange.user points to this struct. */
+struct grpc_state {
+    struct grpc_call call; /* The part that the service sees. Must be the first member. */
+    struct grpc_reader reader;
+    struct str message;  /* Unary input: the request message, once `has_message` is set. */
+    uint32_t unconsumed; /* Unary input: bytes to return to the flow-control windows after on_call. */
+    /* Streaming input: unacknowledged bytes that decompression added; see adjust_flow_control(). */
+    uint32_t inflated_excess;
+    char *inflated; /* The current message after decompression, on the heap, or NULL. */
+    bool has_message;
+    bool compressed;
+    bool gzip;                /* The request has grpc-encoding: gzip. */
+    bool advertise_encodings; /* Include grpc-accept-encoding in the response headers. */
+    bool in_callback;         /* The service is processing a message, so its buffer must not be freed yet. */
+};
+
+/*
+ * Limits the status message. Percent-encoding can triple its size, and some clients accept only 8 KiB of
+ * headers.
+ */
+#define STATUS_TEXT_BYTES_MAX 1024
+#define TRAILERS_MAX          4
+
+static inline struct grpc_state *state_of(struct grpc_call *call)
+{
+    return CONTAINER_OF(call, struct grpc_state, call);
+}
+
+/* --- ending a call --- */
+
+/* Marks the call as ended, stops its timer and frees its input buffers. */
+static void grpc_call_end(struct grpc_state *state)
+{
+    state->call.ended = true;
+    loop_timer_stop(state->call.ex->loop, &state->call.timer);
+    if (!state->in_callback) {
+        grpc_reader_fini(&state->reader);
+        mem_free(state->inflated);
+        state->inflated = NULL;
+    }
+}
+
+/* Calls the service's on_cancel, at most once per call. */
+static void grpc_call_notify_cancel(struct grpc_state *state)
+{
+    struct grpc_call *call = &state->call;
+    void (*on_cancel)(struct grpc_call * call) = call->on_cancel;
+    call->on_cancel = NULL;
+    if (on_cancel != NULL) {
+        on_cancel(call);
+    }
+}
+
+static void on_timer(struct loop *loop, struct loop_timer *timer)
+{
+    struct grpc_call *call = CONTAINER_OF(timer, struct grpc_call, timer);
+    bool deadline = !mono_before(loop_now(loop), call->deadline);
+    grpc_finish(call, GRPC_DEADLINE_EXCEEDED,
+                deadline ? STR("deadline exceeded") : STR("timed out waiting for the request message"));
+    grpc_call_notify_cancel(state_of(call));
+}
+
+/* Starts or reschedules the call's timer. MONO_NEVER stops it. */
+static void grpc_call_set_timer(struct grpc_state *state, struct mono at)
+{
+    struct grpc_call *call = &state->call;
+    call->timer.fire = on_timer;
+    if (at.us == MONO_NEVER.us) {
+        loop_timer_stop(call->ex->loop, &call->timer);
+    } else {
+        loop_timer_start(call->ex->loop, &call->timer, at);
+    }
+}
+
+/* --- responses --- */
+
+static const struct http_field type_field = {STR_INIT("content-type"), STR_INIT("application/grpc")};
+static const struct http_field encodings_field = {STR_INIT("grpc-accept-encoding"),
+                                                  STR_INIT("identity,gzip")};
+
+static void send_headers(struct grpc_state *state)
+{
+    const struct http_field fields[] = {type_field, encodings_field};
+    exchange_start(state->call.ex, 200, fields, state->advertise_encodings ? 2 : 1);
+}
+
+static size_t send_message(struct grpc_call *call, struct str message)
+{
+    uint8_t prefix[GRPC_PREFIX_BYTES];
+    grpc_prefix(prefix, false, message.n);
+    (void)exchange_write(call->ex, str_from(prefix, sizeof prefix));
+    return exchange_write(call->ex, message);
+}
+
+void grpc_answer(struct grpc_call *call, struct str message)
+{
+    if (call->ended) {
+        return;
+    }
+    assert(!call->ex->started);
+    static const struct http_field ok = {STR_INIT("grpc-status"), STR_INIT("0")};
+    send_headers(state_of(call));
+    send_message(call, message);
+    grpc_call_end(state_of(call));
+    exchange_finish(call->ex, &ok, 1);
+}
+
+size_t grpc_send(struct grpc_call *call, struct str message)
+{
+    if (call->ended) {
+        return 0;
+    }
+    if (!call->ex->started) {
+        send_headers(state_of(call));
+    }
+    return send_message(call, message);
+}
+
+void grpc_finish(struct grpc_call *call, enum grpc_status status, struct str message)
+{
+    if (call->ended) {
+        return;
+    }
+    struct exchange *ex = call->ex;
+    struct http_field fields[TRAILERS_MAX];
+    size_t n = 0;
+    if (!ex->started) {
+        fields[n++] = type_field;
+        if (state_of(call)->advertise_encodings) {
+            fields[n++] = encodings_field;
+        }
+    }
+    char digits[20];
+    assert(status >= GRPC_OK && status <= GRPC_UNAUTHENTICATED);
+    fields[n++] =
+        (struct http_field){STR("grpc-status"), str_from(digits, str_from_u64((uint64_t)status, digits))};
+    if (message.n > 0) {
+        struct str text = grpc_truncate(message, STATUS_TEXT_BYTES_MAX);
+        char *encoded = arena_alloc(&ex->arena, 3 * text.n);
+        fields[n++] =
+            (struct http_field){STR("grpc-message"), str_from(encoded, grpc_percent_encode(text, encoded))};
+    }
+    assert(n <= TRAILERS_MAX);
+    grpc_call_end(state_of(call));
+    exchange_finish(ex, fields, n);
+}
+
+void grpc_consumed(struct grpc_call *call, size_t message_bytes)
+{
+    struct grpc_state *state = state_of(call);
+    size_t excess = message_bytes < state->inflated_excess ? message_bytes : state->inflated_excess;
+    state->inflated_excess -= (uint32_t)excess;
+    exchange_consumed(call->ex, message_bytes - excess);
+}
 
 /* --- the method table --- */
 

@@ -1,8 +1,10 @@
 /* Creates TLS contexts: loads certificates, keys and CAs, and configures verification and ALPN. */
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
@@ -58,6 +60,76 @@ static enum err setup_failed(struct error *error, const char *action)
                                : error_set(error, EA_CONFIG, "cannot %s: %s", action, cause);
 }
 
+enum tls_file { TLS_FILE_CERTIFICATE, TLS_FILE_KEY, TLS_FILE_CA };
+
+#define HEAD_BYTES   16384
+#define DER_SEQUENCE 0x30
+
+static bool contains(struct str text, const char *part)
+{
+    return memmem(text.p, text.n, part, strlen(part)) != NULL;
+}
+
+static const char *diagnose_key(struct str text)
+{
+    if (contains(text, "BEGIN ENCRYPTED") || contains(text, "4,ENCRYPTED")) {
+        return "the key is encrypted; remove the passphrase with openssl pkey";
+    }
+    if (contains(text, "PRIVATE KEY-----")) {
+        return NULL;
+    }
+    if (text.n == 0) {
+        return "no PEM private key: the file is empty";
+    }
+    if (text.p[0] == DER_SEQUENCE) {
+        return "no PEM private key; convert DER with openssl pkey, or PKCS#12 with openssl pkcs12 -nodes";
+    }
+    return contains(text, "CERTIFICATE-----") ? "no PEM private key: the file contains a certificate"
+                                              : "no PEM private key";
+}
+
+static const char *diagnose_certificate(struct str text)
+{
+    if (contains(text, "CERTIFICATE-----")) {
+        return NULL;
+    }
+    if (text.n == 0) {
+        return "no PEM certificate: the file is empty";
+    }
+    if (text.p[0] == DER_SEQUENCE) {
+        return "no PEM certificate; convert DER with openssl x509, or PKCS#12 with openssl pkcs12 -nokeys";
+    }
+    return contains(text, "PRIVATE KEY-----") ? "no PEM certificate: the file contains a private key"
+                                              : "no PEM certificate";
+}
+
+/*
+ * Explains common mistakes in certificate and key files, which OpenSSL reports only as "no start line" or
+ * "unsupported". Returns a static string, or NULL if the file's format looks valid. Does not allocate memory.
+ */
+static const char *diagnose_file(enum tls_file type, const char *path)
+{
+    char head[HEAD_BYTES];
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
+    if (fd < 0) {
+        return strerrordesc_np(errno);
+    }
+    ssize_t n = read(fd, head, sizeof head);
+    int cause = errno;
+    (void)close(fd);
+    if (n < 0) {
+        return strerrordesc_np(cause);
+    }
+    if (n == HEAD_BYTES) {
+        return NULL; /* Only the start of the file was read, and the PEM block may come later. */
+    }
+    struct str text = str_from(head, (size_t)n);
+    if (str_starts(text, STR("\xFF\xFE")) || str_starts(text, STR("\xFE\xFF"))) {
+        return "the file is encoded as UTF-16; save it as ASCII";
+    }
+    return type == TLS_FILE_KEY ? diagnose_key(text) : diagnose_certificate(text);
+}
+
 static enum err load_failed(struct error *error, enum tls_file type, const char *file)
 {
     static const char *const names[] = {
@@ -68,7 +140,7 @@ static enum err load_failed(struct error *error, enum tls_file type, const char 
     if (ran_out_of_memory()) {
         return error_set(error, EA_NOMEM, "cannot load %s \"%s\": out of memory", names[type], file);
     }
-    const char *diagnosis = tls_diagnose_file(type, file);
+    const char *diagnosis = diagnose_file(type, file);
     if (diagnosis != NULL) {
         cause = diagnosis;
     } else if (reason == ERR_R_UNSUPPORTED) {

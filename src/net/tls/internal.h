@@ -71,16 +71,6 @@ const char *tls_take_error_text(const char *fallback);
  */
 char *tls_certificate_names(X509 *certificate);
 
-/* --- diagnose.c --- */
-
-enum tls_file { TLS_FILE_CERTIFICATE, TLS_FILE_KEY, TLS_FILE_CA };
-
-/*
- * Explains why OpenSSL could not load a file, and how to fix it. Returns a static string, or NULL if the
- * file's format looks valid. Does not allocate memory.
- */
-const char *tls_diagnose_file(enum tls_file type, const char *path);
-
 /* --- handshake.c --- */
 
 /* Marks a server's handshake as failed, and logs the peer and t->failure. */
