@@ -1,19 +1,19 @@
 /*
- * A connection that speaks HTTP/1.1: one request after the other.
+ * An HTTP/1.1 connection handles one request at a time:
  *
- *     IDLE ──first byte──► HEAD ──whole──► BODY ──whole──► ANSWER ──finished──► IDLE
- *      │                    │               │                │
- *      └────────────────────┴───────────────┴────────────────┴── fault, close ──► CLOSING
+ *   IDLE ──first byte──► HEAD ──complete──► BODY ──complete──► RESPONSE ──finished──► IDLE
+ *    │                    │                  │                    │
+ *    └────────────────────┴──────────────────┴────────────────────┴── fault, close ──► CLOSING
  *
- * While a request waits for its answer nothing is parsed: pipelined requests stay in the socket (the stream
- * is paused), but for what was read together with the request, which `pending` keeps. So answers are in
- * order, and a client can't make us remember more than one read.
+ * Nothing is parsed while a request waits for its response. Pipelined input from the same read is saved in
+ * `pending`, and the stream is paused. This keeps responses in order and limits the buffered input to one
+ * read.
  *
- * When a whole request comes in one read, which is the rule, nothing is copied and nothing allocated: slices
- * point into the read buffer. Otherwise its pieces are gathered in the exchange's arena.
+ * A request usually arrives in one read. Its strings then point into the read buffer, without any copying.
+ * Otherwise it is collected in the exchange's arena.
  *
- * Timeouts are lazy: moving `deadline` is an assignment, and the timer, when it fires early, starts itself
- * again. Loop thread.
+ * To keep requests cheap, postponing `deadline` does not restart the timer. If the timer fires early, it is
+ * started again.
  */
 #include "http/h1/h1.h"
 
@@ -21,8 +21,11 @@
 
 #include "base/mem.h"
 
-/* A client that has ended its side may be one that shut down writing and reads on, or one that has left. A
- * store answers within this time; who waits longer (for a leadership) has to keep its side open. */
+/*
+ * How long a client that has half-closed the connection may wait for its response. A half-close looks the
+ * same as a disconnect. This is enough for a store operation, but a client that waits for leadership must
+ * keep its side open.
+ */
 #define HALF_CLOSED_US INT64_C(1000000)
 
 static const struct sm_state states[H1_STATES] = {
@@ -38,7 +41,7 @@ static struct h1_conn *h1_of(struct http_conn *conn)
     return CONTAINER_OF(conn, struct h1_conn, conn);
 }
 
-/* --- times --- */
+/* --- timeouts --- */
 
 void h1_set_deadline(struct h1_conn *h1, int64_t us)
 {
@@ -54,13 +57,13 @@ void h1_arm_timer(struct h1_conn *h1)
     }
 }
 
-/* --- the end of a request and of the connection --- */
+/* --- ending a request or the connection --- */
 
 static void closing(struct h1_conn *h1)
 {
     sm_move(&h1->state, H1_CLOSING);
     h1->deadline = MONO_NEVER;
-    /* `pending` stays until the stream is closed: the request in hand may point into it. */
+    /* `pending` is freed only when the stream has closed, because the current request may point into it. */
 }
 
 void h1_close(struct h1_conn *h1)
@@ -75,7 +78,10 @@ void h1_abort(struct h1_conn *h1)
     stream_abort(h1->conn.stream);
 }
 
-/* The request is read and answered. */
+/*
+ * Ends a request whose response is finished, and either closes the connection or prepares for the next
+ * request.
+ */
 static void request_end(struct h1_conn *h1)
 {
     h1_detach_exchange(h1);
@@ -88,7 +94,8 @@ static void request_end(struct h1_conn *h1)
     h1_set_deadline(h1, h1_limits(h1)->idle1_us);
     h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
-        stream_flush_later(h1->conn.stream); /* not now: we may be deep in a store's callback */
+        /* Resume input at the end of the iteration, because this may be running inside a store's callback. */
+        stream_flush_later(h1->conn.stream);
     }
 }
 
@@ -104,7 +111,7 @@ void h1_complete_if_finished(struct h1_conn *h1)
     }
 }
 
-/* --- input and its end --- */
+/* --- input --- */
 
 void h1_update_pause(struct h1_conn *h1)
 {
@@ -126,7 +133,7 @@ void h1_update_pause(struct h1_conn *h1)
 static void h1_data(struct http_conn *conn, const uint8_t *bytes, size_t n)
 {
     struct h1_conn *h1 = h1_of(conn);
-    assert(h1->pending == NULL); /* it pauses the stream */
+    assert(h1->pending == NULL); /* The stream is paused while there is pending input. */
     size_t used = h1_read(h1, bytes, n);
     if (h1_state(h1) == H1_CLOSING) {
         return;
@@ -138,7 +145,7 @@ static void h1_data(struct http_conn *conn, const uint8_t *bytes, size_t n)
     h1_update_pause(h1);
 }
 
-/* The peer sends no more, and all it has sent was taken. */
+/* Handles a half-close, once all input before it has been parsed. */
 static void input_ended(struct h1_conn *h1)
 {
     switch (h1_state(h1)) {
@@ -152,7 +159,7 @@ static void input_ended(struct h1_conn *h1)
     case H1_RESPONSE:
         if (h1->hx->ex.started || h1->hx->ex.lasts) {
             h1->hx->ex.left = true;
-            h1_abort(h1); /* whoever reads a stream keeps its side open */
+            h1_abort(h1); /* A client that still wanted a streamed response would keep its side open. */
             h1_detach_exchange(h1);
         } else if (!h1->hx->probing) {
             h1_set_deadline(h1, HALF_CLOSED_US);
@@ -166,10 +173,11 @@ static void input_ended(struct h1_conn *h1)
 }
 
 /*
- * A grant must not go to a program that gave up waiting, and its resignation must not end what it began later. Such
- * a client has closed its connection, but one that has only shut down writing looks the same until it is sent
- * something. Every answer begins with the same bytes: they are sent before the request is carried out, and whoever
- * is gone resets the connection.
+ * After a stall, the client of a queued write request may have timed out and closed its connection. Executing
+ * the request could then grant a lease that nobody uses, or resign a lease that the client acquired later.
+ *
+ * A closed connection looks like a half-close until we send something. So send the first bytes of the
+ * response, which are always the same, and wait HTTP_PROBE_US for a reset before executing the request.
  */
 bool h1_start_probe(struct h1_conn *h1)
 {
@@ -187,7 +195,7 @@ bool h1_start_probe(struct h1_conn *h1)
     return true;
 }
 
-/* Nobody reset the connection: somebody reads. */
+/* No reset arrived during the probe, so the client is still reading. Execute its request. */
 static void finish_probe(struct h1_conn *h1)
 {
     h1->hx->probing = false;
@@ -207,7 +215,7 @@ static void h1_end(struct http_conn *conn)
     }
 }
 
-/* Goes on with what was read too early. */
+/* Parses saved pipelined input once the connection is idle. */
 static void read_pending(struct h1_conn *h1)
 {
     if (h1->pending == NULL || h1_state(h1) != H1_IDLE) {
@@ -233,7 +241,7 @@ static void h1_flush(struct http_conn *conn)
     h1_update_pause(h1);
 }
 
-/* --- the rest of the connection --- */
+/* --- other connection events --- */
 
 static void h1_writable(struct http_conn *conn)
 {
@@ -253,12 +261,16 @@ static void h1_timeout(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
     if (mono_before(loop_now(h1_loop(h1)), h1->deadline)) {
-        h1_arm_timer(h1); /* it was moved since */
+        h1_arm_timer(h1); /* The deadline was postponed after the timer was started. */
         return;
     }
     switch (h1_state(h1)) {
     case H1_IDLE:
-        if (h1->pending == NULL) { /* else it waits for the client to read: ../server.c looks after that */
+        /*
+         * With pending input, the client is not idle but slow to read. The stall check in ../server.c handles
+         * that.
+         */
+        if (h1->pending == NULL) {
             h1_close(h1);
         }
         break;
@@ -282,8 +294,10 @@ static void h1_timeout(struct http_conn *conn)
     }
 }
 
-/* An old connection says so in its next answer, where no request can cross it on the way; only when the whole
- * server goes are idle ones closed. */
+/*
+ * A connection that has reached its maximum age closes after its next response, because closing it while idle
+ * could race with a new request. Idle connections are closed only when the server shuts down.
+ */
 static void h1_drain(struct http_conn *conn)
 {
     struct h1_conn *h1 = h1_of(conn);
@@ -333,7 +347,10 @@ struct http_conn *http1_conn_new(struct http_server *server, struct stream *stre
     h1->conn.version = 1;
     h1->keep_alive = true;
     sm_init(&h1->state, states, H1_STATES, H1_IDLE);
-    /* Empty lines have told the version, but begin no request: the first has the time of a head to begin. */
+    /*
+     * The first input may be only empty lines, which start no request. Require one to start within the header
+     * timeout.
+     */
     const struct http_limits *limits = h1_limits(h1);
     h1_set_deadline(h1, limits->header_us > 0 ? limits->header_us : limits->idle1_us);
     h1_arm_timer(h1);

@@ -1,9 +1,13 @@
 /*
- * A connection that speaks HTTP/1.1: what its three files share. Internal to h1*.c; loop thread.
+ * The HTTP/1.1 server. Internal to http/h1; use only on the loop's thread.
  *
- *     h1.c         the connection: its states, times and end
- *     input.c   bytes to requests
- *     output.c  answers to bytes
+ *   h1.c      the connection: its states, timeouts and closing
+ *   input.c   turns input into exchanges and calls the handler
+ *   output.c  the exchange operations, which write responses
+ *   parser.c  parses and validates requests, without I/O
+ *
+ * A connection frees itself when its stream closes. It owns one exchange at a time, allocated from the
+ * server's slab. An exchange that a handler holds can outlive its connection.
  */
 #pragma once
 
@@ -15,48 +19,49 @@
 
 enum h1_state { H1_IDLE, H1_HEAD, H1_BODY, H1_RESPONSE, H1_CLOSING, H1_STATES };
 
-/* Of an exchange's arena, in the slab. Enough for an election's request and answer. */
+/* The size of an exchange's first arena block, enough for a typical election request and its response. */
 #define H1_ARENA_BYTES 2048
 
 enum h1_framing {
-    H1_BY_LENGTH, /* content-length */
-    H1_BY_CHUNKS, /* transfer-encoding: chunked */
-    H1_BY_CLOSE   /* until the connection is closed (HTTP/1.0) */
+    H1_BY_LENGTH, /* The body's size is given in Content-Length. */
+    H1_BY_CHUNKS, /* The body uses chunked transfer encoding. */
+    H1_BY_CLOSE   /* The body ends when the connection closes (HTTP/1.0). */
 };
 
 struct h1_exchange;
 
 struct h1_conn {
     struct http_conn conn;
-    struct h1_exchange *hx; /* the request that is read or answered; NULL when idle or closing */
-    uint8_t *pending;       /* read together with a request that is not answered yet */
-    size_t pending_at;      /* the first byte not taken yet */
+    struct h1_exchange *hx; /* The current request, or NULL while idle or closing. */
+    uint8_t *pending;  /* Pipelined input that was read but cannot be parsed yet, or NULL. On the heap. */
+    size_t pending_at; /* The offset of the first unparsed byte in `pending`. */
     size_t pending_bytes;
-    struct mono deadline; /* of the present state */
+    struct mono deadline; /* When the current state times out. */
     struct sm state;
-    bool keep_alive; /* another request may follow this one */
-    bool peer_ended; /* the peer sends no more */
+    bool keep_alive; /* The connection stays open after the current request. */
+    bool peer_ended; /* The client has closed its sending side. */
     bool paused;
-    bool in_handler; /* what was finished is cleaned up when the handler returns */
+    bool in_handler; /* A handler callback is running, so cleanup of a finished exchange must wait. */
 };
 
 struct h1_exchange {
     struct exchange ex;
-    struct h1_conn *h1; /* NULL: no longer the connection's */
+    struct h1_conn *h1; /* NULL once the exchange is detached from its connection. */
     struct str header[HTTP_HEADERS];
     llhttp_t llhttp;
     struct h1_scan scan;
     struct h1_body body;
-    char *gathered; /* pieces of the head, then of the body; in the arena */
+    char *gathered; /* An arena buffer for a head, and then a body, that arrives in several reads. */
     size_t gathered_bytes;
     size_t gathered_capacity;
-    size_t discarded;        /* of a body that nobody wants */
-    enum h1_framing framing; /* of a streamed answer */
-    uint8_t minor;           /* HTTP/1.minor */
-    bool discard;            /* nobody wants the rest of the body */
-    bool awaits_continue;    /* the client sends the body when it is told to */
-    bool probing;            /* whole, but its client may have left: waits for a reset */
-    bool probed;             /* the answer's first bytes were sent to bring that about */
+    size_t discarded;        /* The number of body bytes discarded so far. */
+    enum h1_framing framing; /* How a streamed response is framed. */
+    uint8_t minor;           /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
+    bool discard;            /* The handler does not need the rest of the body. */
+    bool awaits_continue;    /* The client waits for "100 Continue" before it sends the body. */
+    /* The request is on hold until h1_start_probe() has shown that the client is still there. */
+    bool probing;
+    bool probed; /* h1_start_probe() has already sent H1_RESPONSE_PREFIX. */
     alignas(16) char memory[H1_ARENA_BYTES];
 };
 
@@ -77,45 +82,65 @@ static inline const struct http_limits *h1_limits(const struct h1_conn *h1)
 
 /* --- h1.c --- */
 
-/* The present state may last so long; 0: for ever. The timer is not started yet. */
+/*
+ * Sets the current state's deadline to `us` from now, or to never if `us` is 0. Call h1_arm_timer() to
+ * enforce it.
+ */
 void h1_set_deadline(struct h1_conn *h1, int64_t us);
 /* Makes the timer fire no later than the deadline. */
 void h1_arm_timer(struct h1_conn *h1);
 
-/* Lets the answers go out and closes. */
+/* Closes the connection after sending its pending output. */
 void h1_close(struct h1_conn *h1);
-/* Throws away what was not sent: the client must not take a half for the whole. */
+/* Resets the connection, so that the client cannot mistake a partial response for a complete one. */
 void h1_abort(struct h1_conn *h1);
 
-/* After everything that can finish an exchange: ends the request, unless its handler is still running. The
- * exchange may be gone after it. */
+/*
+ * Ends the current request if its response is finished and no handler callback is running. Call it after
+ * anything that can finish an exchange. It may free the exchange.
+ */
 void h1_complete_if_finished(struct h1_conn *h1);
 
-/* The exchange is no longer the connection's; if it was not finished, its client is gone. */
+/*
+ * Detaches the current exchange, and frees it unless it is held. If the response was not finished, calls
+ * on_gone.
+ */
 void h1_detach_exchange(struct h1_conn *h1);
 
-/* Stops or resumes the stream, as things are now. A last call: input may come before it returns. */
+/*
+ * Pauses the stream while there is pending input, and resumes it otherwise. Call this last, because resuming
+ * can deliver input before it returns.
+ */
 void h1_update_pause(struct h1_conn *h1);
 
-/* Whether the handler has to wait, because the client may have given up meanwhile. */
+/*
+ * Starts a probe if the client may have abandoned this write request during a stall. Returns true if so, in
+ * which case the request is dispatched after the probe.
+ */
 bool h1_start_probe(struct h1_conn *h1);
 
 /* --- input.c --- */
 
-/* The whole request is there, and goes to its handler. */
+/* Passes the complete request to the handler's on_request. */
 void h1_dispatch(struct h1_conn *h1);
 
-/* Takes bytes as long as they are wanted; returns how many. */
+/*
+ * Parses input until a request has to wait for its response or the output backlog is full. Returns the number
+ * of bytes consumed.
+ */
 size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n);
 
 /* --- output.c --- */
 
 extern const struct exchange_ops h1_exchange_ops;
 
-/* The request broke a rule: answers if that is still possible, lets the exchange go, and closes. */
+/*
+ * Sends the error response for `fault` unless a response has already started. Then detaches the exchange and
+ * closes the connection.
+ */
 void h1_reject(struct h1_conn *h1, enum http_fault fault);
 
-/* What every answer begins with. */
+/* The bytes that every response starts with. */
 #define H1_RESPONSE_PREFIX "HTTP/1.1 "
 
 struct h1_response {
@@ -125,18 +150,18 @@ struct h1_response {
     const struct http_field *fields;
     size_t n_fields;
     struct str date;
-    bool close;       /* says that this is the connection's last answer */
-    uint32_t alive_s; /* else: says that the connection stays open for so long; 0: does not say how long */
+    bool close;       /* Send "connection: close". */
+    uint32_t alive_s; /* The timeout for the Keep-Alive header, or 0 to omit that header. */
 };
 
-/* How many bytes h1_response_write() needs at most. */
+/* Returns an upper bound on the size of the response head. */
 size_t h1_response_max_bytes(const struct h1_response *response);
 
-/* Returns how many it wrote. */
+/* Writes the status line and headers to `out`. Returns their size. */
 size_t h1_response_write(const struct h1_response *response, char *out);
 
-/* Whether an answer with this status has a body at all (RFC 9112, 6.3). */
+/* Returns true if a response with this status can have a body (RFC 9112, 6.3). */
 bool h1_status_has_body(int status);
 
-/* "Not Found"; empty for a status that has no registered name. */
+/* Returns the reason phrase, such as "Not Found", or an empty string for an unknown status. */
 struct str h1_reason(int status);

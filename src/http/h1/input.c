@@ -1,11 +1,11 @@
-/* Bytes to requests: see h1.c for the whole. */
+/* Turns HTTP/1.1 input into exchanges and calls the handler. h1.c describes the connection's states. */
 #include <assert.h>
 
 #include "base/slab.h"
 #include "http/h1/h1.h"
 #include "net/tls/tls.h"
 
-/* The first buffer for pieces of a head. */
+/* The minimum size of the buffer for a request that arrives in several reads. */
 #define GATHER_BYTES 512
 
 static void hx_new(struct h1_conn *h1)
@@ -28,9 +28,9 @@ static void hx_new(struct h1_conn *h1)
     h1->hx = hx;
 }
 
-/* --- the head --- */
+/* --- the request head --- */
 
-/* Adds to what the arena has gathered; `hint` is how much it may become. */
+/* Appends bytes to hx->gathered. `hint` is the expected total size, or 0 if that is unknown. */
 static void gather(struct h1_exchange *hx, const void *bytes, size_t n, size_t hint)
 {
     if (hx->gathered_bytes + n > hx->gathered_capacity) {
@@ -51,7 +51,7 @@ static void gather(struct h1_exchange *hx, const void *bytes, size_t n, size_t h
 
 static void body_end(struct h1_conn *h1);
 
-/* The head is parsed: asks the handler. */
+/* Calls the handler's on_head for a parsed head, and prepares to read the body. */
 static void head_end(struct h1_conn *h1, const struct h1_head *head)
 {
     struct h1_exchange *hx = h1->hx;
@@ -66,7 +66,7 @@ static void head_end(struct h1_conn *h1, const struct h1_head *head)
     h1_body_init(&hx->body, head);
     sm_move(&h1->state, H1_BODY);
     h1_set_deadline(h1, h1_limits(h1)->body_us);
-    if (head->expect.p != NULL) { /* RFC 9110, 10.1.1 */
+    if (head->expect.p != NULL) { /* "100-continue" is the only defined expectation (RFC 9110, 10.1.1). */
         if (!str_eq_nocase(head->expect, STR("100-continue"))) {
             h1_reject(h1, FAULT_EXPECTATION);
             return;
@@ -116,7 +116,8 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             gather(hx, bytes, used, 0);
             whole = (const uint8_t *)hx->gathered;
             whole_bytes = hx->gathered_bytes;
-            hx->gathered = NULL; /* the next is the body's */
+            /* The body needs a new buffer, because the parsed head points into this one. */
+            hx->gathered = NULL;
             hx->gathered_bytes = hx->gathered_capacity = 0;
             hx->ex.stable = true;
         }
@@ -144,7 +145,7 @@ static enum http_fault on_body_piece(void *user, struct str piece)
     if (hx->discard) {
         hx->discarded += piece.n;
     } else if (!hx->body.chunked && hx->body.remaining == 0 && hx->gathered_bytes == 0) {
-        ex->body = piece; /* all of it, in the read buffer */
+        ex->body = piece; /* The whole body is in the read buffer, so it need not be copied. */
         ex->stable = false;
     } else {
         size_t hint = hx->body.chunked ? 0 : piece.n + (size_t)hx->body.remaining;
@@ -163,7 +164,7 @@ void h1_dispatch(struct h1_conn *h1)
     h1_complete_if_finished(h1);
 }
 
-/* The whole request is there. */
+/* Handles the end of the request body by dispatching the request, unless it already has a response. */
 static void body_end(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
@@ -194,14 +195,14 @@ static size_t read_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)
     return used;
 }
 
-/* --- whatever comes --- */
+/* --- the read loop --- */
 
 static bool congested(const struct h1_conn *h1)
 {
     return stream_backlog(h1->conn.stream) > STREAM_HIGH_BYTES;
 }
 
-/* A server forgives empty lines between requests (RFC 9112, 2.2); they begin none. */
+/* Returns the length of the leading empty lines, which a server ignores between requests (RFC 9112, 2.2). */
 static size_t skip_empty_lines(const uint8_t *bytes, size_t n)
 {
     size_t at = 0;
@@ -234,14 +235,18 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             at += read_body(h1, bytes + at, n - at);
             break;
         case H1_RESPONSE:
-            /* What waits pauses the stream, which then can't tell that the client leaves: not for these. */
+            /*
+             * Consume trailing empty lines. Leaving them pending would pause the stream, which would hide a
+             * disconnect.
+             */
             return at + skip_empty_lines(bytes + at, n - at);
         case H1_CLOSING:
         default:
             return n;
         }
     }
-    if (h1_state(h1) == H1_BODY) { /* the rest comes with another read */
+    /* The body is incomplete. Copy the head before the next read overwrites the buffer. */
+    if (h1_state(h1) == H1_BODY) {
         h1_arm_timer(h1);
         if (!h1->hx->discard) {
             exchange_keep(&h1->hx->ex);

@@ -1,14 +1,17 @@
-/* Answers to bytes: see h1.c for the whole. */
+/*
+ * Writes HTTP/1.1 responses: the implementation of struct exchange_ops. h1.c describes the connection's
+ * states.
+ */
 #include <assert.h>
 
 #include "base/mem.h"
 #include "base/slab.h"
 #include "http/h1/h1.h"
 
-/* Head and body of an answer up to this size are written together. */
+/* Output up to this size is assembled with a single stream_reserve() call. */
 #define COALESCE_BYTES ((size_t)8 * 1024)
 
-/* Status line, date, framing and connection fields, with the longest numbers. */
+/* An upper bound on the size of the status line and the date, framing and connection headers. */
 #define FIXED_BYTES 192
 
 const size_t http1_exchange_bytes = sizeof(struct h1_exchange);
@@ -168,15 +171,17 @@ size_t h1_response_write(const struct h1_response *response, char *out)
 
 /* --- exchange operations --- */
 
-/* For how long the client may count on the connection: a little less than it is kept, so that no request crosses its
- * end on the way. */
+/*
+ * Returns the timeout for the Keep-Alive header. It is slightly shorter than the real idle timeout, so that
+ * the client does not send a request just as the server closes.
+ */
 static uint32_t alive_s(const struct h1_conn *h1)
 {
     int64_t idle_us = h1_limits(h1)->idle1_us;
     return (uint32_t)((idle_us - idle_us / 15) / 1000000);
 }
 
-/* Writes the head, and `body` if it is short enough; returns how much of the body it wrote. */
+/* Writes the response head, and also the body if it is small. Returns the number of body bytes written. */
 static size_t write_head(struct h1_conn *h1, struct h1_response *response, struct str body)
 {
     if (h1->conn.draining || h1->conn.caller.over != NULL || h1->hx->awaits_continue) {
@@ -191,7 +196,7 @@ static size_t write_head(struct h1_conn *h1, struct h1_response *response, struc
     size_t had;
     char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &had);
     size_t n = h1_response_write(response, out);
-    if (h1->hx->probed) { /* it has begun already */
+    if (h1->hx->probed) { /* h1_start_probe() has already sent the prefix, so leave it out. */
         n -= sizeof H1_RESPONSE_PREFIX - 1;
         memmove(out, out + sizeof H1_RESPONSE_PREFIX - 1, n);
     }
@@ -228,7 +233,7 @@ void h1_reject(struct h1_conn *h1, enum http_fault fault)
                        http_fault_body(fault, h1_limits(h1), &ex->arena));
     }
     if (partial) {
-        h1_abort(h1); /* the client must not take the half for the whole */
+        h1_abort(h1); /* Reset, so that the client cannot mistake the partial response for a complete one. */
     } else {
         h1_close(h1);
     }
@@ -258,11 +263,12 @@ static void hx_start(struct exchange *ex, int status, const struct http_field *f
     struct h1_response response = {.status = status, .framing = hx->framing, .fields = fields, .n_fields = n};
     write_head(hx->h1, &response, STR(""));
     if (!h1_status_has_body(status) || ex->method == HTTP_METHOD_HEAD) {
-        hx->framing = H1_BY_LENGTH; /* of 0: what is written is dropped */
+        /* This response has no body. hx_write() discards its output in this mode. */
+        hx->framing = H1_BY_LENGTH;
     }
 }
 
-/* RFC 9112, 7.1 */
+/* Writes one chunk in chunked transfer encoding (RFC 9112, 7.1). */
 static void write_chunk(struct stream *stream, struct str bytes)
 {
     char size[16 + 2];
@@ -294,7 +300,8 @@ static size_t hx_write(struct exchange *ex, struct str bytes)
     struct stream *stream = hx->h1->conn.stream;
     if (bytes.n > 0 && hx->framing == H1_BY_CLOSE) {
         stream_write(stream, bytes.p, bytes.n);
-    } else if (bytes.n > 0 && hx->framing == H1_BY_CHUNKS) { /* a chunk of size 0 would be the last one */
+    } else if (bytes.n > 0 && hx->framing == H1_BY_CHUNKS) {
+        /* Empty writes are skipped, because a chunk of size 0 would end the response. */
         write_chunk(stream, bytes);
     }
     return stream_backlog(stream);

@@ -1,47 +1,53 @@
 /*
- * Where we are stricter than llhttp 8 in its strict mode, because some other server or proxy reads each of
- * these differently, and from such differences request smuggling is made (RFC 9112, 11.2):
+ * This parser is stricter than llhttp 8 in strict mode. Servers and proxies disagree about the following,
+ * which enables request smuggling (RFC 9112, 11.2), so all of them are rejected:
  *
- *     several spaces in the request line; RTSP/1.1 and HTTP/0.9 request lines; a fragment in the target;
- *     an empty field name; transfer codings before "chunked"
- *
- * (scan.c holds the rest: bare LF, folded lines.)
+ *   - a CR or LF that is not part of a CRLF, and folded header lines
+ *   - repeated spaces in the request line, and RTSP/1.1 or HTTP/0.9 request lines
+ *   - a fragment in the request target
+ *   - an empty header name
+ *   - transfer codings other than "chunked"
  */
 #include "http/h1/parser.h"
 
 #include <string.h>
 
 #define NAME_BYTES_MAX 24
-/* Each field that is added to a list copies the list. */
+/*
+ * Limits the arena memory used to join repeated headers. Each repetition copies the whole list, so the cost
+ * is quadratic.
+ */
 #define JOINED_BYTES_MAX ((size_t)16 * 1024)
 
-/* Framing that a byte of content may cost: one-byte chunks take 5. More is extensions, which nobody here
- * reads and which must not be a way to send without end. */
+/*
+ * The bytes of chunk framing allowed per byte of content. One-byte chunks need 5. The limit keeps a client
+ * from sending endless chunk extensions.
+ */
 #define OVERHEAD_PER_BYTE 8
 
-/* What one call of llhttp_execute() works on; llhttp_t.data points to it during the call. */
+/* The state of llhttp's callbacks. llhttp_t.data points to it during llhttp_execute(). */
 struct h1_parse_context {
-    enum http_fault fault; /* of a callback */
+    enum http_fault fault; /* The fault with which a callback stopped the parser. */
     bool head_done;
     bool message_done;
 
     /* --- the head --- */
-    struct str *header; /* NULL in trailers */
+    struct str *header; /* NULL while parsing trailers, which are discarded. */
     struct arena *arena;
     struct str target;
-    struct str name; /* the current field */
+    struct str name; /* `name` and `value` hold the header being parsed. */
     struct str value;
     struct str host;
     struct str expect;
     struct str coding;
-    size_t joined; /* bytes of the arena that lists have taken */
+    size_t joined; /* The arena bytes used so far to join repeated headers. */
 
     /* --- chunks --- */
     struct h1_body *body;
     const struct http_limits *limits;
     h1_on_piece *on_piece;
     void *user;
-    const char *counted_to; /* up to here everything is counted */
+    const char *counted_to; /* Input before this position has been counted as content or overhead. */
 };
 
 /* --- scanning --- */
@@ -57,7 +63,7 @@ bool h1_is_token_char(uint8_t c)
     return token[c];
 }
 
-/* Bytes that the current line may still have. */
+/* Returns how many more bytes the current line may have within the limits. */
 static size_t line_capacity(const struct h1_scan *scan, const struct http_limits *limits)
 {
     size_t limit = limits->request_line_bytes;
@@ -83,7 +89,7 @@ static enum http_fault line_begin(const struct h1_scan *scan, uint8_t first)
     return first == ' ' || first == '\t' ? FAULT_FOLDED : FAULT_NONE;
 }
 
-/* CRLF was seen. */
+/* Handles the CRLF at the end of a line. */
 static enum http_fault line_end(struct h1_scan *scan, const struct http_limits *limits)
 {
     scan->cr = false;
@@ -106,11 +112,16 @@ static enum http_fault line_end(struct h1_scan *scan, const struct http_limits *
     return FAULT_NONE;
 }
 
-/* Takes bytes of a line up to its CR, or up to the first that is wrong. */
+/*
+ * Consumes the text of a line through its CR, or up to the first invalid byte. Returns the number of bytes
+ * consumed.
+ */
 static size_t line_text(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes,
                         size_t n, enum http_fault *fault)
 {
-    /* One byte more than fits is looked at, so that the first thing wrong is what is told. */
+    /*
+     * Search only one byte past the limit, so that the earliest fault is reported however the input is split.
+     */
     size_t capacity = line_capacity(scan, limits);
     size_t span = n <= capacity ? n : capacity + 1;
     const uint8_t *cr = memchr(bytes, '\r', span);
@@ -156,7 +167,7 @@ size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uin
 
 /* --- header fields --- */
 
-/* RFC 9110, 5.3: fields of one name are one list. */
+/* Adds a value to a header. Repeated headers are joined into a comma-separated list (RFC 9110, 5.3). */
 static enum http_fault join(struct h1_parse_context *context, struct str *list, struct str value)
 {
     if (list->p == NULL) {
@@ -184,13 +195,15 @@ static enum http_fault store_field(struct h1_parse_context *context, struct str 
         return FAULT_BAD_FIELD;
     }
     if (value.p == NULL) {
-        value.p = ""; /* p NULL says: not there */
+        value.p = ""; /* Keep an empty value distinct from an absent header, which has p == NULL. */
     }
     if (name.n > NAME_BYTES_MAX) {
         return FAULT_NONE;
     }
-    /* Names are tokens: among their characters, setting this bit makes the letters lower-case and nothing
-     * else one of our names'. */
+    /*
+     * Setting bit 0x20 converts letters to lowercase. It cannot turn any other valid character into one that
+     * occurs in a known header name.
+     */
     char lower[NAME_BYTES_MAX];
     for (size_t i = 0; i < name.n; i++) {
         lower[i] = (char)(name.p[i] | 0x20);
@@ -213,7 +226,10 @@ static enum http_fault store_field(struct h1_parse_context *context, struct str 
 
 /* --- llhttp's callbacks --- */
 
-/* All pieces of a slice come out of one buffer, side by side. */
+/*
+ * Extends *s by the next piece from llhttp. The pieces are adjacent, because the head is parsed from one
+ * buffer.
+ */
 static void extend_slice(struct str *s, const char *at, size_t n)
 {
     if (s->p == NULL) {
@@ -272,7 +288,7 @@ static int on_headers_complete(llhttp_t *llhttp)
     return HPE_PAUSED;
 }
 
-/* Counts framing up to `at`. */
+/* Counts the input before `at` as chunk framing, and checks the limit on it. */
 static enum http_fault count_overhead(struct h1_parse_context *context, const char *at)
 {
     struct h1_body *body = context->body;
@@ -334,7 +350,7 @@ static enum llhttp_errno execute(llhttp_t *llhttp, struct h1_parse_context *cont
 
 /* --- target and host --- */
 
-/* RFC 3986, 3.2.2: unreserved, percent-encoded, sub-delims. */
+/* The characters allowed in a host name (RFC 3986, 3.2.2). */
 static const bool reg_name_char[256] = {
     ['0' ... '9'] = true, ['A' ... 'Z'] = true, ['a' ... 'z'] = true, ['-'] = true, ['.'] = true,
     ['_'] = true,         ['~'] = true,         ['%'] = true,         ['!'] = true, ['$'] = true,
@@ -342,7 +358,7 @@ static const bool reg_name_char[256] = {
     ['+'] = true,         [','] = true,         [';'] = true,         ['='] = true,
 };
 
-/* uri-host [ ":" port ] (RFC 9110, 7.2; RFC 3986, 3.2.2); empty is allowed. */
+/* Returns true if `host` is empty or is a valid host with an optional port (RFC 9110, 7.2). */
 static bool is_host(struct str host)
 {
     size_t at = 0;
@@ -379,7 +395,10 @@ static bool is_host(struct str host)
     return true;
 }
 
-/* RFC 9112, 3.2: origin-form, absolute-form, asterisk-form. (authority-form belongs to CONNECT.) */
+/*
+ * Splits the request target into host, path and query. Accepts a path, an absolute http or https URI, or "*"
+ * (RFC 9112, 3.2). Returns false for anything else.
+ */
 static bool split_target(struct h1_head *head, struct str target)
 {
     if (memchr(target.p, '#', target.n) != NULL) {
@@ -402,8 +421,7 @@ static bool split_target(struct h1_head *head, struct str target)
             n++;
         }
         head->host = str_from(rest.p, n);
-        /* An empty host and user information are to be refused (RFC 9110, 4.2.1, 4.2.4); '@' is none of a
-         * host's characters. */
+        /* Reject an empty host, and "user@host", whose '@' fails is_host() (RFC 9110, 4.2.1 and 4.2.4). */
         if (scheme == 0 || n == 0 || !is_host(head->host)) {
             return false;
         }
@@ -416,7 +434,7 @@ static bool split_target(struct h1_head *head, struct str target)
         head->query = str_from(query_mark + 1, target.n - head->path.n - 1);
     }
     if (head->path.n == 0) {
-        /* RFC 9112, 3.2.4: OPTIONS of an absolute-form without path and query is of the server as such. */
+        /* For OPTIONS, an absolute URI without a path or query means the whole server (RFC 9112, 3.2.4). */
         head->path = head->method == HTTP_METHOD_OPTIONS && query_mark == NULL ? STR("*") : STR("/");
     }
     return true;
@@ -448,7 +466,7 @@ static enum http_fault head_fault(const struct h1_parse_context *context, const 
     }
 }
 
-/* The method, if the line begins with one and a single space. */
+/* Returns the method, or an empty string unless the line starts with a method and exactly one space. */
 static struct str method_of(struct str line)
 {
     size_t n = 0;
@@ -459,7 +477,10 @@ static struct str method_of(struct str line)
     return str_from(line.p, well_formed ? n : 0);
 }
 
-/* llhttp also takes "RTSP/1.1", several spaces, and no version at all. */
+/*
+ * Requires HTTP/1.0 or HTTP/1.1 after a single space. llhttp alone would also accept "RTSP/1.1", several
+ * spaces or no version.
+ */
 static enum http_fault check_version(const llhttp_t *llhttp, struct str target, const char *end)
 {
     const char *at = target.p + target.n;
@@ -469,7 +490,7 @@ static enum http_fault check_version(const llhttp_t *llhttp, struct str target, 
     return llhttp->http_major == 1 && llhttp->http_minor <= 1 ? FAULT_NONE : FAULT_BAD_VERSION;
 }
 
-/* RFC 9112, 6.1 and 6.3 */
+/* Allows only "chunked" as the Transfer-Encoding, and only in HTTP/1.1 (RFC 9112, 6.1 and 6.3). */
 static enum http_fault check_coding(const llhttp_t *llhttp, struct str coding)
 {
     if ((llhttp->flags & F_TRANSFER_ENCODING) == 0) {
@@ -488,7 +509,8 @@ enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint
                               struct str header[HTTP_HEADERS], struct arena *arena)
 {
     struct str text = str_from(bytes, n);
-    while (text.n > 0 && text.p[0] == '\r') { /* empty lines, which h1_scan() has counted */
+    /* Skip leading empty lines. h1_scan() has limited their number. */
+    while (text.n > 0 && text.p[0] == '\r') {
         text = str_from(text.p + 2, text.n - 2);
     }
     struct str method = method_of(text);
@@ -532,7 +554,8 @@ enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint
     if (fault != FAULT_NONE) {
         return fault;
     }
-    if (head->host.p == NULL) { /* RFC 9112, 3.2.2: a host in the target overrides the field */
+    /* A host in the request target overrides the Host header (RFC 9112, 3.2.2). */
+    if (head->host.p == NULL) {
         head->host = context.host;
     }
     head->expect = llhttp->http_minor == 1 ? context.expect : (struct str){NULL, 0};
@@ -582,7 +605,10 @@ static size_t read_chunks(struct h1_body *body, llhttp_t *llhttp, const struct h
             *fault = context.fault != FAULT_NONE ? context.fault : FAULT_BAD_CHUNK;
         }
     }
-    /* Not after a fault of a piece: the position is before it then. */
+    /*
+     * Count the framing after the last piece. If on_piece failed, llhttp's position is before counted_to and
+     * there is none.
+     */
     if (text + used >= context.counted_to && count_overhead(&context, text + used) != FAULT_NONE) {
         *fault = FAULT_CHUNK_OVERHEAD;
     }

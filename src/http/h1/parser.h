@@ -1,10 +1,12 @@
 /*
- * Measures the head of a request (or the trailers of a chunked body) as its bytes arrive: every line ends in
- * CRLF, and CR and LF are nowhere else; the limits hold; where is the empty line? Deciding code.
+ * Parses HTTP/1.1 requests with llhttp, in three steps. The "head" is the request line and the headers.
  *
- * The head is parsed only when it is whole and in one piece. So slices need not be glued together, and a
- * request means the same however its bytes were cut. RFC 9112, 2.2 lets a server take a bare LF for a line's
- * end; we don't, since another server on the way may not (request smuggling, RFC 9112, 11.2).
+ *   h1_scan()        checks line endings and size limits as bytes arrive, and finds the end of the head
+ *   h1_head_parse()  parses the head, once it is complete and contiguous
+ *   h1_body_read()   decodes the body as it arrives
+ *
+ * Parsing only complete heads makes the result independent of how the input was split. The caller owns all
+ * state, which needs no cleanup, and uses it on one thread. The parser performs no I/O.
  */
 #pragma once
 
@@ -15,47 +17,46 @@
 
 /* --- scanning --- */
 
-/* All zero: before the request line. H1_SCAN_TRAILERS: no request line. */
+/* Zero this struct to scan a request head, or set it to H1_SCAN_TRAILERS to scan trailers. */
 struct h1_scan {
-    uint32_t line;        /* complete lines; 0: in the request line */
-    uint32_t line_bytes;  /* of the current one, without its end */
-    uint32_t field_bytes; /* of the complete field lines, with their ends */
-    uint8_t empty_lines;  /* before the request line */
-    bool cr;              /* the last byte was a CR */
-    bool done;            /* the empty line was seen */
+    uint32_t line;        /* The index of the current line. The request line is 0. */
+    uint32_t line_bytes;  /* The length of the current line so far, without CRLF. */
+    uint32_t field_bytes; /* The total size of the complete header lines, including CRLF. */
+    uint8_t empty_lines;  /* The number of empty lines before the request line. */
+    bool cr;              /* The last byte was a CR. */
+    bool done;            /* The empty line that ends the headers was seen. */
 };
 
 #define H1_SCAN_TRAILERS ((struct h1_scan){.line = 1})
 
-/* Empty lines before a request line that are forgiven (RFC 9112, 2.2 asks for one). */
+/* The number of empty lines tolerated before a request line. RFC 9112, 2.2 recommends at least one. */
 #define H1_EMPTY_LINES_MAX 4
 
-/* Looks at n more bytes. Returns how many belong here: all, unless scan->done was set, or *fault by what
- * comes behind them. */
+/* Scans more input and returns the number of bytes consumed. Stops early if it sets scan->done or *fault. */
 size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes, size_t n,
                enum http_fault *fault);
 
-/* What methods and field names are made of (RFC 9110, 5.6.2). */
+/* Returns true if `c` is allowed in a method or a header name (RFC 9110, 5.6.2). */
 bool h1_is_token_char(uint8_t c);
 
 /* --- the head --- */
 
 struct h1_head {
     enum http_method method;
-    struct str path; /* begins with '/', or is "*" */
+    struct str path; /* Starts with '/', or is "*". */
     struct str query;
-    struct str host;   /* of the target if that names one, else of the host field */
-    struct str expect; /* p NULL: not there */
-    uint64_t length;   /* of the body, when it is not chunked */
+    struct str host; /* From the request target if that is an absolute URI, otherwise from the Host header. */
+    struct str expect; /* The Expect header. p is NULL if it is absent. */
+    uint64_t length;   /* The Content-Length, or 0. */
     bool chunked;
     bool keep_alive;
-    uint8_t minor; /* HTTP/1.minor */
+    uint8_t minor; /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
 };
 
 /*
- * Parses a head that h1_scan() found whole: n bytes up to and with the empty line. Slices point into `bytes`.
- * The fields that the service looks at go to `header` (all zero before); one that came several times is
- * joined in the arena.
+ * Parses a head that h1_scan() has accepted, including its final empty line. Headers listed in headers.def
+ * are stored in `header`, which must be zeroed. The resulting strings point into `bytes`, except that
+ * repeated headers are joined in the arena. Initializes `llhttp` for h1_body_read().
  */
 enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint8_t *bytes, size_t n,
                               struct str header[HTTP_HEADERS], struct arena *arena);
@@ -65,22 +66,27 @@ enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint
 typedef enum http_fault h1_on_piece(void *user, struct str piece);
 
 struct h1_body {
-    uint64_t remaining;  /* not chunked: what is still to come */
-    uint64_t allowance;  /* chunked: for content that may still be announced; more is refused at once */
-    uint64_t content;    /* chunked: bytes of content so far, */
-    uint64_t overhead;   /* and of sizes, extensions and line ends */
-    struct h1_scan scan; /* the trailers */
+    uint64_t remaining; /* Fixed-length body: the number of bytes still expected. */
+    /* Chunked body: how much more content is allowed. A larger chunk is rejected at its header. */
+    uint64_t allowance;
+    uint64_t content;    /* Chunked body: the number of content bytes so far. */
+    uint64_t overhead;   /* Chunked body: the bytes of chunk sizes, extensions and line endings so far. */
+    struct h1_scan scan; /* Scans the trailers. */
     bool chunked;
     bool in_trailers;
     bool done;
 };
 
-/* As the head says that the body comes, and of any length. The caller's memory, nothing to free. */
+/*
+ * Prepares to read the body that `head` announces. To limit the size of a chunked body, lower `allowance`
+ * afterward.
+ */
 void h1_body_init(struct h1_body *body, const struct h1_head *head);
 
 /*
- * Takes bytes and gives the pieces of the content among them to on_piece, whose fault ends it. Returns how
- * many bytes it took: all, unless body->done or *fault was set. Trailers are checked and forgotten.
+ * Decodes more input and passes the content to on_piece, which can stop it by returning a fault. Returns the
+ * number of bytes consumed, which is n unless body->done or *fault was set. Trailers are validated and
+ * discarded.
  */
 size_t h1_body_read(struct h1_body *body, llhttp_t *llhttp, const struct http_limits *limits,
                     const uint8_t *bytes, size_t n, h1_on_piece *on_piece, void *user,
