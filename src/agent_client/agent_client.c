@@ -364,7 +364,11 @@ void agent_client_heartbeat(struct agent_client *client, const struct election_h
     buf_add_str(&json, STR("{\"candidate\":"));
     buf_add_json(&json, heartbeat->candidate);
     int64_t live_ms = heartbeat->live_us / 1000;
-    live_ms = live_ms < 1 ? 1 : live_ms > LIVE_MAX_MS ? LIVE_MAX_MS : live_ms;
+    if (live_ms < 1) {
+        live_ms = 1;
+    } else if (live_ms > LIVE_MAX_MS) {
+        live_ms = LIVE_MAX_MS;
+    }
     buf_format(&json, ",\"priority\":%d,\"absent\":%s,\"live\":%lld}", (int)heartbeat->priority,
                heartbeat->stands ? "false" : "true", (long long)live_ms);
     client->heartbeat_request = (struct http_request){

@@ -96,7 +96,9 @@ static enum err parse_address(struct listener *l, const struct listener_options 
      * "localhost" is the only host name accepted. Clients that resolve it always try 127.0.0.1, so no lookup
      * is needed.
      */
-    address = str_eq_nocase(address, STR("localhost")) ? STR("127.0.0.1") : address;
+    if (str_eq_nocase(address, STR("localhost"))) {
+        address = STR("127.0.0.1");
+    }
     if (address.n < sizeof host) {
         memcpy(host, address.p, address.n);
         host[address.n] = '\0';

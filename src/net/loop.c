@@ -219,7 +219,9 @@ static void fire_timers(struct loop *loop)
         }
         timer = CONTAINER_OF(entry, struct loop_timer, entry);
         loop->activity++;
-        end = i == 0 ? loop_time_budget(loop) : end;
+        if (i == 0) {
+            end = loop_time_budget(loop);
+        }
         timer->fire(loop, timer);
         if (loop->tasks.queued - queued >= TIMER_TASKS_MAX || loop_time_budget_is_spent(loop, end)) {
             break;

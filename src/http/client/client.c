@@ -468,8 +468,12 @@ enum err http_client_open(struct http_client **out, const struct http_client_opt
     list_init(&client->idle);
     client->options = *options;
     enum err err = http_endpoints_parse(client->servers, &client->n, options->servers, options->port, error);
-    err = err == EA_OK ? http_bearer_init(&client->bearer, options->token, options->token_file, error) : err;
-    err = err == EA_OK ? init_tls(client, options, error) : err;
+    if (err == EA_OK) {
+        err = http_bearer_init(&client->bearer, options->token, options->token_file, error);
+    }
+    if (err == EA_OK) {
+        err = init_tls(client, options, error);
+    }
     /* Drop the pointers into the caller's memory. */
     client->options.servers = client->options.server_name = client->options.token = STR("");
     client->options.tls = NULL;

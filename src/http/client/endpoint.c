@@ -42,7 +42,9 @@ static const char *parse_endpoint(struct http_endpoint *endpoint, struct str tex
         if (problem != NULL) {
             return problem;
         }
-        port = given_port < 0 ? port : given_port;
+        if (given_port >= 0) {
+            port = given_port;
+        }
         if (port == 0 || memchr(host.p, '/', host.n) != NULL || memchr(host.p, ' ', host.n) != NULL) {
             return "expected host:port";
         }

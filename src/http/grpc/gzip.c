@@ -29,7 +29,9 @@ static enum err inflate_all(z_stream *z, size_t limit, char **out, size_t *n)
                 return EA_TOO_LARGE;
             }
             cap = cap > 0 ? cap * 2 : OUT_BYTES_FIRST;
-            cap = cap > limit ? limit + 1 : cap; /* One extra byte reveals output that exceeds the limit. */
+            if (cap > limit) {
+                cap = limit + 1; /* One extra byte reveals output that exceeds the limit. */
+            }
             *out = mem_realloc(*out, cap);
         }
         z->next_out = (Bytef *)*out + *n;

@@ -35,9 +35,15 @@ static void gather(struct h1_exchange *hx, const void *bytes, size_t n, size_t h
 {
     if (hx->gathered_bytes + n > hx->gathered_capacity) {
         size_t capacity = hx->gathered_capacity * 2;
-        capacity = capacity < GATHER_BYTES ? GATHER_BYTES : capacity;
-        capacity = capacity < hint ? hint : capacity;
-        capacity = capacity < hx->gathered_bytes + n ? hx->gathered_bytes + n : capacity;
+        if (capacity < GATHER_BYTES) {
+            capacity = GATHER_BYTES;
+        }
+        if (capacity < hint) {
+            capacity = hint;
+        }
+        if (capacity < hx->gathered_bytes + n) {
+            capacity = hx->gathered_bytes + n;
+        }
         char *bigger = arena_alloc(&hx->ex.arena, capacity);
         if (hx->gathered_bytes > 0) {
             memcpy(bigger, hx->gathered, hx->gathered_bytes);

@@ -92,7 +92,9 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *to, si
     struct h2_stream *stream = source->ptr;
     struct h2_conn *conn = user;
     size_t left = pending_output(stream);
-    n = n < left ? n : left;
+    if (n > left) {
+        n = left;
+    }
     if (n == 0 && !stream->finishing) {
         stream->deferred = true;
         return NGHTTP2_ERR_DEFERRED;
@@ -322,7 +324,9 @@ static void h2_consumed(struct exchange *ex, size_t n)
         return;
     }
     /* If the stream was reset or rejected, its bytes have already been returned to the window. */
-    n = n < stream->unconsumed ? n : stream->unconsumed;
+    if (n > stream->unconsumed) {
+        n = stream->unconsumed;
+    }
     stream->unconsumed -= n;
     nghttp2_session *session = stream->conn->nghttp2;
     h2_conn_consume(stream->conn, n);

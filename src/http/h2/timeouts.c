@@ -226,7 +226,9 @@ static void check_keepalive(struct h2_timeout_check *check)
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, keepalive_bytes);
         assert(rv == 0);
         conn->ping_sent = check->now;
-        conn->last_progress = conn->pending_bytes == 0 ? check->now : conn->last_progress;
+        if (conn->pending_bytes == 0) {
+            conn->last_progress = check->now;
+        }
         (void)is_due(check, after(check->now, check->limits->ping_timeout_us));
         /*
          * Also wake up for the next PING. It can be due before the timeout, and an acknowledgment does not

@@ -233,7 +233,9 @@ static int64_t earliest_expiry(SSL_CTX *ctx)
     for (int i = 0; leaf != NULL && i < sk_X509_num(chain); i++) {
         int64_t expiry = expiry_of(sk_X509_value(chain, i));
 
-        earliest = expiry < earliest ? expiry : earliest;
+        if (expiry < earliest) {
+            earliest = expiry;
+        }
     }
     return earliest;
 }

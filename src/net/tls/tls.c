@@ -67,7 +67,9 @@ static size_t take_held(struct tls *t, char *out, size_t cap)
     if (output_peek(&t->held, &piece, 1, &n) == 0) {
         return 0;
     }
-    n = n < cap ? n : cap;
+    if (n > cap) {
+        n = cap;
+    }
     memcpy(out, piece.iov_base, n);
     output_consume(&t->held, t->stream.loop, n);
     return n;
