@@ -134,7 +134,7 @@ static void open_watch(struct loop *loop, struct loop_timer *timer)
     buf_add_str(&path, STR("/events"));
     if (watch->last_id.n > 0) {
         buf_add_str(&path, STR("?last_event_id="));
-        http_escape(&path, buf_str(&watch->last_id));
+        buf_add_url_component(&path, buf_str(&watch->last_id));
     }
     watch->http = (struct http_request){.method = "GET",
                                         .path = buf_str(&path),

@@ -24,10 +24,10 @@ static const struct route {
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election)
 {
     buf_format(path, "/%s/", root);
-    http_escape(path, kind);
+    buf_add_url_component(path, kind);
     if (election.n > 0) {
         buf_add_str(path, STR("/"));
-        http_escape(path, election);
+        buf_add_url_component(path, election);
     }
 }
 

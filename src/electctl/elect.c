@@ -64,7 +64,7 @@ static void read_jobs(struct ctl_session *session, struct str page_token)
         direct_election(session->direct, &request, &session->fields, &session->response);
     } else if (session->agent.loop != NULL) {
         buf_format(&path, "/jobs?page_size=%d&page_token=", JOBS_PAGE_SIZE);
-        http_escape(&path, page_token);
+        buf_add_url_component(&path, page_token);
         request_send(&session->agent, "GET", buf_str(&path), STR(""), &session->response);
     }
     buf_fini(&path);
@@ -475,7 +475,7 @@ static bool collect_page(const struct ctl_session *session, json_t *all, struct 
     buf_format(&next, "?page_size=%d", PAGE_SIZE);
     if (token[0] != '\0') {
         buf_format(&next, "&page_token=");
-        http_escape(&next, str_of(token));
+        buf_add_url_component(&next, str_of(token));
     }
     buf_add(&next, "", 1);
     bool is_repeated = token[0] != '\0' && path->p != NULL && str_eq(buf_str(&next), buf_str(path));

@@ -315,7 +315,7 @@ int command_pods(const struct invocation *invocation)
     buf_format(&path, "/pods");
     if (invocation->n_args > 2) {
         buf_format(&path, "?pod_name=");
-        http_escape(&path, str_of(invocation->args[2]));
+        buf_add_url_component(&path, str_of(invocation->args[2]));
     }
     buf_add(&path, "", 1);
     enum outcome outcome = session_send(&session, "GET", path.p, NULL);

@@ -23,7 +23,7 @@ static enum outcome list_group(struct ctl_session *session, struct str group, js
         struct buf path = BUF_EMPTY;
         agent_request_path(&path, "elections", str_of(session->kind), STR(""));
         buf_format(&path, "?page_size=%d&page_token=", PAGE_SIZE);
-        http_escape(&path, after);
+        buf_add_url_component(&path, after);
         buf_add(&path, "", 1);
         enum outcome outcome = session_send(session, "GET", path.p, NULL);
         buf_fini(&path);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/queue.h"
 #include "net/loop_private.h"
 
 struct chunk *chunk_pool_get(struct chunk_pool *pool)
@@ -74,12 +75,7 @@ uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_
     assert(min <= LOOP_CHUNK_BYTES);
     if (tail == NULL || LOOP_CHUNK_BYTES - tail->end < (min > 0 ? min : 1)) {
         tail = chunk_pool_get(loop_chunks(loop));
-        if (out->tail != NULL) {
-            out->tail->next = tail;
-        } else {
-            out->head = tail;
-        }
-        out->tail = tail;
+        QUEUE_PUSH(out, tail, next);
     }
     *capacity = LOOP_CHUNK_BYTES - tail->end;
     return tail->bytes + tail->end;

@@ -1,17 +1,12 @@
 /* The loop's task queues: loop_at_start(), loop_at_end() and loop_defer(). */
+#include "base/queue.h"
 #include "net/loop_private.h"
 
 static void push(struct tasks *tasks, struct task_list *list, struct loop_task *task)
 {
     tasks->queued++;
     task->queued = true;
-    task->next = NULL;
-    if (list->tail != NULL) {
-        list->tail->next = task;
-    } else {
-        list->head = task;
-    }
-    list->tail = task;
+    QUEUE_PUSH(list, task, next);
 }
 
 static struct task_list take(struct task_list *list)
@@ -26,10 +21,7 @@ static void run_next(struct tasks *tasks, struct loop *loop, struct task_list *l
 {
     struct loop_task *task = list->head;
 
-    list->head = task->next;
-    if (list->head == NULL) {
-        list->tail = NULL;
-    }
+    QUEUE_REMOVE_HEAD(list, next);
     task->queued = false;
     tasks->current = task;
     tasks->ran++;

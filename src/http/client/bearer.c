@@ -1,10 +1,9 @@
 #include "http/client/bearer.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/file.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "http/client/client.h"
@@ -65,13 +64,9 @@ static enum err load(struct http_bearer *bearer, struct error *error)
 {
     char bytes[2 * TOKEN_BYTES_MAX];
     bearer->stamp = stamp_of(bearer->file);
-    int fd = open(bearer->file, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    ssize_t n = fd >= 0 ? read(fd, bytes, sizeof bytes) : -1;
+    ssize_t n = file_read_head(bearer->file, bytes, sizeof bytes);
     enum err err = n >= 0 ? set_from_contents(bearer, str_from(bytes, (size_t)n), error)
                           : error_set(error, EA_CONFIG, "%s", strerrordesc_np(errno));
-    if (fd >= 0) {
-        (void)close(fd);
-    }
     explicit_bzero(bytes, sizeof bytes);
     return err == EA_OK ? EA_OK : error_wrap(error, "cannot load bearer token file \"%s\"", bearer->file);
 }

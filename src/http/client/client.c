@@ -505,17 +505,3 @@ void http_client_avoid(struct http_client *client, const struct http_request *re
 {
     skip_server(client, request->server);
 }
-
-void http_escape(struct buf *out, struct str text)
-{
-    for (size_t i = 0; i < text.n; i++) {
-        unsigned char c = (unsigned char)text.p[i];
-        bool is_allowed = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-                          c == '-' || c == '_' || c == '.' || c == '~';
-        if (is_allowed) {
-            buf_add(out, &text.p[i], 1);
-        } else {
-            buf_format(out, "%%%02X", c);
-        }
-    }
-}

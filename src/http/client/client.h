@@ -117,6 +117,3 @@ void http_cancel(struct http_request *request);
  * unusable.
  */
 void http_client_avoid(struct http_client *client, const struct http_request *request);
-
-/* Appends `text`, percent-encoded for use in a path segment or query value. */
-void http_escape(struct buf *out, struct str text);

@@ -1,14 +1,13 @@
 /* Creates TLS contexts: loads certificates, keys and CAs, and configures verification and ALPN. */
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
+#include "base/file.h"
 #include "base/mem.h"
 #include "net/tls/internal.h"
 #include "net/tls/tls.h"
@@ -110,15 +109,9 @@ static const char *diagnose_certificate(struct str text)
 static const char *diagnose_file(enum tls_file type, const char *path)
 {
     char head[HEAD_BYTES];
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    if (fd < 0) {
-        return strerrordesc_np(errno);
-    }
-    ssize_t n = read(fd, head, sizeof head);
-    int cause = errno;
-    (void)close(fd);
+    ssize_t n = file_read_head(path, head, sizeof head);
     if (n < 0) {
-        return strerrordesc_np(cause);
+        return strerrordesc_np(errno);
     }
     if (n == HEAD_BYTES) {
         return NULL; /* Only the start of the file was read, and the PEM block may come later. */

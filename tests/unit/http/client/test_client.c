@@ -330,14 +330,6 @@ static void a_list_of_servers_is_checked(void **state)
     }
 }
 
-static void a_part_of_a_path_is_escaped(void **state)
-{
-    struct buf out = BUF_EMPTY;
-    http_escape(&out, STR("a/b c%\xc3\xa9-_.~Z9"));
-    assert_true(str_eq(buf_str(&out), STR("a%2Fb%20c%25%C3%A9-_.~Z9")));
-    buf_fini(&out);
-}
-
 static int tear_down(void **state)
 {
     buf_fini(&scene.told);
@@ -358,7 +350,6 @@ int main(void)
         cmocka_unit_test(what_meets_a_closed_connection_is_sent_anew),
         cmocka_unit_test(a_token_is_shown_to_servers_and_in_no_message),
         cmocka_unit_test(a_list_of_servers_is_checked),
-        cmocka_unit_test(a_part_of_a_path_is_escaped),
     };
     return cmocka_run_group_tests(tests, dial_set_up, tear_down);
 }
