@@ -19,11 +19,11 @@ struct arena_block {
 
 _Static_assert(sizeof(struct arena_block) % ALIGNMENT == 0, "what follows the head of a block is aligned");
 
-static void start(struct arena *arena)
+static void rewind_to_first_block(struct arena *arena)
 {
     /* Where no bytes are: never written to, and yet no NULL for who asks for none. */
-    static char nowhere[ALIGNMENT] __attribute__((aligned(ALIGNMENT)));
-    arena->at = arena->first != NULL ? arena->first : nowhere;
+    static char empty_block[ALIGNMENT] __attribute__((aligned(ALIGNMENT)));
+    arena->at = arena->first != NULL ? arena->first : empty_block;
     arena->end = arena->at + arena->first_bytes;
 }
 
@@ -34,7 +34,7 @@ void arena_init(struct arena *arena, void *block, size_t bytes)
     arena->first_bytes = block != NULL ? bytes & ~(size_t)(ALIGNMENT - 1) : 0;
     arena->blocks = NULL;
     arena->exact = false;
-    start(arena);
+    rewind_to_first_block(arena);
 }
 
 void arena_init_exact(struct arena *arena, void *block, size_t bytes)
@@ -50,7 +50,7 @@ void arena_reset(struct arena *arena)
         arena->blocks = block->next;
         mem_free(block);
     }
-    start(arena);
+    rewind_to_first_block(arena);
 }
 
 /*
@@ -59,23 +59,23 @@ void arena_reset(struct arena *arena)
  */
 void *arena_alloc_slow(struct arena *arena, size_t n)
 {
-    size_t before = arena->blocks != NULL ? arena->blocks->bytes : 0;
-    size_t bytes = before == 0 ? BLOCK_BYTES : 2 * before;
+    size_t previous_bytes = arena->blocks != NULL ? arena->blocks->bytes : 0;
+    size_t bytes = previous_bytes == 0 ? BLOCK_BYTES : 2 * previous_bytes;
     bytes = bytes > BLOCK_BYTES_MAX ? BLOCK_BYTES_MAX : bytes;
     assert(n < SIZE_MAX / 2);
     n = (n + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
-    bool alone = arena->exact || n > bytes / 2;
-    struct arena_block *block = mem_alloc(sizeof *block + (alone ? n : bytes));
+    bool is_dedicated = arena->exact || n > bytes / 2;
+    struct arena_block *block = mem_alloc(sizeof *block + (is_dedicated ? n : bytes));
     char *memory = (char *)(block + 1);
-    if (alone && arena->blocks != NULL) {
+    if (is_dedicated && arena->blocks != NULL) {
         block->next = arena->blocks->next;
         arena->blocks->next = block;
     } else {
         block->next = arena->blocks;
         arena->blocks = block;
     }
-    block->bytes = alone ? 0 : bytes;
-    if (!alone) {
+    block->bytes = is_dedicated ? 0 : bytes;
+    if (!is_dedicated) {
         arena->at = memory + n;
         arena->end = memory + bytes;
     }
@@ -101,17 +101,17 @@ struct str arena_format(struct arena *arena, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    size_t room = (size_t)(arena->end - arena->at);
-    va_list again;
-    va_copy(again, args);
-    int length = vsnprintf(arena->at, room, format, args);
+    size_t available = (size_t)(arena->end - arena->at);
+    va_list args_copy;
+    va_copy(args_copy, args);
+    int length = vsnprintf(arena->at, available, format, args);
     va_end(args);
     assert(length >= 0); /* only a broken format or multibyte text asked for by %ls fails */
     size_t n = (size_t)length;
     char *text = arena_alloc(arena, n + 1); /* where it was just written, if there was room */
-    if (n + 1 > room) {
-        vsnprintf(text, n + 1, format, again);
+    if (n + 1 > available) {
+        vsnprintf(text, n + 1, format, args_copy);
     }
-    va_end(again);
+    va_end(args_copy);
     return (struct str){text, n};
 }

@@ -52,18 +52,18 @@ void buf_add_u64(struct buf *b, uint64_t v)
 void buf_format(struct buf *b, const char *format, ...)
 {
     va_list args;
-    va_list again;
+    va_list args_copy;
     va_start(args, format);
-    va_copy(again, args);
+    va_copy(args_copy, args);
     char *at = buf_reserve(b, 1);
-    size_t room = b->cap - b->n;
-    int length = vsnprintf(at, room, format, args);
+    size_t available = b->cap - b->n;
+    int length = vsnprintf(at, available, format, args);
     va_end(args);
     assert(length >= 0); /* only a broken format or multibyte text asked for by %ls fails */
-    if ((size_t)length >= room) {
-        vsnprintf(buf_reserve(b, (size_t)length + 1), (size_t)length + 1, format, again);
+    if ((size_t)length >= available) {
+        vsnprintf(buf_reserve(b, (size_t)length + 1), (size_t)length + 1, format, args_copy);
     }
-    va_end(again);
+    va_end(args_copy);
     b->n += (size_t)length;
 }
 

@@ -81,9 +81,9 @@ static void put_digits(char *out, int digits, int64_t value)
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES])
 {
     /* The form has four digits for the year. */
-    const int64_t least = -62135596800 * US_PER_S;    /* 0001-01-01 */
-    const int64_t most = 253402300800 * US_PER_S - 1; /* the end of 9999 */
-    int64_t us = t.us < least ? least : t.us > most ? most : t.us;
+    const int64_t min_us = -62135596800 * US_PER_S;     /* 0001-01-01 */
+    const int64_t max_us = 253402300800 * US_PER_S - 1; /* the end of 9999 */
+    int64_t us = t.us < min_us ? min_us : t.us > max_us ? max_us : t.us;
     int64_t seconds = floor_div(us, US_PER_S);
     int64_t days = floor_div(seconds, S_PER_DAY);
     int64_t in_day = seconds - days * S_PER_DAY;

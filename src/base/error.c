@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-struct row {
+struct error_info {
     const char *name;
     const char *text;
     int grpc;
@@ -14,64 +14,64 @@ struct row {
     int exit;
 };
 
-static const struct row rows[EA_COUNT] = {
+static const struct error_info error_table[EA_COUNT] = {
 #define E(name, text, grpc, http, retryable, exit) [EA_##name] = {#name, text, grpc, http, retryable, exit},
 #include "base/error.def"
 #undef E
 };
 
-static const struct row *row_of(enum err e)
+static const struct error_info *info_of(enum err e)
 {
-    return &rows[(unsigned)e < EA_COUNT ? e : EA_INTERNAL];
+    return &error_table[(unsigned)e < EA_COUNT ? e : EA_INTERNAL];
 }
 
 const char *err_name(enum err e)
 {
-    return row_of(e)->name;
+    return info_of(e)->name;
 }
 
 const char *err_text(enum err e)
 {
-    return row_of(e)->text;
+    return info_of(e)->text;
 }
 
 int err_grpc(enum err e)
 {
-    return row_of(e)->grpc;
+    return info_of(e)->grpc;
 }
 
 int err_http(enum err e)
 {
-    return row_of(e)->http;
+    return info_of(e)->http;
 }
 
 bool err_retryable(enum err e)
 {
-    return row_of(e)->retryable;
+    return info_of(e)->retryable;
 }
 
 int err_exit(enum err e)
 {
-    return row_of(e)->exit;
+    return info_of(e)->exit;
 }
 
 /*
  * Puts words at the end of text[0..n), which is terminated. Words that don't fit are cut at the border of a
  * character (half a character would be broken UTF-8 in a JSON answer) and end in "...".
  */
-static size_t append(char *text, size_t cap, size_t n, struct str words)
+static size_t append(char *text, size_t cap, size_t n, struct str suffix)
 {
-    if (words.n < cap - n) {
-        memcpy(text + n, words.p, words.n);
-        n += words.n;
+    if (suffix.n < cap - n) {
+        memcpy(text + n, suffix.p, suffix.n);
+        n += suffix.n;
     } else {
-        size_t room = cap - n - 1;
-        size_t keep = room > 3 ? room - 3 : 0;
-        assert(keep < words.n);
-        while (keep > 0 && ((unsigned char)words.p[keep] & 0xC0) == 0x80) {
+        size_t available = cap - n - 1;
+        size_t keep = available > 3 ? available - 3 : 0;
+        assert(keep < suffix.n);
+        while (keep > 0 && ((unsigned char)suffix.p[keep] & 0xC0) == 0x80) {
             keep--;
         }
-        memcpy(text + n, words.p, keep);
+        memcpy(text + n, suffix.p, keep);
         n += keep;
         size_t dots = cap - 1 - n < 3 ? cap - 1 - n : 3;
         memcpy(text + n, "...", dots);
@@ -107,14 +107,14 @@ enum err error_set(struct error *error, enum err code, const char *format, ...)
     return code;
 }
 
-enum err error_set_str(struct error *error, enum err code, const char *words, struct str foreign)
+enum err error_set_str(struct error *error, enum err code, const char *message, struct str untrusted)
 {
     if (error != NULL) {
-        char shown[sizeof error->text];
-        size_t around = strlen(words) + strlen(": \"\"");
+        char escaped[sizeof error->text];
+        size_t overhead = strlen(message) + strlen(": \"\"");
         /* The foreign part is what is cut when both don't fit, so that the closing quote is always there. */
-        str_escape(foreign, shown, around + 8 < sizeof shown ? sizeof shown - around : 8);
-        error_set(error, code, "%s: \"%s\"", words, shown);
+        str_escape(untrusted, escaped, overhead + 8 < sizeof escaped ? sizeof escaped - overhead : 8);
+        error_set(error, code, "%s: \"%s\"", message, escaped);
     }
     return code;
 }

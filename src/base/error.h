@@ -43,8 +43,8 @@ int err_exit(enum err e);
 enum err error_set(struct error *error, enum err code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* words: "foreign", where `foreign` may be any bytes: they are escaped here. */
-enum err error_set_str(struct error *error, enum err code, const char *words, struct str foreign);
+/* words: "foreign", where `untrusted` may be any bytes: they are escaped here. */
+enum err error_set_str(struct error *error, enum err code, const char *message, struct str untrusted);
 
 /* The same with the words of errno behind ": ". */
 enum err error_set_errno(struct error *error, enum err code, int errnum, const char *format, ...)

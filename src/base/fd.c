@@ -45,14 +45,14 @@ int fd_above_standard(int fd)
 }
 
 /* As write(2), but EAGAIN where it would wait for longer. */
-static ssize_t write_soon(int fd, mode_t mode, const void *p, size_t n, int patience_ms)
+static ssize_t write_once(int fd, mode_t mode, const void *p, size_t n, int timeout_ms)
 {
-    struct pollfd room = {.fd = fd, .events = POLLOUT};
+    struct pollfd writable = {.fd = fd, .events = POLLOUT};
     struct iovec bytes = {(void *)p, n};
     if (S_ISREG(mode)) {
         return write(fd, p, n);
     }
-    if (poll(&room, 1, patience_ms) <= 0) {
+    if (poll(&writable, 1, timeout_ms) <= 0) {
         errno = EAGAIN;
         return -1;
     }
@@ -70,7 +70,7 @@ static ssize_t write_soon(int fd, mode_t mode, const void *p, size_t n, int pati
     return write(fd, p, n);
 }
 
-bool fd_offer(int fd, const void *p, size_t n, int patience_ms)
+bool fd_offer(int fd, const void *p, size_t n, int timeout_ms)
 {
     struct stat file;
     const char *at = p;
@@ -78,7 +78,7 @@ bool fd_offer(int fd, const void *p, size_t n, int patience_ms)
         return false;
     }
     while (n > 0) {
-        ssize_t written = write_soon(fd, file.st_mode, at, n, patience_ms);
+        ssize_t written = write_once(fd, file.st_mode, at, n, timeout_ms);
         if (written < 0 && errno == EINTR) {
             continue;
         }

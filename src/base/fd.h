@@ -24,4 +24,4 @@ int fd_above_standard(int fd);
  * Writes to a pipe, a terminal or a socket that may be full, and waits at most so long for whoever reads it. False if not
  * all was taken. Pipes take at most PIPE_BUF bytes whole or not at all. SIGPIPE is the caller's.
  */
-bool fd_offer(int fd, const void *p, size_t n, int patience_ms);
+bool fd_offer(int fd, const void *p, size_t n, int timeout_ms);

@@ -19,11 +19,11 @@
 
 #define US_PER_S 1000000U
 /* A handler needs the block of lines below and what the kernel saves. */
-#define STACK_BYTES ((size_t)64 * 1024)
-#define BLOCK_BYTES ((size_t)8 * 1024)
-#define READER_MS   100 /* a process that dies waits so long for whoever reads of it, a block */
+#define STACK_BYTES      ((size_t)64 * 1024)
+#define BLOCK_BYTES      ((size_t)8 * 1024)
+#define WRITE_TIMEOUT_MS 100 /* a process that dies waits so long for whoever reads of it, a block */
 
-struct record {
+struct flight_record {
     _Atomic uint64_t sequence;
     _Atomic int64_t at_us;
     const char *_Atomic what;
@@ -31,17 +31,17 @@ struct record {
     _Atomic uint64_t b;
 };
 
-static struct record records[FLIGHT_RECORDS];
-static _Atomic uint64_t noted;
+static struct flight_record records[FLIGHT_RECORDS];
+static _Atomic uint64_t n_recorded;
 
 static const int signals[] = {SIGABRT, SIGSEGV, SIGBUS, SIGILL, SIGFPE};
-static struct sigaction before[ARRAY_LENGTH(signals)];
-static atomic_flag dying = ATOMIC_FLAG_INIT;
+static struct sigaction previous_actions[ARRAY_LENGTH(signals)];
+static atomic_flag is_crashing = ATOMIC_FLAG_INIT;
 
 void flight_note(struct mono now, const char *what, uint64_t a, uint64_t b)
 {
-    uint64_t number = atomic_fetch_add_explicit(&noted, 1, memory_order_relaxed);
-    struct record *record = &records[number % FLIGHT_RECORDS];
+    uint64_t number = atomic_fetch_add_explicit(&n_recorded, 1, memory_order_relaxed);
+    struct flight_record *record = &records[number % FLIGHT_RECORDS];
     atomic_store_explicit(&record->sequence, 0, memory_order_relaxed);
     /* Released, each of them: who sees a new value also sees the 0. */
     atomic_store_explicit(&record->at_us, now.us, memory_order_release);
@@ -83,7 +83,7 @@ static size_t format_record(int64_t at_us, const char *what, uint64_t a, uint64_
 /* The line of the record with this number; 0 if it isn't there (any more, or yet). */
 static size_t format_number(uint64_t number, char out[FLIGHT_LINE_BYTES])
 {
-    struct record *record = &records[number % FLIGHT_RECORDS];
+    struct flight_record *record = &records[number % FLIGHT_RECORDS];
     if (atomic_load_explicit(&record->sequence, memory_order_acquire) != number + 1) {
         return 0;
     }
@@ -104,7 +104,7 @@ static uint64_t first_number(uint64_t end)
 
 void flight_dump(struct buf *out)
 {
-    uint64_t end = atomic_load_explicit(&noted, memory_order_acquire);
+    uint64_t end = atomic_load_explicit(&n_recorded, memory_order_acquire);
     for (uint64_t number = first_number(end); number < end; number++) {
         out->n += format_number(number, buf_reserve(out, FLIGHT_LINE_BYTES));
     }
@@ -114,24 +114,24 @@ void flight_dump_fd(int fd)
 {
     char block[BLOCK_BYTES];
     size_t n = 0;
-    uint64_t end = atomic_load_explicit(&noted, memory_order_acquire);
+    uint64_t end = atomic_load_explicit(&n_recorded, memory_order_acquire);
     for (uint64_t number = first_number(end); number < end; number++) {
         if (sizeof block - n < FLIGHT_LINE_BYTES) {
-            if (!fd_offer(fd, block, n, READER_MS)) {
+            if (!fd_offer(fd, block, n, WRITE_TIMEOUT_MS)) {
                 return;
             }
             n = 0;
         }
         n += format_number(number, block + n);
     }
-    (void)fd_offer(fd, block, n, READER_MS);
+    (void)fd_offer(fd, block, n, WRITE_TIMEOUT_MS);
 }
 
-static void restore(int number)
+static void restore_handler(int number)
 {
     for (size_t i = 0; i < ARRAY_LENGTH(signals); i++) {
         if (signals[i] == number) {
-            sigaction(number, &before[i], NULL);
+            sigaction(number, &previous_actions[i], NULL);
         }
     }
 }
@@ -141,10 +141,10 @@ static void restore(int number)
  * kernel's): so the core dump shows the place of the fault. A signal that was sent has to be sent again; it
  * comes when this handler returns.
  */
-static void on_death(int number, siginfo_t *info, void *context)
+static void on_fatal_signal(int number, siginfo_t *info, void *context)
 {
     (void)context;
-    if (atomic_flag_test_and_set(&dying)) {
+    if (atomic_flag_test_and_set(&is_crashing)) {
         /* Another thread is already writing, and ends the process. A fault while writing doesn't come here:
          * the kernel ends a process that faults with the signal blocked. */
         for (;;) {
@@ -152,9 +152,9 @@ static void on_death(int number, siginfo_t *info, void *context)
         }
     }
     static const char head[] = "flight recorder events before the crash:\n";
-    (void)fd_offer(STDERR_FILENO, head, sizeof head - 1, READER_MS);
+    (void)fd_offer(STDERR_FILENO, head, sizeof head - 1, WRITE_TIMEOUT_MS);
     flight_dump_fd(STDERR_FILENO);
-    restore(number);
+    restore_handler(number);
     if (info->si_code <= 0) {
         raise(number);
     }
@@ -164,17 +164,17 @@ void flight_install(void)
 {
     static char stack[STACK_BYTES];
     stack_t alternative = {.ss_sp = stack, .ss_size = sizeof stack};
-    stack_t present;
+    stack_t current;
     /* A sanitizer has already given this thread one. */
-    if (sigaltstack(NULL, &present) == 0 && (present.ss_flags & SS_DISABLE) != 0) {
+    if (sigaltstack(NULL, &current) == 0 && (current.ss_flags & SS_DISABLE) != 0) {
         sigaltstack(&alternative, NULL);
     }
-    struct sigaction action = {.sa_sigaction = on_death, .sa_flags = SA_SIGINFO | SA_ONSTACK};
+    struct sigaction action = {.sa_sigaction = on_fatal_signal, .sa_flags = SA_SIGINFO | SA_ONSTACK};
     sigemptyset(&action.sa_mask);
     for (size_t i = 0; i < ARRAY_LENGTH(signals); i++) {
         sigaddset(&action.sa_mask, signals[i]);
     }
     for (size_t i = 0; i < ARRAY_LENGTH(signals); i++) {
-        sigaction(signals[i], &action, &before[i]);
+        sigaction(signals[i], &action, &previous_actions[i]);
     }
 }

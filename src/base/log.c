@@ -13,19 +13,19 @@
 
 /* Whoever reads gets so long to make room for a line of a burst. Once a line was lost there is no waiting any more until
  * one is taken. */
-#define READER_MS 5
+#define WRITE_TIMEOUT_MS 5
 
-struct line {
+struct log_line {
     char bytes[LOG_LINE_BYTES];
     size_t n;
-    bool json;
-    bool cut; /* something didn't fit; nothing but the tail comes any more */
+    bool is_json;
+    bool is_truncated; /* something didn't fit; nothing but the tail comes any more */
 };
 
 static struct log_sink sink = {.format = LOG_FORMAT_TEXT, .fd = STDERR_FILENO, .clock = &clock_system};
 static pthread_mutex_t lost_lock = PTHREAD_MUTEX_INITIALIZER;
-static uint64_t lost; /* lines since one was taken */
-static _Atomic int level_now = LOG_INFO;
+static uint64_t lost_lines; /* lines since one was taken */
+static _Atomic int min_level = LOG_INFO;
 static __thread struct log_tap *tap __attribute__((tls_model("initial-exec"))); /* static: see base/mem.c */
 
 static const char *const level_names[] = {
@@ -36,7 +36,7 @@ static const char *const level_names[] = {
 void log_set_sink(const struct log_sink *new_sink)
 {
     sink = *new_sink;
-    lost = 0;
+    lost_lines = 0;
     if (sink.clock == NULL) {
         sink.clock = &clock_system;
     }
@@ -44,14 +44,14 @@ void log_set_sink(const struct log_sink *new_sink)
 
 void log_set_level(enum log_level level)
 {
-    atomic_store_explicit(&level_now, (int)level, memory_order_relaxed);
+    atomic_store_explicit(&min_level, (int)level, memory_order_relaxed);
 }
 
-struct log_tap *log_use(struct log_tap *fresh)
+struct log_tap *log_use(struct log_tap *new_tap)
 {
-    struct log_tap *before = tap;
-    tap = fresh;
-    return before;
+    struct log_tap *previous = tap;
+    tap = new_tap;
+    return previous;
 }
 
 bool log_enabled(enum log_level level)
@@ -59,19 +59,19 @@ bool log_enabled(enum log_level level)
     if (tap != NULL) {
         return level >= tap->level;
     }
-    return (int)level >= atomic_load_explicit(&level_now, memory_order_relaxed);
+    return (int)level >= atomic_load_explicit(&min_level, memory_order_relaxed);
 }
 
 bool log_level_parse(struct str s, enum log_level *out)
 {
     static const struct {
-        struct str word;
+        struct str name;
         enum log_level level;
-    } others[] = {
+    } aliases[] = {
         {STR_INIT("trace"), LOG_DEBUG}, {STR_INIT("warn"), LOG_WARNING}, {STR_INIT("dpanic"), LOG_PANIC}};
-    for (size_t i = 0; i < ARRAY_LENGTH(others); i++) {
-        if (str_eq_nocase(s, others[i].word)) {
-            *out = others[i].level;
+    for (size_t i = 0; i < ARRAY_LENGTH(aliases); i++) {
+        if (str_eq_nocase(s, aliases[i].name)) {
+            *out = aliases[i].level;
             return true;
         }
     }
@@ -90,17 +90,17 @@ const char *log_level_name(enum log_level level)
 }
 
 /* The room before the tail, less `keep` bytes. */
-static size_t room_of(const struct line *line, size_t keep)
+static size_t space_left(const struct log_line *line, size_t keep)
 {
-    size_t room = sizeof line->bytes - TAIL_BYTES_MAX - line->n;
-    return room > keep ? room - keep : 0;
+    size_t available = sizeof line->bytes - TAIL_BYTES_MAX - line->n;
+    return available > keep ? available - keep : 0;
 }
 
 /* All of it or nothing. `keep` bytes are left free behind it besides the tail's. */
-static void add(struct line *line, struct str s, size_t keep)
+static void add(struct log_line *line, struct str s, size_t keep)
 {
-    if (line->cut || s.n > room_of(line, keep)) {
-        line->cut = true;
+    if (line->is_truncated || s.n > space_left(line, keep)) {
+        line->is_truncated = true;
         return;
     }
     memcpy(line->bytes + line->n, s.p, s.n);
@@ -108,12 +108,12 @@ static void add(struct line *line, struct str s, size_t keep)
 }
 
 /* Escaped, as much as fits with one byte left for the closing quote. */
-static void add_escaped(struct line *line, struct str s)
+static void add_escaped(struct log_line *line, struct str s)
 {
-    while (s.n > 0 && !line->cut) {
+    while (s.n > 0 && !line->is_truncated) {
         size_t plain = str_plain(s);
-        size_t room = room_of(line, 1);
-        plain = plain < room ? plain : room;
+        size_t available = space_left(line, 1);
+        plain = plain < available ? plain : available;
         add(line, str_from(s.p, plain), 1);
         s.p += plain;
         s.n -= plain;
@@ -122,17 +122,17 @@ static void add_escaped(struct line *line, struct str s)
         }
         char piece[STR_ESCAPED_BYTES_MAX];
         size_t written;
-        size_t used = line->json ? str_json_next(s, piece, &written) : str_escape_next(s, piece, &written);
+        size_t used = line->is_json ? str_json_next(s, piece, &written) : str_escape_next(s, piece, &written);
         add(line, str_from(piece, written), 1);
         s.p += used;
         s.n -= used;
     }
 }
 
-static void add_quoted(struct line *line, struct str s)
+static void add_quoted(struct log_line *line, struct str s)
 {
     add(line, STR("\""), 1);
-    if (line->cut) {
+    if (line->is_truncated) {
         return;
     }
     add_escaped(line, s);
@@ -140,18 +140,18 @@ static void add_quoted(struct line *line, struct str s)
 }
 
 /* Whether there is room for the name of a field with the signs around it and at least a short value. */
-static bool fits_name(struct line *line, const char *name)
+static bool fits_name(struct log_line *line, const char *name)
 {
     const size_t value_bytes_min = 32;
-    if (strlen(name) > room_of(line, value_bytes_min)) {
-        line->cut = true;
+    if (strlen(name) > space_left(line, value_bytes_min)) {
+        line->is_truncated = true;
     }
-    return !line->cut;
+    return !line->is_truncated;
 }
 
-static void add_name(struct line *line, const char *name)
+static void add_name(struct log_line *line, const char *name)
 {
-    if (line->json) {
+    if (line->is_json) {
         add(line, STR(",\""), 0);
         add(line, str_of(name), 0);
         add(line, STR("\":"), 0);
@@ -162,7 +162,7 @@ static void add_name(struct line *line, const char *name)
     }
 }
 
-static void add_field(struct line *line, const struct log_field *field)
+static void add_field(struct log_line *line, const struct log_field *field)
 {
     if (!fits_name(line, field->name)) {
         return;
@@ -187,11 +187,11 @@ static void add_field(struct line *line, const struct log_field *field)
     add(line, str_from(digits, n), 0);
 }
 
-static void add_head(struct line *line, enum log_level level, const char *part, const char *message)
+static void add_head(struct log_line *line, enum log_level level, const char *part, const char *message)
 {
     char time[WALL_TEXT_BYTES];
     wall_format(clock_wall(sink.clock), time);
-    if (line->json) {
+    if (line->is_json) {
         add(line, STR("{\"time\":\""), 0);
         add(line, str_of(time), 0);
         add(line, STR("\",\"level\":\""), 0);
@@ -210,45 +210,45 @@ static void add_head(struct line *line, enum log_level level, const char *part, 
     }
 }
 
-static void add_tail(struct line *line)
+static void add_tail(struct log_line *line)
 {
-    struct str tail = line->json ? (line->cut ? STR(",\"cut\":true}\n") : STR("}\n"))
-                                 : (line->cut ? STR(" (cut)\n") : STR("\n"));
+    struct str tail = line->is_json ? (line->is_truncated ? STR(",\"cut\":true}\n") : STR("}\n"))
+                                    : (line->is_truncated ? STR(" (cut)\n") : STR("\n"));
     memcpy(line->bytes + line->n, tail.p, tail.n);
     line->n += tail.n;
 }
 
 /* One write(2), so that lines of different threads and processes don't mix. */
-static bool put(enum log_level level, const struct line *line)
+static bool write_line(enum log_level level, const struct log_line *line)
 {
     if (sink.write != NULL) {
         sink.write(sink.arg, level, str_from(line->bytes, line->n));
         return true;
     }
-    return fd_offer(sink.fd, line->bytes, line->n, lost > 0 ? 0 : READER_MS);
+    return fd_offer(sink.fd, line->bytes, line->n, lost_lines > 0 ? 0 : WRITE_TIMEOUT_MS);
 }
 
-static void begin(struct line *line, enum log_level level, const char *part, const char *message)
+static void begin_line(struct log_line *line, enum log_level level, const char *part, const char *message)
 {
     line->n = 0;
-    line->cut = false;
-    line->json = sink.format == LOG_FORMAT_JSON;
+    line->is_truncated = false;
+    line->is_json = sink.format == LOG_FORMAT_JSON;
     add_head(line, level, part, message);
 }
 
 /* What nobody reads is not worth a thread that waits: the line is lost, and counted. */
-static void deliver(enum log_level level, const struct line *line)
+static void deliver(enum log_level level, const struct log_line *line)
 {
     pthread_mutex_lock(&lost_lock);
-    if (lost > 0) {
-        struct line note; /* not initialised: see log_write() */
-        begin(&note, LOG_WARNING, "log", "lines were lost because the log output was blocked");
-        add_field(&note, &LOG_UINT("lines", lost));
+    if (lost_lines > 0) {
+        struct log_line note; /* not initialised: see log_write() */
+        begin_line(&note, LOG_WARNING, "log", "lines were lost because the log output was blocked");
+        add_field(&note, &LOG_UINT("lines", lost_lines));
         add_tail(&note);
-        lost = put(LOG_WARNING, &note) ? 0 : lost;
+        lost_lines = write_line(LOG_WARNING, &note) ? 0 : lost_lines;
     }
-    if (lost > 0 || !put(level, line)) {
-        lost++;
+    if (lost_lines > 0 || !write_line(level, line)) {
+        lost_lines++;
     }
     pthread_mutex_unlock(&lost_lock);
 }
@@ -262,8 +262,8 @@ void log_write(enum log_level level, const char *part, const char *message, cons
         errno = saved_errno;
         return;
     }
-    struct line line; /* not initialised: four kilobytes of zeros a line would be for nothing */
-    begin(&line, level, part, message);
+    struct log_line line; /* not initialised: four kilobytes of zeros a line would be for nothing */
+    begin_line(&line, level, part, message);
     for (size_t i = 0; i < n; i++) {
         add_field(&line, &fields[i]);
     }

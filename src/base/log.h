@@ -63,7 +63,7 @@ struct log_tap {
 };
 
 /* Of this thread from now on; NULL: the process's sink. Returns the one before. */
-struct log_tap *log_use(struct log_tap *fresh);
+struct log_tap *log_use(struct log_tap *new_tap);
 
 /* May change while threads run (SIGHUP). */
 void log_set_level(enum log_level level);

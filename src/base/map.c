@@ -20,7 +20,7 @@
 #define COUNT_MIN    ((size_t)8)
 #define BUCKET_BYTES sizeof(void *)
 /* Two a removal, so that the load stays above a half when everything is removed. */
-#define JOINS_MAX 2
+#define MERGES_MAX 2
 
 uint64_t str_hash(struct str s, uint64_t seed)
 {
@@ -75,10 +75,10 @@ static void split(struct map *map)
     if (map->count == map->allocated) {
         allocate(map, 2 * map->allocated);
     }
-    size_t made = map->count++;
+    size_t new_bucket = map->count++;
     size_t bit = map->mask + 1;
-    struct map_node **low = &map->buckets[made - bit];
-    struct map_node **high = &map->buckets[made];
+    struct map_node **low = &map->buckets[new_bucket - bit];
+    struct map_node **high = &map->buckets[new_bucket];
     for (struct map_node *node = *low; node != NULL; node = node->next) {
         if ((node->hash & bit) != 0) {
             *high = node;
@@ -96,7 +96,7 @@ static void split(struct map *map)
 }
 
 /* The reverse: the last bucket's entries go behind those of its lower half. */
-static void join(struct map *map)
+static void merge_last_bucket(struct map *map)
 {
     if (map->count == map->mask + 1) {
         map->mask /= 2;
@@ -141,8 +141,9 @@ void map_remove(struct map *map, struct map_node *node)
     *at = node->next;
     node->next = NULL;
     map->nodes--;
-    for (int joins = 0; joins < JOINS_MAX && map->count > COUNT_MIN && map->nodes < map->count / 2; joins++) {
-        join(map);
+    for (int merges = 0; merges < MERGES_MAX && map->count > COUNT_MIN && map->nodes < map->count / 2;
+         merges++) {
+        merge_last_bucket(map);
     }
 }
 

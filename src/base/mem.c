@@ -11,21 +11,21 @@
  * failed. */
 static __thread struct mem_source *source __attribute__((tls_model("initial-exec")));
 
-struct mem_source *mem_use(struct mem_source *fresh)
+struct mem_source *mem_use(struct mem_source *new_source)
 {
-    struct mem_source *before = source;
-    source = fresh;
-    return before;
+    struct mem_source *previous = source;
+    source = new_source;
+    return previous;
 }
 
 /* No stdio: it might want memory. */
 static _Noreturn void out_of_memory(void)
 {
-    static const char words[] = "out of memory\n";
+    static const char message[] = "out of memory\n";
     if (source != NULL && source->exhausted != NULL) {
         source->exhausted(source);
     }
-    ssize_t ignored = write(STDERR_FILENO, words, sizeof words - 1);
+    ssize_t ignored = write(STDERR_FILENO, message, sizeof message - 1);
     (void)ignored;
     abort();
 }
@@ -69,13 +69,13 @@ void *mem_try_realloc(void *p, size_t n)
     if (source == NULL || !pool_owns(source->pool, p)) {
         return realloc(p, at_least_one(n));
     }
-    size_t has = pool_size(p);
-    if (n <= has) {
+    size_t capacity = pool_size(p);
+    if (n <= capacity) {
         return p;
     }
     void *q = mem_try_alloc(n);
     if (q != NULL) {
-        memcpy(q, p, has);
+        memcpy(q, p, capacity);
         pool_free(source->pool, p);
     }
     return q;

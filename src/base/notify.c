@@ -24,18 +24,18 @@ static socklen_t address_of(struct sockaddr_un *address)
     return (socklen_t)(offsetof(struct sockaddr_un, sun_path) + n);
 }
 
-bool notify_send(const char *state, int patience_ms)
+bool notify_send(const char *state, int timeout_ms)
 {
     struct sockaddr_un address;
-    const struct timeval patience = {.tv_sec = patience_ms / 1000,
-                                     .tv_usec = (suseconds_t)(patience_ms % 1000) * 1000};
+    const struct timeval timeout = {.tv_sec = timeout_ms / 1000,
+                                    .tv_usec = (suseconds_t)(timeout_ms % 1000) * 1000};
     socklen_t size = address_of(&address);
     int fd = size > 0 ? socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0) : -1;
     if (fd < 0) {
         return false;
     }
     int flags = MSG_NOSIGNAL;
-    if (patience_ms == 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience) != 0) {
+    if (timeout_ms == 0 || setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &timeout, sizeof timeout) != 0) {
         flags |= MSG_DONTWAIT;
     }
     bool sent = sendto(fd, state, strlen(state), flags, (const struct sockaddr *)&address, size) >= 0;
@@ -46,11 +46,13 @@ bool notify_send(const char *state, int patience_ms)
 int64_t notify_watchdog_us(void)
 {
     const char *period = getenv("WATCHDOG_USEC");
-    const char *whose = getenv("WATCHDOG_PID");
+    const char *watched_pid = getenv("WATCHDOG_PID");
     int64_t us = 0;
     int64_t pid = 0;
     if (period == NULL || !str_to_i64(str_of(period), &us) || us < 0) {
         return 0;
     }
-    return whose == NULL || (str_to_i64(str_of(whose), &pid) && (pid == 0 || pid == getpid())) ? us : 0;
+    return watched_pid == NULL || (str_to_i64(str_of(watched_pid), &pid) && (pid == 0 || pid == getpid()))
+               ? us
+               : 0;
 }

@@ -11,7 +11,7 @@
 
 /* "READY=1", "STATUS=..."; lines. A manager that is busy has room for a few messages only: it is waited for so long, and false says
  * that it took none. */
-bool notify_send(const char *state, int patience_ms);
+bool notify_send(const char *state, int timeout_ms);
 
 /* How often it wants to hear "WATCHDOG=1" from this process, in microseconds; 0: never. */
 int64_t notify_watchdog_us(void);

@@ -10,12 +10,12 @@
 #define LARGEST_BITS 26 /* 64 MiB */
 
 /* Before each block, so that a block is aligned as the header is. */
-struct header {
+struct pool_header {
     size_t bytes;
     size_t class;
 };
 
-_Static_assert(sizeof(struct header) == UNIT_BYTES, "blocks stay aligned");
+_Static_assert(sizeof(struct pool_header) == UNIT_BYTES, "blocks stay aligned");
 
 static unsigned bits(size_t n)
 {
@@ -89,14 +89,14 @@ void *pool_alloc_aligned(struct pool *pool, size_t alignment, size_t n)
     if (p != NULL) {
         return p;
     }
-    size_t block = (uintptr_t)pool->at + sizeof(struct header);
+    size_t block = (uintptr_t)pool->at + sizeof(struct pool_header);
     size_t skip = (alignment - block) & (alignment - 1);
     size_t left = (size_t)(pool->end - pool->at);
-    if (left < skip || left - skip < sizeof(struct header) + bytes) {
+    if (left < skip || left - skip < sizeof(struct pool_header) + bytes) {
         return NULL;
     }
-    struct header *header = (struct header *)(void *)(pool->at + skip);
-    *header = (struct header){bytes, class};
+    struct pool_header *header = (struct pool_header *)(void *)(pool->at + skip);
+    *header = (struct pool_header){bytes, class};
     pool->at += skip + sizeof *header + bytes;
     return header + 1;
 }
@@ -106,14 +106,14 @@ void *pool_alloc(struct pool *pool, size_t n)
     return pool_alloc_aligned(pool, UNIT_BYTES, n);
 }
 
-static const struct header *header_of(const void *p)
+static const struct pool_header *header_of(const void *p)
 {
-    return (const struct header *)p - 1;
+    return (const struct pool_header *)p - 1;
 }
 
 void pool_free(struct pool *pool, void *p)
 {
-    const struct header *header = header_of(p);
+    const struct pool_header *header = header_of(p);
     assert(pool_owns(pool, p) && header->class < POOL_CLASSES);
     memcpy(p, &pool->freed[header->class], sizeof(void *));
     pool->freed[header->class] = p;

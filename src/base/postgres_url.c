@@ -1,9 +1,9 @@
 #include "base/postgres_url.h"
 
-static bool skip_word(struct str text, size_t *at, struct str word)
+static bool skip_literal(struct str text, size_t *at, struct str literal)
 {
-    bool found = text.n - *at >= word.n && str_eq_nocase(str_from(text.p + *at, word.n), word);
-    *at += found ? word.n : 0;
+    bool found = text.n - *at >= literal.n && str_eq_nocase(str_from(text.p + *at, literal.n), literal);
+    *at += found ? literal.n : 0;
     return found;
 }
 
@@ -24,10 +24,10 @@ static bool skip_identifier(struct str text, size_t *at)
 enum postgres_form postgres_url_form(struct str text, struct str *scheme)
 {
     size_t at = 0;
-    bool jdbc = skip_word(text, &at, STR("jdbc:"));
-    bool url = (skip_word(text, &at, STR("postgresql")) || skip_word(text, &at, STR("postgres"))) &&
-               (!skip_word(text, &at, STR("+")) || skip_identifier(text, &at)) &&
-               skip_word(text, &at, STR("://"));
+    bool jdbc = skip_literal(text, &at, STR("jdbc:"));
+    bool url = (skip_literal(text, &at, STR("postgresql")) || skip_literal(text, &at, STR("postgres"))) &&
+               (!skip_literal(text, &at, STR("+")) || skip_identifier(text, &at)) &&
+               skip_literal(text, &at, STR("://"));
     if (scheme != NULL) {
         *scheme = str_from(text.p, url ? at : 0);
     }

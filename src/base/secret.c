@@ -38,9 +38,9 @@ static bool is_number(struct str s)
     return s.n <= PORT_DIGITS_MAX;
 }
 
-static void add_if(struct buf *out, bool harmless, struct str s)
+static void add_or_mask(struct buf *out, bool is_public, struct str s)
 {
-    buf_add_str(out, harmless ? s : STR(SECRET_MASK));
+    buf_add_str(out, is_public ? s : STR(SECRET_MASK));
 }
 
 /* The scheme with its "://", if it is one that servers and proxies have. */
@@ -60,7 +60,7 @@ static struct str scheme_of(struct str url)
 }
 
 /* The length of the head of s without any of these. */
-static size_t head_without(struct str s, const char *stops)
+static size_t length_until(struct str s, const char *stops)
 {
     size_t n = 0;
     while (n < s.n && (s.p[n] == '\0' || strchr(stops, s.p[n]) == NULL)) {
@@ -82,7 +82,7 @@ static void add_address(struct buf *out, struct str s)
         }
         host.n += host.n < s.n && s.p[host.n] == ']';
     } else {
-        host.n = head_without(s, ":");
+        host.n = length_until(s, ":");
     }
     struct str port = str_from(s.p + host.n, s.n - host.n);
     if (s.n == 0) {
@@ -92,11 +92,11 @@ static void add_address(struct buf *out, struct str s)
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }
-    add_if(out, brackets || is_name(host), host);
+    add_or_mask(out, brackets || is_name(host), host);
     if (port.n > 0) {
         buf_add_str(out, STR(":"));
         port = str_from(port.p + 1, port.n - 1);
-        add_if(out, is_number(port), port);
+        add_or_mask(out, is_number(port), port);
     }
 }
 
@@ -136,7 +136,7 @@ static void add_query(struct buf *out, struct str query)
 {
     const char *separator = "?";
     for (struct str part; str_split(&query, '&', &part); separator = "&") {
-        struct str name = str_from(part.p, head_without(part, "="));
+        struct str name = str_from(part.p, length_until(part, "="));
         buf_add_str(out, str_of(separator));
         if (name.n == part.n || !is_name(name)) {
             buf_add_str(out, STR(SECRET_MASK));
@@ -147,7 +147,7 @@ static void add_query(struct buf *out, struct str query)
         if (str_eq(name, STR("addr"))) {
             add_address(out, value);
         } else {
-            add_if(out, is_public_parameter(name, value), value);
+            add_or_mask(out, is_public_parameter(name, value), value);
         }
     }
 }
@@ -167,15 +167,15 @@ void secret_add_url(struct buf *out, struct str url)
         /* Where a password has signs that it must not have, all up to the last @ is taken for it. But behind the @
          * of a parameter there is no host. */
         struct str before = str_from(rest.p, (size_t)(at - rest.p));
-        size_t user_n = head_without(before, ":");
-        size_t question = head_without(before, "?");
-        if (memchr(before.p + question, '=', before.n - question) != NULL) {
+        size_t user_n = length_until(before, ":");
+        size_t query_start = length_until(before, "?");
+        if (memchr(before.p + query_start, '=', before.n - query_start) != NULL) {
             buf_add_str(out, STR(SECRET_MASK));
             return;
         }
         if (user_n < before.n) {
             struct str user = str_from(before.p, user_n);
-            add_if(out, user.n == 0 || (is_name(user) && user.n <= USER_BYTES_MAX), user);
+            add_or_mask(out, user.n == 0 || (is_name(user) && user.n <= USER_BYTES_MAX), user);
             buf_add_str(out, STR(":"));
         }
         buf_add_str(out, STR(SECRET_MASK "@"));
@@ -185,7 +185,7 @@ void secret_add_url(struct buf *out, struct str url)
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }
-    struct str address = str_from(rest.p, head_without(rest, "/?#"));
+    struct str address = str_from(rest.p, length_until(rest, "/?#"));
     bool postgres = form != POSTGRES_FORM_NONE;
     bool named_path = postgres || str_eq_nocase(scheme, STR("unix://"));
     if (postgres) {
@@ -195,13 +195,13 @@ void secret_add_url(struct buf *out, struct str url)
     }
     rest = str_from(rest.p + address.n, rest.n - address.n);
     if (rest.n > 0 && rest.p[0] == '/') {
-        struct str path = str_from(rest.p + 1, head_without(rest, "?#") - 1);
+        struct str path = str_from(rest.p + 1, length_until(rest, "?#") - 1);
         buf_add_str(out, STR("/"));
-        add_if(out, named_path ? is_path(path) : is_number(path), path);
+        add_or_mask(out, named_path ? is_path(path) : is_number(path), path);
         rest = str_from(path.p + path.n, rest.n - path.n - 1);
     }
     if (rest.n > 0 && rest.p[0] == '?') {
-        size_t n = head_without(rest, "#");
+        size_t n = length_until(rest, "#");
         add_query(out, str_from(rest.p + 1, n - 1));
         rest = str_from(rest.p + n, rest.n - n);
     }
@@ -218,17 +218,17 @@ bool secret_is_likely(struct str text)
 
 bool secret_is_masked(struct str url)
 {
-    static const char longer[] = ":********@"; /* as earlier versions printed it */
+    static const char old_mask[] = ":********@"; /* as earlier versions printed it */
     if (url.p == NULL || memmem(url.p, url.n, SECRET_MASK, strlen(SECRET_MASK)) == NULL) {
         return false;
     }
-    if (memmem(url.p, url.n, longer, sizeof longer - 1) != NULL) {
+    if (memmem(url.p, url.n, old_mask, sizeof old_mask - 1) != NULL) {
         return true;
     }
-    struct buf shown = BUF_EMPTY;
-    secret_add_url(&shown, url);
-    bool same = str_eq(buf_str(&shown), url);
-    buf_fini(&shown);
+    struct buf masked = BUF_EMPTY;
+    secret_add_url(&masked, url);
+    bool same = str_eq(buf_str(&masked), url);
+    buf_fini(&masked);
     return same;
 }
 
@@ -246,7 +246,7 @@ static bool begins_url(struct str s)
     return form == POSTGRES_FORM_URL || form == POSTGRES_FORM_JDBC;
 }
 
-static size_t behind_spaces(struct str s, size_t at)
+static size_t skip_spaces(struct str s, size_t at)
 {
     while (at < s.n && (s.p[at] == ' ' || s.p[at] == '\t' || s.p[at] == '\r' || s.p[at] == '\n')) {
         at++;
@@ -263,9 +263,9 @@ bool secret_next_url(struct str *rest, struct str *url)
     *url = s;
     *rest = str_from(NULL, 0);
     for (size_t i = 0; i < s.n; i++) {
-        size_t next = behind_spaces(s, i);
+        size_t next = skip_spaces(s, i);
         next += next < s.n && (s.p[next] == ',' || s.p[next] == ';');
-        next = behind_spaces(s, next);
+        next = skip_spaces(s, next);
         if (next > i && begins_url(str_from(s.p + next, s.n - next))) {
             url->n = i;
             *rest = str_from(s.p + next, s.n - next);

@@ -39,11 +39,11 @@ struct slab_page {
     struct slab *owner; /* to catch an object freed into a slab it isn't of */
     struct free_object *free;
     size_t used;
-    size_t carved; /* objects that were ever handed out */
+    size_t n_initialized; /* objects that were ever handed out */
 };
 
 /* The heap keeps its own words ahead of a block. With room for those of the next page, pages lie side by side. */
-#define HEAP_BYTES ((size_t)16)
+#define MALLOC_HEADER_BYTES ((size_t)16)
 
 #define HEAD_BYTES ((sizeof(struct slab_page) + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1))
 
@@ -52,13 +52,13 @@ void slab_init(struct slab *slab, size_t object_bytes, size_t keep)
     assert(object_bytes > 0 && object_bytes < SIZE_MAX / 64);
     size_t bytes = (object_bytes + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
     size_t page_bytes = PAGE_BYTES_MIN;
-    while (page_bytes < HEAD_BYTES + PER_PAGE_MIN * bytes + HEAP_BYTES) {
+    while (page_bytes < HEAD_BYTES + PER_PAGE_MIN * bytes + MALLOC_HEADER_BYTES) {
         page_bytes *= 2;
     }
     *slab = (struct slab){
         .object_bytes = bytes,
         .page_bytes = page_bytes,
-        .per_page = (page_bytes - HEAD_BYTES - HEAP_BYTES) / bytes,
+        .per_page = (page_bytes - HEAD_BYTES - MALLOC_HEADER_BYTES) / bytes,
         .keep = keep,
     };
 }
@@ -87,50 +87,50 @@ static void list_remove(struct slab_page **head, struct slab_page *page)
 
 static void page_new(struct slab *slab)
 {
-    struct slab_page *page = mem_alloc_aligned(slab->page_bytes, slab->page_bytes - HEAP_BYTES);
+    struct slab_page *page = mem_alloc_aligned(slab->page_bytes, slab->page_bytes - MALLOC_HEADER_BYTES);
     *page = (struct slab_page){.owner = slab};
-    POISON((char *)page + HEAD_BYTES, slab->page_bytes - HEAD_BYTES - HEAP_BYTES);
-    list_add(&slab->partly, page);
+    POISON((char *)page + HEAD_BYTES, slab->page_bytes - HEAD_BYTES - MALLOC_HEADER_BYTES);
+    list_add(&slab->partial, page);
     slab->idle += slab->per_page;
 }
 
 static void page_free(struct slab *slab, struct slab_page *page)
 {
-    list_remove(&slab->partly, page);
+    list_remove(&slab->partial, page);
     slab->idle -= slab->per_page;
-    UNPOISON(page, slab->page_bytes - HEAP_BYTES);
+    UNPOISON(page, slab->page_bytes - MALLOC_HEADER_BYTES);
     mem_free(page);
 }
 
 void slab_fini(struct slab *slab)
 {
     assert(slab->used == 0);
-    while (slab->partly != NULL) {
-        page_free(slab, slab->partly);
+    while (slab->partial != NULL) {
+        page_free(slab, slab->partial);
     }
     assert(slab->full == NULL && slab->idle == 0);
 }
 
 void *slab_alloc(struct slab *slab)
 {
-    if (slab->partly == NULL) {
+    if (slab->partial == NULL) {
         page_new(slab);
     }
-    struct slab_page *page = slab->partly;
+    struct slab_page *page = slab->partial;
     void *object = page->free;
     if (object != NULL) {
         UNPOISON(object, slab->object_bytes);
         page->free = page->free->next;
     } else {
-        object = (char *)page + HEAD_BYTES + page->carved * slab->object_bytes;
-        page->carved++;
+        object = (char *)page + HEAD_BYTES + page->n_initialized * slab->object_bytes;
+        page->n_initialized++;
         UNPOISON(object, slab->object_bytes);
     }
     page->used++;
     slab->used++;
     slab->idle--;
     if (page->used == slab->per_page) {
-        list_remove(&slab->partly, page);
+        list_remove(&slab->partial, page);
         list_add(&slab->full, page);
     }
     return object;
@@ -146,11 +146,11 @@ void slab_free(struct slab *slab, void *object)
     assert(page->owner == slab && page->used > 0);
     if (page->used == slab->per_page) {
         list_remove(&slab->full, page);
-        list_add(&slab->partly, page);
-    } else if (page != slab->partly) {
+        list_add(&slab->partial, page);
+    } else if (page != slab->partial) {
         /* To the front: the object freed last is in the processor's caches, so it goes out first. */
-        list_remove(&slab->partly, page);
-        list_add(&slab->partly, page);
+        list_remove(&slab->partial, page);
+        list_add(&slab->partial, page);
     }
     struct free_object *freed = object;
     freed->next = page->free;

@@ -13,10 +13,10 @@ struct slab {
     size_t object_bytes; /* rounded up to 16 */
     size_t page_bytes;   /* a power of two, and the alignment of pages: an address tells its page */
     size_t per_page;
-    size_t keep;              /* idle objects kept when pages become empty */
-    size_t used;              /* handed out now */
-    size_t idle;              /* on free lists */
-    struct slab_page *partly; /* pages with a free object */
+    size_t keep;               /* idle objects kept when pages become empty */
+    size_t used;               /* handed out now */
+    size_t idle;               /* on free lists */
+    struct slab_page *partial; /* pages with a free object */
     struct slab_page *full;
 };
 

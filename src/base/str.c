@@ -209,7 +209,7 @@ bool str_to_i64(struct str s, int64_t *out)
 }
 
 /* Larger first. */
-static const struct unit {
+static const struct duration_unit {
     struct str name;
     int64_t us;
 } units[] = {
@@ -220,7 +220,7 @@ static const struct unit {
 #define UNITS (sizeof units / sizeof units[0])
 
 /* Takes the letters at the head of *s. */
-static const struct unit *take_unit(struct str *s)
+static const struct duration_unit *take_unit(struct str *s)
 {
     size_t length = 0;
     while (length < s->n && s->p[length] >= 'a' && s->p[length] <= 'z') {
@@ -298,7 +298,7 @@ bool str_to_duration_us(struct str s, int64_t *us)
                 return false;
             }
         }
-        const struct unit *unit = take_unit(&s);
+        const struct duration_unit *unit = take_unit(&s);
         if (unit == NULL || (int64_t)whole > DURATION_MAX_US / unit->us ||
             !fraction_us(fraction, unit->us, &part)) {
             return false;
@@ -402,7 +402,7 @@ size_t str_percent_decode(struct str s, char *out)
 }
 
 /* Shown as it is, the character would do something instead of being seen. */
-static bool is_unseen(uint32_t code)
+static bool is_invisible(uint32_t code)
 {
     return is_control(code) || code == 0x061C || code == 0x200E || code == 0x200F ||
            (code >= 0x2028 && code <= 0x202E) || (code >= 0x2066 && code <= 0x2069);
@@ -446,7 +446,7 @@ size_t str_escape_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *wr
         *written = 2;
         return 1;
     }
-    if (length > 0 && !is_unseen(code)) {
+    if (length > 0 && !is_invisible(code)) {
         memcpy(out, s.p, length);
         *written = length;
         return length;
@@ -479,7 +479,7 @@ size_t str_json_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *writ
         out[0] = '\\';
         out[1] = letter;
         *written = 2;
-    } else if (is_unseen(code)) {
+    } else if (is_invisible(code)) {
         out[0] = '\\';
         out[1] = 'u';
         for (int i = 0; i < 4; i++) {

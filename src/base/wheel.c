@@ -32,10 +32,10 @@
  * 32 ms, or a million within a second, before a slot is not drained in time. At most four milliseconds' worth
  * in one call. A slot that was not drained in time is drained before time enters it, also in portions.
  */
-#define DRAIN_PER_MS_NEAR 4096
-#define DRAIN_PER_MS_FAR  1024
-#define DRAIN_MS_MAX      4
-#define DRAIN_LATE        32768
+#define DRAIN_PER_MS_LEVEL1 4096
+#define DRAIN_PER_MS_UPPER  1024
+#define DRAIN_MS_MAX        4
+#define DRAIN_LATE          32768
 
 _Static_assert(WHEEL_SLOTS == 2 << LEVEL_BITS && WHEEL_SLOTS == 64, "a word has a bit for each slot");
 
@@ -119,7 +119,7 @@ static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *po
 }
 
 /* Takes a started entry out of whatever list it is in, and clears the bit of a slot that this empties. */
-static void take_out(struct wheel *wheel, struct wheel_entry *entry)
+static void unschedule(struct wheel *wheel, struct wheel_entry *entry)
 {
     struct wheel_entry *head = entry->prev;
     bool was_alone = entry->next == head; /* then both are the list's head */
@@ -133,7 +133,7 @@ static void take_out(struct wheel *wheel, struct wheel_entry *entry)
 void wheel_stop(struct wheel *wheel, struct wheel_entry *entry)
 {
     if (wheel_started(entry)) {
-        take_out(wheel, entry);
+        unschedule(wheel, entry);
         entry->prev = NULL;
         entry->next = NULL;
         wheel->entries--;
@@ -169,8 +169,8 @@ static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *
     if (busy == 0) {
         return false;
     }
-    unsigned turn = (unsigned)(now % WHEEL_SLOTS);
-    busy = turn > 0 ? busy >> turn | busy << (WHEEL_SLOTS - turn) : busy;
+    unsigned rotation = (unsigned)(now % WHEEL_SLOTS);
+    busy = rotation > 0 ? busy >> rotation | busy << (WHEEL_SLOTS - rotation) : busy;
     assert((busy & 1) == 0); /* the slot that time is in was emptied before time got there */
     *pos = now + (unsigned)__builtin_ctzll(busy);
     return true;
@@ -210,7 +210,7 @@ static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 static void drain_ahead(struct wheel *wheel, uint64_t passed_ms)
 {
     size_t ms = passed_ms < DRAIN_MS_MAX ? (size_t)passed_ms : DRAIN_MS_MAX;
-    size_t budget = ms * DRAIN_PER_MS_FAR;
+    size_t budget = ms * DRAIN_PER_MS_UPPER;
     uint64_t pos;
     for (unsigned level = TOP; level > 1; level--) {
         if (next_slot(wheel, level, &pos)) {
@@ -218,7 +218,7 @@ static void drain_ahead(struct wheel *wheel, uint64_t passed_ms)
         }
     }
     if (next_slot(wheel, 1, &pos)) {
-        drain(wheel, 1, pos, ms * DRAIN_PER_MS_NEAR);
+        drain(wheel, 1, pos, ms * DRAIN_PER_MS_LEVEL1);
     }
 }
 
@@ -256,7 +256,7 @@ static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint6
  * of moves gets. */
 static void advance(struct wheel *wheel, uint64_t target)
 {
-    uint64_t began = wheel->tick;
+    uint64_t start_tick = wheel->tick;
     size_t budget = DRAIN_LATE;
     while (wheel->tick < target && list_empty(&wheel->due)) {
         unsigned level = 0;
@@ -277,7 +277,7 @@ static void advance(struct wheel *wheel, uint64_t target)
             fire_slot(wheel, first);
         }
     }
-    drain_ahead(wheel, wheel->tick - began);
+    drain_ahead(wheel, wheel->tick - start_tick);
 }
 
 bool wheel_is_due(const struct wheel *wheel)
