@@ -11,7 +11,7 @@
 #define BLOCK_BYTES     ((size_t)4 * 1024)
 #define BLOCK_BYTES_MAX ((size_t)64 * 1024)
 
-/* Followed by its bytes. */
+/* The header of a heap block. The block's data follows it. */
 struct arena_block {
     struct arena_block *next;
     size_t bytes;
@@ -21,7 +21,7 @@ _Static_assert(sizeof(struct arena_block) % ALIGNMENT == 0, "what follows the he
 
 static void rewind_to_first_block(struct arena *arena)
 {
-    /* Where no bytes are: never written to, and yet no NULL for who asks for none. */
+    /* An arena without a first block points here, so that a zero-byte allocation does not return NULL. */
     static char empty_block[ALIGNMENT] __attribute__((aligned(ALIGNMENT)));
     arena->at = arena->first != NULL ? arena->first : empty_block;
     arena->end = arena->at + arena->first_bytes;
@@ -54,8 +54,8 @@ void arena_reset(struct arena *arena)
 }
 
 /*
- * Blocks double, so that an arena of many bytes takes few of them. What is left of the block before is given
- * up, unless n is so large that it gets a block of its own: then the current block stays current.
+ * Block sizes double, so a large arena needs few blocks. The unused rest of the previous block is abandoned.
+ * A large allocation gets a dedicated block instead, and the current block stays in use.
  */
 void *arena_alloc_slow(struct arena *arena, size_t n)
 {
@@ -106,9 +106,10 @@ struct str arena_format(struct arena *arena, const char *format, ...)
     va_copy(args_copy, args);
     int length = vsnprintf(arena->at, available, format, args);
     va_end(args);
-    assert(length >= 0); /* only a broken format or multibyte text asked for by %ls fails */
+    assert(length >= 0); /* vsnprintf fails only on an invalid format or %ls argument */
     size_t n = (size_t)length;
-    char *text = arena_alloc(arena, n + 1); /* where it was just written, if there was room */
+    /* If the text fit, this returns the address where it was just written. */
+    char *text = arena_alloc(arena, n + 1);
     if (n + 1 > available) {
         vsnprintf(text, n + 1, format, args_copy);
     }

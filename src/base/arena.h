@@ -1,9 +1,10 @@
 /*
- * An arena: memory that ends all at once. A call's memory is one, reset with the answer.
+ * An arena allocator: all allocations are freed together. Each API call has an arena, which is reset when the
+ * response has been sent.
  *
- * The first block may be the caller's own (a slab's), so that an ordinary request allocates nothing; more
- * blocks come from the heap and are freed at reset. One thread. Alignment is 16. Never returns NULL (see
- * mem.h).
+ * The caller may supply the first block, so that a typical request does not touch the heap. Further blocks
+ * come from the heap and are freed by arena_reset(). An arena is not thread-safe. Allocations are 16-byte
+ * aligned and never return NULL (see mem.h).
  */
 #pragma once
 
@@ -15,29 +16,38 @@
 struct arena_block;
 
 struct arena {
-    char *at;                   /* next free byte */
-    char *end;                  /* behind the last one of the current block */
-    char *first;                /* caller's block, NULL if none */
-    size_t first_bytes;         /* its size */
+    char *at;    /* next free byte */
+    char *end;   /* end of the current block */
+    char *first; /* the block that the caller supplied, or NULL */
+    size_t first_bytes;
     struct arena_block *blocks; /* heap blocks, newest first */
-    bool exact;                 /* what does not fit there has a heap block of its own size */
+    bool exact;                 /* heap blocks have exactly the requested size */
 };
 
-/* `block` (16-aligned) stays the caller's and must outlive the arena; NULL and 0 for none. */
+/*
+ * `block` must be 16-byte aligned and must outlive the arena. The caller still owns it. Pass NULL and 0 to
+ * use only the heap.
+ */
 void arena_init(struct arena *arena, void *block, size_t bytes);
 
-/* For few objects that stay for long: nothing is taken in advance but for the caller's block, if any. */
+/*
+ * Like arena_init(), but heap blocks have exactly the requested size. Use this for a few long-lived objects,
+ * where spare capacity would be wasted.
+ */
 void arena_init_exact(struct arena *arena, void *block, size_t bytes);
 
-/* Frees all, keeps the caller's block. The arena can be used again. */
+/* Frees all heap blocks. The arena can be used again, starting with the caller's block. */
 void arena_reset(struct arena *arena);
 
-/* More than arena_init()'s block: a heap block of at least n. */
+/* The slow path of arena_alloc(): allocates `n` bytes from a new heap block. */
 void *arena_alloc_slow(struct arena *arena, size_t n) __attribute__((returns_nonnull));
 
 static inline void *arena_alloc(struct arena *arena, size_t n)
 {
-    /* What is left is a multiple of 16, so a fitting n still fits when rounded up; and no n can overflow. */
+    /*
+     * The free space is a multiple of 16, so a size that fits still fits after rounding, and the rounding
+     * cannot overflow.
+     */
     if (n > (size_t)(arena->end - arena->at)) {
         return arena_alloc_slow(arena, n);
     }
@@ -46,11 +56,11 @@ static inline void *arena_alloc(struct arena *arena, size_t n)
     return p;
 }
 
-/* n zeroed bytes. */
+/* Allocates `n` zeroed bytes. */
 void *arena_zalloc(struct arena *arena, size_t n);
 
-/* A copy of s, followed by a terminator that is not counted. */
+/* Returns a NUL-terminated copy of `s`. The terminator is not included in the length. */
 struct str arena_str(struct arena *arena, struct str s);
 
-/* printf into the arena; the result is terminated. */
+/* Formats a string in the arena, like printf. The result is NUL-terminated. */
 struct str arena_format(struct arena *arena, const char *format, ...) __attribute__((format(printf, 2, 3)));

@@ -59,7 +59,7 @@ void buf_format(struct buf *b, const char *format, ...)
     size_t available = b->cap - b->n;
     int length = vsnprintf(at, available, format, args);
     va_end(args);
-    assert(length >= 0); /* only a broken format or multibyte text asked for by %ls fails */
+    assert(length >= 0); /* vsnprintf fails only on an invalid format or %ls argument */
     if ((size_t)length >= available) {
         vsnprintf(buf_reserve(b, (size_t)length + 1), (size_t)length + 1, format, args_copy);
     }

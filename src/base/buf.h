@@ -1,5 +1,6 @@
 /*
- * A growing byte buffer for text and messages (commands to servers, metrics page, log lines, files). One owner.
+ * A growable byte buffer, used for commands, metrics pages and files. The caller owns the struct and releases
+ * its memory with buf_fini(). A buffer is not thread-safe.
  */
 #pragma once
 
@@ -16,13 +17,14 @@ struct buf {
 
 #define BUF_EMPTY ((struct buf){NULL, 0, 0})
 
-/* Frees the bytes, and leaves BUF_EMPTY; clear keeps the memory for the next bytes. */
+/* buf_fini() frees the memory and leaves BUF_EMPTY. buf_clear() empties the buffer but keeps its memory. */
 void buf_fini(struct buf *b);
 void buf_clear(struct buf *b);
 
-char *buf_grow(struct buf *b, size_t n) __attribute__((returns_nonnull)); /* of buf_reserve() */
+/* The slow path of buf_reserve(). */
+char *buf_grow(struct buf *b, size_t n) __attribute__((returns_nonnull));
 
-/* Room for n more bytes behind b->n; the caller writes them and adds to b->n. */
+/* Returns space for `n` more bytes at the end. The caller fills it and then increases b->n. */
 static inline char *buf_reserve(struct buf *b, size_t n)
 {
     return b->p != NULL && n <= b->cap - b->n ? b->p + b->n : buf_grow(b, n);
@@ -33,7 +35,7 @@ void buf_add_str(struct buf *b, struct str s);
 void buf_add_u64(struct buf *b, uint64_t v);
 void buf_format(struct buf *b, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
-/* A JSON string with its quotes; broken UTF-8 becomes U+FFFD, so that the result is always valid JSON. */
+/* Appends `s` as a quoted JSON string. Invalid UTF-8 becomes U+FFFD, so the result is always valid JSON. */
 void buf_add_json(struct buf *b, struct str s);
 
 /* Appends `s`, writing each byte for which `is_literal` returns false as %XX. str_percent_decode() reverses this. */

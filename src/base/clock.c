@@ -15,7 +15,7 @@ static int64_t read_us(clockid_t id)
 {
     struct timespec t;
     if (clock_gettime(id, &t) != 0) {
-        /* Without a clock nothing here can be decided; a made-up time could elect two leaders. */
+        /* Leases are unsafe without a clock: continuing with a made-up time could elect two leaders. */
         fputs("cannot read the system clock\n", stderr);
         abort();
     }
@@ -75,12 +75,13 @@ static void put_digits(char *out, int digits, int64_t value)
 }
 
 /*
- * By hand, since gmtime_r() takes a lock and strftime() a locale, and every log line comes here. Days to a
- * civil date: years begin in March, so that the leap day is the last one; eras are 400 years = 146097 days.
+ * Every log line calls this, so it avoids gmtime_r(), which takes a lock, and strftime(), which depends on
+ * the locale. In the conversion from days to a date, years begin in March so that the leap day comes last,
+ * and an era is 400 years (146,097 days).
  */
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES])
 {
-    /* The form has four digits for the year. */
+    /* Clamp the time, because the format has only four digits for the year. */
     const int64_t min_us = -62135596800 * US_PER_S;     /* 0001-01-01 */
     const int64_t max_us = 253402300800 * US_PER_S - 1; /* the end of 9999 */
     int64_t us = t.us < min_us ? min_us : t.us > max_us ? max_us : t.us;
@@ -88,7 +89,7 @@ void wall_format(struct wall t, char out[WALL_TEXT_BYTES])
     int64_t days = floor_div(seconds, S_PER_DAY);
     int64_t in_day = seconds - days * S_PER_DAY;
 
-    int64_t z = days + 719468; /* since 0000-03-01 */
+    int64_t z = days + 719468; /* days since 0000-03-01 */
     int64_t era = floor_div(z, 146097);
     int64_t day_of_era = z - era * 146097;
     int64_t year_of_era = (day_of_era - day_of_era / 1460 + day_of_era / 36524 - day_of_era / 146096) / 365;

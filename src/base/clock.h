@@ -1,11 +1,12 @@
 /*
- * Two kinds of time that cannot be mixed.
+ * Monotonic time and wall-clock time, as separate types so that they cannot be mixed. Both count microseconds
+ * and are passed by value.
  *
- * `struct mono` never goes back and counts suspended time (CLOCK_BOOTTIME); all decisions are made on it.
- * `struct wall` is what people call the time; it is for display, for the hybrid clock and for fields of
- * foreign formats, and may jump. Both count microseconds.
+ * `struct mono` never decreases and includes time spent in suspend (CLOCK_BOOTTIME). All deadlines use it.
+ * `struct wall` is calendar time and may jump. It is used for display, for the hybrid clock and for
+ * timestamps in external formats.
  *
- * Code that needs the time takes a `struct clock` (the seam that tests replace) or is handed the time.
+ * Code that needs the time receives it as an argument or reads a `struct clock`, which tests can replace.
  */
 #pragma once
 
@@ -24,7 +25,7 @@ struct wall {
 
 static inline struct mono mono_add_us(struct mono t, int64_t us)
 {
-    /* MONO_NEVER absorbs: a deadline that never comes stays so. */
+    /* Saturate, so that adding to MONO_NEVER gives MONO_NEVER. */
     bool never = t.us == INT64_MAX || (us > 0 && t.us > INT64_MAX - us);
     return never ? MONO_NEVER : (struct mono){t.us + us};
 }
@@ -34,7 +35,7 @@ static inline struct mono mono_add_ms(struct mono t, int64_t ms)
     return ms > INT64_MAX / 1000 ? MONO_NEVER : mono_add_us(t, ms * 1000);
 }
 
-/* a - b in microseconds. */
+/* Returns a - b in microseconds. */
 static inline int64_t mono_sub(struct mono a, struct mono b)
 {
     return a.us - b.us;
@@ -55,14 +56,14 @@ static inline struct mono mono_min(struct mono a, struct mono b)
     return a.us < b.us ? a : b;
 }
 
-/* The seam. Both functions may be called on any thread. */
+/* A source of time. Both functions may be called on any thread. */
 struct clock {
     struct mono (*mono)(void *arg);
     struct wall (*wall)(void *arg);
     void *arg;
 };
 
-/* The machine's clocks. */
+/* The operating system's clocks. */
 extern const struct clock clock_system;
 
 static inline struct mono clock_mono(const struct clock *c)
@@ -75,17 +76,23 @@ static inline struct wall clock_wall(const struct clock *c)
     return c->wall(c->arg);
 }
 
-/* A clock that stands still until it is told to move; for tests and simulations. One thread. */
+/*
+ * A clock for tests and simulations that moves only when clock_fake_advance_us() is called. It is not
+ * thread-safe.
+ */
 struct clock_fake {
-    struct clock clock; /* hand out &fake->clock */
+    struct clock clock; /* pass &fake->clock to the code under test */
     struct mono mono;
     struct wall wall;
 };
 
-/* Starts at mono 1 s and 2026-01-01T00:00:00Z. */
+/* Sets the monotonic time to 1 s and the wall time to 2026-01-01T00:00:00Z. */
 void clock_fake_init(struct clock_fake *fake);
 void clock_fake_advance_us(struct clock_fake *fake, int64_t us);
 
-/* RFC 3339 in UTC with milliseconds, e.g. 2026-11-24T13:10:09.123Z, 24 characters and a terminator. */
+/*
+ * wall_format() writes RFC 3339 in UTC with milliseconds, such as 2026-11-24T13:10:09.123Z. The text has 24
+ * characters and a terminator.
+ */
 #define WALL_TEXT_BYTES 32
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES]);

@@ -56,8 +56,9 @@ int err_exit(enum err e)
 }
 
 /*
- * Puts words at the end of text[0..n), which is terminated. Words that don't fit are cut at the border of a
- * character (half a character would be broken UTF-8 in a JSON answer) and end in "...".
+ * Appends `suffix` to the `n` bytes of `text`, and returns the new length. A suffix that does not fit is
+ * truncated and ends in "...". The cut is at a character boundary, because half a character would be invalid
+ * UTF-8 in a JSON response.
  */
 static size_t append(char *text, size_t cap, size_t n, struct str suffix)
 {
@@ -81,7 +82,10 @@ static size_t append(char *text, size_t cap, size_t n, struct str suffix)
     return n;
 }
 
-/* printf to a scratch large enough that append() sees what would be cut. */
+/*
+ * Appends formatted text. The temporary buffer is larger than the message, so that append() can detect
+ * truncation.
+ */
 static size_t append_format(char *text, size_t cap, size_t n, const char *format, va_list args)
     __attribute__((format(printf, 4, 0)));
 
@@ -112,7 +116,7 @@ enum err error_set_str(struct error *error, enum err code, const char *message, 
     if (error != NULL) {
         char escaped[sizeof error->text];
         size_t overhead = strlen(message) + strlen(": \"\"");
-        /* The foreign part is what is cut when both don't fit, so that the closing quote is always there. */
+        /* If the message is too long, truncate the untrusted part so that the closing quote still fits. */
         str_escape(untrusted, escaped, overhead + 8 < sizeof escaped ? sizeof escaped - overhead : 8);
         error_set(error, code, "%s: \"%s\"", message, escaped);
     }
@@ -129,7 +133,7 @@ enum err error_set_errno(struct error *error, enum err code, int errnum, const c
         size_t n = append_format(error->text, sizeof error->text, 0, format, args);
         va_end(args);
         n = append(error->text, sizeof error->text, n, STR(": "));
-        /* GNU's strerror_r: the result need not be in the scratch. Safe on any thread. */
+        /* This is the thread-safe GNU strerror_r(), whose result need not point into `scratch`. */
         append(error->text, sizeof error->text, n, str_of(strerror_r(errnum, scratch, sizeof scratch)));
     }
     return code;

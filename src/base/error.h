@@ -1,9 +1,10 @@
 /*
- * Errors: one enum for decisions, one struct for words.
+ * Error codes (`enum err`) and error messages (`struct error`).
  *
- * A function that can fail returns `enum err`, marked EA_MUST_CHECK, and takes a `struct error *` last where
- * words help (NULL is allowed: then only the code is wanted). An error keeps its first cause and gains
- * context on the way up: "cannot open the store: /var/lib/x/leases.mdb: permission denied".
+ * A function that can fail returns `enum err` and is marked EA_MUST_CHECK. If it can explain the failure, its
+ * last parameter is a `struct error *`, which the caller owns and which may be NULL. Callers prepend context
+ * to the original cause: "cannot open the store: /var/lib/x/leases.mdb: permission denied". Any thread may
+ * call these functions.
  */
 #pragma once
 
@@ -22,33 +23,32 @@ enum err {
 
 struct error {
     enum err code;
-    char text[240]; /* printable, terminated; what came from outside is escaped */
+    char text[240]; /* NUL-terminated and printable; untrusted input is escaped */
 };
 
 #define ERROR_NONE ((struct error){.code = EA_OK})
 
-/* Facts of the table in error.def. `e` out of range counts as EA_INTERNAL. */
-const char *err_name(enum err e); /* "NOT_FOUND" */
-const char *err_text(enum err e); /* "not found" */
+/* These functions return the columns of error.def. An `e` that is out of range is treated as EA_INTERNAL. */
+const char *err_name(enum err e); /* for example "NOT_FOUND" */
+const char *err_text(enum err e); /* for example "not found" */
 int err_grpc(enum err e);
 int err_http(enum err e);
 bool err_retryable(enum err e);
 int err_exit(enum err e);
 
 /*
- * Sets code and words, and returns the code, so that `return error_set(error, EA_INVALID, "...")` works. The
- * format is printf's; arguments that hold foreign bytes go through str_escape() first, or use
- * error_set_str().
+ * Sets the code and a printf-style message. Returns the code, which allows `return error_set(error,
+ * EA_INVALID, "...")`. Pass untrusted text through str_escape() first, or use error_set_str().
  */
 enum err error_set(struct error *error, enum err code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* words: "foreign", where `untrusted` may be any bytes: they are escaped here. */
+/* Sets the text to `message: "untrusted"`. `untrusted` may contain any bytes, and is escaped here. */
 enum err error_set_str(struct error *error, enum err code, const char *message, struct str untrusted);
 
-/* The same with the words of errno behind ": ". */
+/* Like error_set(), but appends ": " and the description of `errnum`. */
 enum err error_set_errno(struct error *error, enum err code, int errnum, const char *format, ...)
     __attribute__((format(printf, 4, 5)));
 
-/* Puts context and ": " before the words already there; the code stays. Returns the code. */
+/* Prepends context and ": " to the existing message. Returns the code, which is unchanged. */
 enum err error_wrap(struct error *error, const char *format, ...) __attribute__((format(printf, 2, 3)));

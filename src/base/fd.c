@@ -44,7 +44,7 @@ int fd_above_standard(int fd)
     return moved;
 }
 
-/* As write(2), but EAGAIN where it would wait for longer. */
+/* Like write(2), but fails with EAGAIN if `fd` does not become writable within the timeout. */
 static ssize_t write_once(int fd, mode_t mode, const void *p, size_t n, int timeout_ms)
 {
     struct pollfd writable = {.fd = fd, .events = POLLOUT};
@@ -60,8 +60,11 @@ static ssize_t write_once(int fd, mode_t mode, const void *p, size_t n, int time
         return send(fd, p, n, MSG_DONTWAIT | MSG_NOSIGNAL);
     }
     if (S_ISFIFO(mode)) {
-        /* Another process may fill the pipe between the look and the write. Older kernels can't say "now or never" for a
-         * pipe; O_NONBLOCK would be set for all who share it. */
+        /*
+         * Another process may fill the pipe between poll() and the write, so use RWF_NOWAIT. Older kernels do
+         * not support it on pipes, and get a plain write. Setting O_NONBLOCK instead would affect every
+         * process that shares the pipe.
+         */
         ssize_t written = pwritev2(fd, &bytes, 1, -1, RWF_NOWAIT);
         if (written >= 0 || (errno != EOPNOTSUPP && errno != ENOSYS && errno != EINVAL)) {
             return written;

@@ -1,27 +1,36 @@
 /*
- * File descriptors of the process. Signal-safe.
+ * Helpers for file descriptors. They do not allocate, and are safe on any thread and in signal handlers.
  *
- * 0 to 2 are the standard streams. In a process that was started without one, the next socket or file gets its number:
- * then what is printed goes into a connection or a database, and libuv, which takes such a number for a mistake, ends
- * the program when it closes it.
+ * If a process starts with stdin, stdout or stderr closed, the next socket or file receives that descriptor
+ * number. Log output would then go into a connection or a database, and libuv aborts when it closes a
+ * descriptor below 3. The first three functions prevent this.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 
-/* For a program, first thing: opens /dev/null on each of 0 to 2 that is free. Returns which (a bit each). */
+/*
+ * Opens /dev/null on each closed descriptor from 0 to 2, and returns a bit mask of those descriptors. A
+ * program calls this first.
+ */
 unsigned fd_hold_standard(void);
 
-/* For a library, whose process may want them free: closes them again. */
+/*
+ * Closes the descriptors that fd_hold_standard() opened. A library uses this to leave its host process
+ * unchanged.
+ */
 void fd_release_standard(unsigned held);
 
-/* For a library: `fd` itself, or the same file under a number above 2 (close-on-exec), and `fd` closed. An error (below 0)
- * passes through. */
+/*
+ * Returns `fd` if it is above 2. Otherwise duplicates it to a higher number (close-on-exec), closes `fd` and
+ * returns the duplicate. A negative `fd` is returned unchanged.
+ */
 int fd_above_standard(int fd);
 
 /*
- * Writes to a pipe, a terminal or a socket that may be full, and waits at most so long for whoever reads it. False if not
- * all was taken. Pipes take at most PIPE_BUF bytes whole or not at all. SIGPIPE is the caller's.
+ * Writes to a pipe, terminal or socket, waiting at most `timeout_ms` each time that it is full. Returns false
+ * if not all bytes were written. A write of up to PIPE_BUF bytes to a pipe is atomic. The caller must handle
+ * SIGPIPE.
  */
 bool fd_offer(int fd, const void *p, size_t n, int timeout_ms);

@@ -1,10 +1,10 @@
 /*
- * A record's `sequence` is its number in the process plus one, and 0 while it is being written; readers take
- * a record only if the number is the expected one before and after they copied it. A writer that is overtaken
- * by 4096 others while it writes may leave a mixed record: `what` is a literal in any case, so that is no
- * danger.
+ * Each record is protected by a sequence lock. `sequence` is the record's number plus one, or 0 while the
+ * record is being written. A reader accepts a record only if `sequence` has the expected value both before
+ * and after the copy. If 4,096 other records are written during one write, two records can get mixed. That is
+ * harmless, because `what` always points to a string literal.
  *
- * All the dumping is async-signal-safe: no memory, no lock, no stdio.
+ * The crash dump is async-signal-safe: it uses no heap, locks or stdio.
  */
 #include "base/flight.h"
 
@@ -18,10 +18,10 @@
 #include "base/mem.h"
 
 #define US_PER_S 1000000U
-/* A handler needs the block of lines below and what the kernel saves. */
+/* The signal stack must hold the output block of flight_dump_fd() and the kernel's signal frame. */
 #define STACK_BYTES      ((size_t)64 * 1024)
 #define BLOCK_BYTES      ((size_t)8 * 1024)
-#define WRITE_TIMEOUT_MS 100 /* a process that dies waits so long for whoever reads of it, a block */
+#define WRITE_TIMEOUT_MS 100 /* how long a crashing process waits to write each block */
 
 struct flight_record {
     _Atomic uint64_t sequence;
@@ -43,7 +43,7 @@ void flight_note(struct mono now, const char *what, uint64_t a, uint64_t b)
     uint64_t number = atomic_fetch_add_explicit(&n_recorded, 1, memory_order_relaxed);
     struct flight_record *record = &records[number % FLIGHT_RECORDS];
     atomic_store_explicit(&record->sequence, 0, memory_order_relaxed);
-    /* Released, each of them: who sees a new value also sees the 0. */
+    /* These are release stores, so a reader that sees a new value also sees the 0 above. */
     atomic_store_explicit(&record->at_us, now.us, memory_order_release);
     atomic_store_explicit(&record->what, what, memory_order_release);
     atomic_store_explicit(&record->a, a, memory_order_release);
@@ -58,7 +58,7 @@ static size_t add_text(char *out, size_t n, const char *text, size_t length_max)
     return n + length;
 }
 
-/* "12.000345 what a b\n" */
+/* Writes a line such as "12.000345 what a b\n", and returns its length. */
 static size_t format_record(int64_t at_us, const char *what, uint64_t a, uint64_t b,
                             char out[FLIGHT_LINE_BYTES])
 {
@@ -66,7 +66,7 @@ static size_t format_record(int64_t at_us, const char *what, uint64_t a, uint64_
     char fraction[20];
     size_t n = str_from_u64(us / US_PER_S, out);
     out[n++] = '.';
-    /* With a 1 in front, so that leading zeros are kept; which is left out. */
+    /* Adding a million preserves the fraction's leading zeros. The extra first digit is then skipped. */
     size_t digits = str_from_u64(US_PER_S + us % US_PER_S, fraction);
     memcpy(out + n, fraction + 1, digits - 1);
     n += digits - 1;
@@ -80,7 +80,10 @@ static size_t format_record(int64_t at_us, const char *what, uint64_t a, uint64_
     return n;
 }
 
-/* The line of the record with this number; 0 if it isn't there (any more, or yet). */
+/*
+ * Formats the record with this number and returns the length, or 0 if the record is overwritten or
+ * incomplete.
+ */
 static size_t format_number(uint64_t number, char out[FLIGHT_LINE_BYTES])
 {
     struct flight_record *record = &records[number % FLIGHT_RECORDS];
@@ -137,16 +140,18 @@ static void restore_handler(int number)
 }
 
 /*
- * Returning to a fault makes it happen again, now with the handler from before (a sanitizer's, or the
- * kernel's): so the core dump shows the place of the fault. A signal that was sent has to be sent again; it
- * comes when this handler returns.
+ * After the dump, the previous handler (a sanitizer's, or the default) is restored. Returning repeats a
+ * faulting instruction, so the core dump shows where the fault occurred. A signal from kill() or raise() does
+ * not repeat by itself and is raised again. It is delivered when this handler returns.
  */
 static void on_fatal_signal(int number, siginfo_t *info, void *context)
 {
     (void)context;
     if (atomic_flag_test_and_set(&is_crashing)) {
-        /* Another thread is already writing, and ends the process. A fault while writing doesn't come here:
-         * the kernel ends a process that faults with the signal blocked. */
+        /*
+         * Another thread is already dumping, and will end the process. A fault in the dumping thread itself
+         * cannot get here, because the kernel kills a process that faults while the signal is blocked.
+         */
         for (;;) {
             pause();
         }
@@ -165,7 +170,7 @@ void flight_install(void)
     static char stack[STACK_BYTES];
     stack_t alternative = {.ss_sp = stack, .ss_size = sizeof stack};
     stack_t current;
-    /* A sanitizer has already given this thread one. */
+    /* Keep an existing signal stack, which a sanitizer may have installed. */
     if (sigaltstack(NULL, &current) == 0 && (current.ss_flags & SS_DISABLE) != 0) {
         sigaltstack(&alternative, NULL);
     }

@@ -1,7 +1,7 @@
 /*
- * The flight recorder: a ring in memory that keeps the last events of the process (state changes, closed
- * connections, late turns), cheap enough to be always on. It is written out when the process dies by an
- * assertion or a fault, and on request (SIGUSR1). Any thread; a record costs one atomic addition.
+ * The flight recorder: a static ring buffer of the process's most recent events, such as state changes,
+ * closed connections and slow loop iterations. It is written out when the process crashes, and on SIGUSR1.
+ * Any thread may record an event. That costs one atomic addition, so the recorder is always on.
  */
 #pragma once
 
@@ -12,24 +12,27 @@
 
 #define FLIGHT_RECORDS 4096
 
-/* The longest line of the text, and an upper bound of all of it. */
+/* The maximum length of one line of a dump. */
 #define FLIGHT_LINE_BYTES 160
 
-/* `what` must be a string literal; a and b are whatever helps (an id, a state, microseconds). */
+/*
+ * Records an event. `what` must be a string literal. `a` and `b` are details, such as an ID, a state or a
+ * duration.
+ */
 void flight_note(struct mono now, const char *what, uint64_t a, uint64_t b);
 
 /*
- * The records, oldest first, as text, one a line: "seconds.microseconds what a b". Those that are being
- * written right now are left out.
+ * Appends the records as text, oldest first, one per line: "seconds.microseconds what a b". Records that
+ * another thread is still writing are skipped.
  */
 void flight_dump(struct buf *out);
 
-/* Async-signal-safe: writes the same to fd. */
+/* Like flight_dump(), but writes to `fd` and is async-signal-safe. */
 void flight_dump_fd(int fd);
 
 /*
- * Installs handlers for SIGABRT, SIGSEGV, SIGBUS, SIGILL, SIGFPE that write the recorder to stderr and die as
- * before. Once, before threads start. They run on a stack of their own on the calling thread, so an
- * overflowing stack is written about too; on other threads only faults that leave some stack are.
+ * Installs handlers for SIGABRT, SIGSEGV, SIGBUS, SIGILL and SIGFPE that dump the recorder to stderr and then
+ * let the signal end the process. Call it once, before other threads start. The calling thread gets an
+ * alternate signal stack, so its stack overflows are dumped too. Those of other threads are not.
  */
 void flight_install(void);

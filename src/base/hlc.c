@@ -6,7 +6,7 @@ uint64_t hlc_next(struct hlc *hlc, struct wall now)
     if (value >= HLC_LIMIT) {
         return 0;
     }
-    /* A wall clock far in the future or before 1970 is wrong, and is not followed. */
+    /* Ignore a wall clock that is before 1970 or implausibly far in the future. */
     if (now.us > 0 && (uint64_t)now.us > value && (uint64_t)now.us < HLC_WALL_LIMIT) {
         value = (uint64_t)now.us;
     }

@@ -1,9 +1,9 @@
 /*
- * The hybrid clock that tokens come from.
+ * The hybrid logical clock that generates fencing tokens.
  *
- * A value is microseconds of wall time where the wall clock allows it, and one more than the last value where
- * it does not: values only grow, whatever the wall clock does. They stay below 2^53, since Lua and JavaScript
- * hold numbers as doubles. One thread, caller's memory.
+ * Each value is the wall time in microseconds, or the previous value plus one if that is greater. Values
+ * therefore increase even if the wall clock goes back. They stay below 2^53, because Lua and JavaScript store
+ * numbers as doubles. The caller owns the struct, which is not thread-safe.
  */
 #pragma once
 
@@ -15,20 +15,22 @@
 #define HLC_LIMIT (UINT64_C(1) << 53)
 
 /*
- * Nobody can use up the range by a wrong or hostile number: the wall clock is followed, and values from elsewhere
- * are believed, only up to these. From the first to the second there are 5 * 10^14 values to be counted through,
- * a million a second for 17 years; from there to the end as many again.
+ * These limits keep a wrong wall clock or a hostile value from exhausting the range. Wall times are ignored
+ * from HLC_WALL_LIMIT on, and observed values from HLC_SEEN_LIMIT on. Each limit leaves 5 * 10^14 values
+ * before the next one, which lasts 17 years at a million values per second.
  */
 #define HLC_WALL_LIMIT (HLC_LIMIT - (UINT64_C(1) << 50)) /* in the year 2219 */
 #define HLC_SEEN_LIMIT (HLC_LIMIT - (UINT64_C(1) << 49))
 
 struct hlc {
-    uint64_t last; /* the greatest value given out or seen */
+    uint64_t last; /* the greatest value returned or observed */
 };
 
-/* The next value: greater than all given out and all seen. 0 when the range is used up. */
+/* Returns a value greater than all that were returned or observed, or 0 if the range is exhausted. */
 uint64_t hlc_next(struct hlc *hlc, struct wall now);
 
-/* A value was read from elsewhere: everything given out from now on is greater. Values of HLC_SEEN_LIMIT and
- * more are refused (false): no clock of ours comes there. */
+/*
+ * Advances the clock to a value that was read elsewhere, so that later values are greater. Returns false and
+ * ignores the value if it is HLC_SEEN_LIMIT or more, which no correct clock reaches.
+ */
 bool hlc_observe(struct hlc *hlc, uint64_t seen) __attribute__((warn_unused_result));

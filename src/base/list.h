@@ -1,9 +1,11 @@
 /*
- * An intrusive list, both ways linked. The caller embeds `struct list`; a list's head is one, too. An element is in a
- * list or in none (list_init() says so): removing it is harmless then. One thread.
+ * An intrusive, circular, doubly linked list. The caller embeds a `struct list` in each element and uses
+ * another one as the head. The list never allocates and is not thread-safe. After list_init() or
+ * list_remove(), an element is in no list, and removing it again is harmless.
  *
- *     struct list *at = head.next;
- *     while (at != &head) { struct x *x = CONTAINER_OF(at, struct x, link); at = at->next; ... }
+ *     for (struct list *at = head.next; at != &head; at = at->next) {
+ *         struct x *x = CONTAINER_OF(at, struct x, link);
+ *     }
  */
 #pragma once
 
@@ -25,7 +27,7 @@ static inline bool list_is_empty(const struct list *head)
     return head->next == head;
 }
 
-/* Puts an element that is in no list in front of `at`: at the end, if that is the head. */
+/* Inserts `element`, which must be in no list, before `at`. If `at` is the head, this appends it. */
 static inline void list_insert(struct list *at, struct list *element)
 {
     element->prev = at->prev;
@@ -41,7 +43,7 @@ static inline void list_remove(struct list *element)
     list_init(element);
 }
 
-/* From wherever it is to the end of `head`. */
+/* Moves `element` from its current list, if any, to the end of `head`. */
 static inline void list_move(struct list *head, struct list *element)
 {
     list_remove(element);

@@ -8,25 +8,28 @@
 #include "base/fd.h"
 #include "base/mem.h"
 
-/* What ends a line that was cut; room for it is kept free. */
+/* Space that is reserved at the end of each line for the truncation mark and the newline. */
 #define TAIL_BYTES_MAX 16
 
-/* Whoever reads gets so long to make room for a line of a burst. Once a line was lost there is no waiting any more until
- * one is taken. */
+/*
+ * How long a write waits if the output is full. After a line has been dropped, writes do not wait until one
+ * succeeds again.
+ */
 #define WRITE_TIMEOUT_MS 5
 
 struct log_line {
     char bytes[LOG_LINE_BYTES];
     size_t n;
     bool is_json;
-    bool is_truncated; /* something didn't fit; nothing but the tail comes any more */
+    bool is_truncated; /* something did not fit, so only the line ending may still be added */
 };
 
 static struct log_sink sink = {.format = LOG_FORMAT_TEXT, .fd = STDERR_FILENO, .clock = &clock_system};
 static pthread_mutex_t lost_lock = PTHREAD_MUTEX_INITIALIZER;
-static uint64_t lost_lines; /* lines since one was taken */
+static uint64_t lost_lines; /* lines dropped since the last successful write */
 static _Atomic int min_level = LOG_INFO;
-static __thread struct log_tap *tap __attribute__((tls_model("initial-exec"))); /* static: see base/mem.c */
+/* This uses the initial-exec model because dynamic thread-local storage aborts if it cannot allocate. */
+static __thread struct log_tap *tap __attribute__((tls_model("initial-exec")));
 
 static const char *const level_names[] = {
     [LOG_DEBUG] = "debug", [LOG_INFO] = "info",   [LOG_WARNING] = "warning",
@@ -89,14 +92,17 @@ const char *log_level_name(enum log_level level)
     return (size_t)level < ARRAY_LENGTH(level_names) ? level_names[level] : "unknown";
 }
 
-/* The room before the tail, less `keep` bytes. */
+/* Returns the free space in the line, excluding the reserved tail and another `keep` bytes. */
 static size_t space_left(const struct log_line *line, size_t keep)
 {
     size_t available = sizeof line->bytes - TAIL_BYTES_MAX - line->n;
     return available > keep ? available - keep : 0;
 }
 
-/* All of it or nothing. `keep` bytes are left free behind it besides the tail's. */
+/*
+ * Appends all of `s` if that leaves `keep` bytes free. Otherwise appends nothing and marks the line as
+ * truncated.
+ */
 static void add(struct log_line *line, struct str s, size_t keep)
 {
     if (line->is_truncated || s.n > space_left(line, keep)) {
@@ -107,7 +113,7 @@ static void add(struct log_line *line, struct str s, size_t keep)
     line->n += s.n;
 }
 
-/* Escaped, as much as fits with one byte left for the closing quote. */
+/* Appends as much of the escaped text as fits, leaving one byte for the closing quote. */
 static void add_escaped(struct log_line *line, struct str s)
 {
     while (s.n > 0 && !line->is_truncated) {
@@ -136,10 +142,13 @@ static void add_quoted(struct log_line *line, struct str s)
         return;
     }
     add_escaped(line, s);
-    line->bytes[line->n++] = '"'; /* its room was kept */
+    line->bytes[line->n++] = '"'; /* add_escaped() left space for this */
 }
 
-/* Whether there is room for the name of a field with the signs around it and at least a short value. */
+/*
+ * Returns true if a field's name, its punctuation and a short value fit. Otherwise marks the line as
+ * truncated.
+ */
 static bool fits_name(struct log_line *line, const char *name)
 {
     const size_t value_bytes_min = 32;
@@ -218,7 +227,7 @@ static void add_tail(struct log_line *line)
     line->n += tail.n;
 }
 
-/* One write(2), so that lines of different threads and processes don't mix. */
+/* Uses a single write(2), so that lines from different threads and processes do not interleave. */
 static bool write_line(enum log_level level, const struct log_line *line)
 {
     if (sink.write != NULL) {
@@ -236,12 +245,12 @@ static void begin_line(struct log_line *line, enum log_level level, const char *
     add_head(line, level, part, message);
 }
 
-/* What nobody reads is not worth a thread that waits: the line is lost, and counted. */
+/* Writes the line, or drops and counts it if the output is blocked. Logging must not stall a thread. */
 static void deliver(enum log_level level, const struct log_line *line)
 {
     pthread_mutex_lock(&lost_lock);
     if (lost_lines > 0) {
-        struct log_line note; /* not initialised: see log_write() */
+        struct log_line note; /* left uninitialized, to avoid zeroing 4 KiB */
         begin_line(&note, LOG_WARNING, "log", "lines were lost because the log output was blocked");
         add_field(&note, &LOG_UINT("lines", lost_lines));
         add_tail(&note);
@@ -262,7 +271,7 @@ void log_write(enum log_level level, const char *part, const char *message, cons
         errno = saved_errno;
         return;
     }
-    struct log_line line; /* not initialised: four kilobytes of zeros a line would be for nothing */
+    struct log_line line; /* left uninitialized, to avoid zeroing 4 KiB for every line */
     begin_line(&line, level, part, message);
     for (size_t i = 0; i < n; i++) {
         add_field(&line, &fields[i]);

@@ -1,16 +1,16 @@
 /*
- * The log: one line an event, with time, level, message and fields; JSON or text. Any thread.
+ * Structured logging. Each event is one line of text or JSON with a time, level, part, message and fields.
+ * The part is the module that logs, such as `net` or `store`. Any thread may log, and errno is preserved.
  *
- * A line begins with the part of the program that speaks (`net`, `store`, ...). Foreign bytes are escaped
- * here, so callers pass them as they are. A line is formatted on the caller's stack and written with one
- * write(2); nothing is queued. While nobody reads a pipe or a terminal that is full, lines are lost, and
- * the next one that is taken comes behind one that says how many: no thread waits for a reader. A line is at most LOG_LINE_BYTES long: what doesn't fit is cut, which the line
- * says at its end (" (cut)", or "cut":true). errno stays. Nothing is logged per request at info.
- *
- *     2026-11-24T13:10:09.123Z info store: opened path="/var/lib/x" leases=3
- *     {"time":"2026-11-24T13:10:09.123Z","level":"info","part":"store","message":"opened","path":...,"leases":3}
+ * A line is formatted on the caller's stack and written with one write(2). Values are escaped here, so
+ * callers can pass untrusted bytes. A line longer than LOG_LINE_BYTES is truncated and ends in " (cut)" or
+ * "cut":true. If the output is a full pipe or terminal, lines are dropped rather than blocking the thread,
+ * and a warning later reports how many. Do not log once per request at the info level.
  *
  *     log_info("store", "opened", LOG_STR("path", path), LOG_INT("leases", n));
+ *
+ *     2026-11-24T13:10:09.123Z info store: opened path="/var/lib/x" leases=3
+ *     {"time":"2026-11-24T13:10:09.123Z","level":"info","part":"store","message":"opened","path":...}
  */
 #pragma once
 
@@ -24,7 +24,7 @@
 
 #define LOG_LINE_BYTES 4096
 
-/* `panic` and `fatal` are names that existing configurations use for "almost nothing". */
+/* LOG_PANIC and LOG_FATAL exist because existing configurations use them to silence almost all output. */
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR, LOG_PANIC, LOG_FATAL };
 enum log_format { LOG_FORMAT_TEXT, LOG_FORMAT_JSON };
 
@@ -41,40 +41,44 @@ struct log_field {
 #define LOG_INT(k, v)  ((struct log_field){.name = (k), .type = LOG_FIELD_INT, .i = (int64_t)(v)})
 #define LOG_UINT(k, v) ((struct log_field){.name = (k), .type = LOG_FIELD_UINT, .u = (uint64_t)(v)})
 
-/* Where lines go. The process has one sink; set it before threads start. Default: text to file descriptor 2
- * from info. */
+/* The destination of log lines. There is one per process. The default writes text to stderr. */
 struct log_sink {
     enum log_format format;
     int fd;
-    void (*write)(void *arg, enum log_level level,
-                  struct str line); /* instead of fd when set; line ends in \n */
+    /* Optional. If set, it is called instead of writing to `fd`. The line ends in a newline. */
+    void (*write)(void *arg, enum log_level level, struct str line);
     void *arg;
-    const struct clock *clock; /* NULL: the system's */
+    const struct clock *clock; /* NULL selects the system clock */
 };
 
-/* Copied. Before threads start. */
+/* Copies `sink`. Call this before other threads start. */
 void log_set_sink(const struct log_sink *sink);
 
-/* Where the lines of one thread go instead, not yet formatted: for a library, whose process has a log of its own. */
+/*
+ * Receives the unformatted log events of one thread instead of the sink. libelection uses a tap to pass its
+ * events to the application's own logger.
+ */
 struct log_tap {
-    enum log_level level; /* lesser ones are not taken */
+    enum log_level level; /* events below this level are dropped */
     void (*take)(struct log_tap *tap, enum log_level level, const char *part, const char *message,
                  const struct log_field *fields, size_t n);
 };
 
-/* Of this thread from now on; NULL: the process's sink. Returns the one before. */
+/* Installs a tap for the calling thread, or removes it if NULL. Returns the previous tap. */
 struct log_tap *log_use(struct log_tap *new_tap);
 
-/* May change while threads run (SIGHUP). */
+/* Sets the minimum level, which starts as info. It may be changed while threads run, as on SIGHUP. */
 void log_set_level(enum log_level level);
 bool log_enabled(enum log_level level);
 
-/* A level's name in any case; also what other programs call them: "warn", "trace", "dpanic". */
+/* Parses a level name, ignoring case. The aliases "warn", "trace" and "dpanic" are accepted too. */
 bool log_level_parse(struct str s, enum log_level *out) EA_MUST_CHECK;
 const char *log_level_name(enum log_level level);
 
-/* One line, whatever the level: the macros below ask log_enabled() before they make the fields. Values are escaped. Any
- * thread. */
+/*
+ * Writes one line without checking the level. Prefer the macros below, which call log_enabled() before they
+ * evaluate the fields.
+ */
 void log_write(enum log_level level, const char *part, const char *message, const struct log_field *fields,
                size_t n);
 

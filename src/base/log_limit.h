@@ -1,4 +1,7 @@
-/* Rate limit for a log message that remote peers can trigger. Any thread. */
+/*
+ * A rate limit for a log message that remote peers can trigger. The caller owns the struct, and any thread
+ * may use it.
+ */
 #pragma once
 
 #include <stdatomic.h>
@@ -8,13 +11,16 @@
 #define LOG_LIMIT_BURST       10
 #define LOG_LIMIT_INTERVAL_US INT64_C(1000000)
 
-/* Zero-initialize. */
+/* A zeroed struct is ready for use. */
 struct log_limit {
     _Atomic int64_t refilled_us; /* when the whole burst is available again */
     _Atomic uint64_t suppressed;
 };
 
-/* Allows a burst, then one line per interval. If true, *suppressed is the number of lines dropped since the last one. */
+/*
+ * Allows a burst, then one line per interval. Returns true if the line may be logged, and then sets
+ * *suppressed to the number of lines dropped since the last one.
+ */
 static inline bool log_limit_allow(struct log_limit *limit, struct mono now, uint64_t *suppressed)
 {
     int64_t seen = atomic_load(&limit->refilled_us);

@@ -1,11 +1,12 @@
 /*
- * Linear hashing (Litwin, 1980). There are `count` buckets, mask + 1 <= count < 2 * mask + 2. An entry's
- * bucket is its hash's low bits, one bit more than `mask` has where that bucket exists already, else as many
- * as `mask` has:
+ * Linear hashing (Litwin, 1980). There are `count` buckets, where mask + 1 <= count < 2 * mask + 2. The
+ * bucket index is the low bits of the hash. It has one more bit than `mask` if that bucket exists already,
+ * and otherwise as many bits as `mask`:
  *
  *     count = 6, mask = 3:     000 001  10  11 100 101        next to split: 10, into 010 and 110
  *
- * Every insertion may split one bucket, every removal join two pairs; the load stays between a half and one.
+ * An insertion splits at most one bucket, and a removal merges at most two pairs. The load factor stays
+ * between 0.5 and 1.
  */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -19,7 +20,9 @@
 
 #define COUNT_MIN    ((size_t)8)
 #define BUCKET_BYTES sizeof(void *)
-/* Two a removal, so that the load stays above a half when everything is removed. */
+/*
+ * Each removal may merge two pairs of buckets, which keeps the load factor above 0.5 while the map empties.
+ */
 #define MERGES_MAX 2
 
 uint64_t str_hash(struct str s, uint64_t seed)
@@ -69,7 +72,10 @@ static void allocate(struct map *map, size_t buckets)
     map->allocated = buckets;
 }
 
-/* Makes bucket `count` out of the entries of its lower half whose next hash bit is set. Keeps their order. */
+/*
+ * Adds one bucket by splitting an existing one. Entries whose next hash bit is set move to the new bucket,
+ * and keep their order.
+ */
 static void split(struct map *map)
 {
     if (map->count == map->allocated) {
@@ -95,7 +101,7 @@ static void split(struct map *map)
     }
 }
 
-/* The reverse: the last bucket's entries go behind those of its lower half. */
+/* Reverses split(): appends the last bucket's entries to the bucket that it was split from. */
 static void merge_last_bucket(struct map *map)
 {
     if (map->count == map->mask + 1) {
@@ -135,7 +141,7 @@ void map_remove(struct map *map, struct map_node *node)
     assert(map->count > 0);
     struct map_node **at = &map->buckets[bucket_of(map, node->hash)];
     while (*at != node) {
-        assert(*at != NULL); /* not in this map */
+        assert(*at != NULL); /* fails if the node is not in this map */
         at = &(*at)->next;
     }
     *at = node->next;
@@ -156,9 +162,9 @@ static uint64_t reverse_bits(uint64_t x)
 }
 
 /*
- * Turn the bits of all hashes round, and each bucket is an interval: the one with the low bits 01 is all of
- * 10000... to 10111... Splitting a bucket halves its interval, joining two makes them one again. The cursor
- * is a place on this line: all before it has been visited. So it holds for any number of buckets.
+ * The cursor is a hash with its bits reversed. In that order, each bucket covers one contiguous interval: the
+ * bucket with the low bits 01 covers 10000... to 10111... A split halves an interval and a merge joins two.
+ * All hashes below the cursor have been visited, and that stays true for any number of buckets.
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg)
@@ -172,8 +178,8 @@ uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct m
     uint64_t last = reverse_bits(bucket) | ~reverse_bits(bits);
     struct map_node *next;
     for (struct map_node *node = map->buckets[bucket]; node != NULL; node = next) {
-        next = node->next; /* the visit may end the node */
+        next = node->next; /* visit() may free the node */
         visit(node, arg);
     }
-    return last + 1; /* 0 behind the last bucket, which is all ones */
+    return last + 1; /* wraps to 0 after the last bucket */
 }

@@ -1,11 +1,14 @@
 /*
- * An intrusive hash map by linear hashing: it grows (and shrinks) one bucket at a time, so no single
- * insertion pays for a rehash and a map of a million entries never makes a request wait. The caller embeds
- * `struct map_node`, gives the 64-bit hash (str_hash(), seeded against collision attacks) and compares keys
- * itself. One thread.
+ * An intrusive hash map that uses linear hashing. It grows and shrinks one bucket at a time, so there is no
+ * rehash pause even with millions of entries. It is not thread-safe.
  *
- *     for (struct map_node *n = map_first(&m, h); n != NULL; n = map_next(n, h)) { compare, use CONTAINER_OF
- * }
+ * The caller owns the entries and embeds a `struct map_node` in each. The caller also computes the hash, with
+ * str_hash() and a random seed against collision attacks, and compares the keys:
+ *
+ *     for (struct map_node *n = map_first(&map, hash); n != NULL; n = map_next(n, hash)) {
+ *         struct x *x = CONTAINER_OF(n, struct x, node);
+ *         if (str_eq(x->key, key)) ...
+ *     }
  */
 #pragma once
 
@@ -15,42 +18,42 @@
 #include "base/str.h"
 
 struct map_node {
-    struct map_node *next; /* in its bucket */
+    struct map_node *next; /* the next node in the same bucket */
     uint64_t hash;
 };
 
 struct map {
     struct map_node **buckets;
-    size_t allocated; /* buckets there is memory for; grows by mremap-able steps */
+    size_t allocated; /* capacity of `buckets` */
     size_t count;     /* buckets in use */
     size_t mask;      /* largest power of two <= count, minus 1 */
     size_t nodes;
 };
 
-/* XXH3 of the bytes, seeded. */
+/* Returns the seeded XXH3 hash of `s`. */
 uint64_t str_hash(struct str s, uint64_t seed);
 
-/* Empty, without memory of its own yet. */
+/* Initializes an empty map. Nothing is allocated until the first insertion. */
 void map_init(struct map *map);
 
 /* Frees the table, not the entries. */
 void map_fini(struct map *map);
 
-/* First and next entry with exactly this hash. */
+/* Return the first and the next node with exactly this hash, or NULL. */
 struct map_node *map_first(const struct map *map, uint64_t hash);
 struct map_node *map_next(const struct map_node *node, uint64_t hash);
 
-/* node->hash is set here. The caller has made sure the key is not there yet. */
+/* Inserts `node` and sets node->hash. The caller must ensure that the key is not in the map yet. */
 void map_add(struct map *map, struct map_node *node, uint64_t hash);
 
-/* node must be in the map. */
+/* `node` must be in the map. */
 void map_remove(struct map *map, struct map_node *node);
 
 /*
- * Visits all entries, a bucket at a call, in an order that survives growing and shrinking: cursor 0 starts,
- * the returned cursor goes on, 0 ends. An entry that stays in the map during the whole walk is visited at
- * least once, and exactly once if the map doesn't shrink meanwhile. `visit` may remove the visited entry
- * only.
+ * Iterates over the map, one bucket per call, like Redis's SCAN. Start with cursor 0 and pass each returned
+ * cursor to the next call, until the result is 0. The map may change between calls. An entry that stays in
+ * the map throughout is visited at least once, and exactly once unless the map shrinks. `visit` may remove
+ * only the entry that it receives.
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg);

@@ -7,8 +7,10 @@
 
 #include "base/pool.h"
 
-/* Static thread-local storage: the dynamic kind is allocated at its first use, and would end the program if that
- * failed. */
+/*
+ * This uses the initial-exec model because dynamic thread-local storage is allocated on first use, and aborts
+ * the process if that allocation fails.
+ */
 static __thread struct mem_source *source __attribute__((tls_model("initial-exec")));
 
 struct mem_source *mem_use(struct mem_source *new_source)
@@ -18,7 +20,7 @@ struct mem_source *mem_use(struct mem_source *new_source)
     return previous;
 }
 
-/* No stdio: it might want memory. */
+/* Avoids stdio, which might allocate. */
 static _Noreturn void out_of_memory(void)
 {
     static const char message[] = "out of memory\n";

@@ -10,7 +10,10 @@
 
 #include "base/str.h"
 
-/* Of the file system, or, with '@', of the abstract name space. Its length; 0: there is none. */
+/*
+ * Parses NOTIFY_SOCKET, which is a path or, with a leading '@', an abstract socket name. Returns the length
+ * of the address, or 0 if there is none.
+ */
 static socklen_t address_of(struct sockaddr_un *address)
 {
     const char *path = getenv("NOTIFY_SOCKET");

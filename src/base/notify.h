@@ -1,17 +1,26 @@
 /*
- * What a service manager is told (sd_notify(3)) and wants to hear; without one: nothing. A few lines, so no library.
+ * The systemd notification protocol (sd_notify(3)), which is too small to justify linking libsystemd. These
+ * functions do nothing without a service manager. They keep no state, and any thread may call them.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-/* So long a word may wait that must not be lost: whoever misses it takes the program for hanging. */
+/*
+ * The timeout for messages that must not be lost, because systemd would consider the process hung without
+ * them.
+ */
 #define NOTIFY_PATIENCE_MS 200
 
-/* "READY=1", "STATUS=..."; lines. A manager that is busy has room for a few messages only: it is waited for so long, and false says
- * that it took none. */
+/*
+ * Sends newline-separated assignments such as "READY=1" and "STATUS=...". A busy service manager queues only
+ * a few messages, so this waits up to `timeout_ms`. Returns false if the message was not sent.
+ */
 bool notify_send(const char *state, int timeout_ms);
 
-/* How often it wants to hear "WATCHDOG=1" from this process, in microseconds; 0: never. */
+/*
+ * Returns the interval within which systemd expects "WATCHDOG=1" from this process, or 0 if the watchdog is
+ * off.
+ */
 int64_t notify_watchdog_us(void);

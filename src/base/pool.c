@@ -7,9 +7,9 @@
 
 #define UNIT_BYTES   ((size_t)16)
 #define STEPS        4  /* classes per power of two */
-#define LARGEST_BITS 26 /* 64 MiB */
+#define LARGEST_BITS 26 /* the largest block is 64 MiB */
 
-/* Before each block, so that a block is aligned as the header is. */
+/* Precedes each block. Its size is 16 bytes, which keeps the block aligned. */
 struct pool_header {
     size_t bytes;
     size_t class;
@@ -22,7 +22,10 @@ static unsigned bits(size_t n)
     return (unsigned)(sizeof n * 8) - (unsigned)__builtin_clzl(n);
 }
 
-/* The class of n bytes, and how many its blocks hold: 16, 32, 48, 64, 80, 96, 112, 128, 160, 192, ... */
+/*
+ * Returns the size class for `n` bytes, and sets *bytes to its block size: 16, 32, 48, 64, 80, 96, 112, 128,
+ * 160, 192 and so on.
+ */
 static size_t class_of(size_t n, size_t *bytes)
 {
     if (n <= UNIT_BYTES * STEPS) {
@@ -63,7 +66,10 @@ static bool is_aligned(const void *p, size_t alignment)
     return ((uintptr_t)p & (alignment - 1)) == 0;
 }
 
-/* A freed block of the class, or NULL. For the usual alignment the first one fits. */
+/*
+ * Removes and returns a suitably aligned block from the class's free list, or returns NULL. With the default
+ * alignment, the first block always fits.
+ */
 static void *take_freed(struct pool *pool, size_t class, size_t alignment)
 {
     void **at = &pool->freed[class];

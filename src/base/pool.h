@@ -1,9 +1,9 @@
 /*
- * A pool: memory reserved in one piece, for a part of a program that must not fail for want of memory later. Blocks
- * come in size classes, four to a power of two; freed blocks are used again for their class and never joined, so that
- * work that repeats itself needs no more after its first rounds. Pages that are not used cost nothing.
+ * A memory pool that is reserved in advance, for code that must keep working when the heap is exhausted.
  *
- * One thread at a time.
+ * Blocks come in size classes, four per power of two. Freed blocks are reused within their class and never
+ * merged, so a repeating workload stops growing after its first few cycles. Untouched pages use no physical
+ * memory. The pool owns its blocks, and only one thread may use it at a time.
  */
 #pragma once
 
@@ -13,23 +13,23 @@
 #define POOL_CLASSES 96
 
 struct pool {
-    char *first; /* of the mapping */
-    char *at;    /* not given out yet */
+    char *first; /* start of the mapping */
+    char *at;    /* start of the space that was never allocated */
     char *end;
     void *freed[POOL_CLASSES];
 };
 
-/* False: the kernel has not that much. */
+/* Reserves `bytes` of memory. Returns false if the kernel refuses. */
 bool pool_init(struct pool *pool, size_t bytes);
-void pool_fini(struct pool *pool); /* with all blocks */
+void pool_fini(struct pool *pool); /* also releases all blocks that are still allocated */
 
-/* NULL when it is exhausted. Alignment is 16. */
+/* Returns a 16-byte aligned block, or NULL if the pool is exhausted. */
 void *pool_alloc(struct pool *pool, size_t n);
-/* The same for more; `alignment` is a power of two. */
+/* Like pool_alloc(), with a larger alignment, which must be a power of two. */
 void *pool_alloc_aligned(struct pool *pool, size_t alignment, size_t n);
 void pool_free(struct pool *pool, void *p);
 
-/* How many bytes a block holds, at least what it was asked for. */
+/* Returns the usable size of a block, which is at least the requested size. */
 size_t pool_size(const void *p);
 
 static inline bool pool_owns(const struct pool *pool, const void *p)

@@ -1,4 +1,7 @@
-/* Recognizes PostgreSQL connection strings, for the modules that select a store or mask its password. */
+/*
+ * Recognizes PostgreSQL connection strings, for the modules that select a store or mask its password. It does
+ * not allocate, and any thread may call it.
+ */
 #pragma once
 
 #include "base/str.h"

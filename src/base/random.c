@@ -22,7 +22,7 @@ static uint64_t splitmix(uint64_t *state)
     return z ^ (z >> 31);
 }
 
-/* splitmix64 spreads the seed: it can't give the state of all zeros, in which xoshiro would stay for ever. */
+/* Expanding the seed with splitmix64 avoids the all-zero state, which xoshiro would never leave. */
 void rng_seed(struct rng *rng, uint64_t seed)
 {
     for (int i = 0; i < 4; i++) {
@@ -35,7 +35,7 @@ void rng_seed_system(struct rng *rng)
     uint64_t seed;
     ssize_t n;
     do {
-        n = getrandom(&seed, sizeof seed, 0); /* so few bytes come whole or not at all */
+        n = getrandom(&seed, sizeof seed, 0); /* a read this small is never partial */
     } while (n < 0 && errno == EINTR);
     if (n != (ssize_t)sizeof seed) {
         fputs("cannot get random bytes from the kernel\n", stderr);
@@ -59,9 +59,8 @@ uint64_t rng_next(struct rng *rng)
 }
 
 /*
- * The high word of a product is in [0, bound); low words below 2^64 mod bound are those that would make some
- * results more frequent than others, and are drawn again (Lemire, "Fast random integer generation in an
- * interval", 2019).
+ * The high 64 bits of random * bound lie in [0, bound). Products whose low 64 bits are below 2^64 mod bound
+ * would bias the result, and are drawn again (Lemire, "Fast random integer generation in an interval", 2019).
  */
 uint64_t rng_below(struct rng *rng, uint64_t bound)
 {

@@ -1,5 +1,6 @@
 /*
- * Seeded random numbers (xoshiro256**), for jitter, simulation and hash seeds. Not for secrets. One thread.
+ * Seeded pseudorandom numbers (xoshiro256**) for jitter, simulations and hash seeds. Do not use them for
+ * secrets. The caller owns the generator, which is not thread-safe.
  */
 #pragma once
 
@@ -12,16 +13,16 @@ struct rng {
 /* The same seed gives the same numbers, on every machine. */
 void rng_seed(struct rng *rng, uint64_t seed);
 
-/* Seeds from the kernel (getrandom). Ends the process if the kernel has none to give. */
+/* Seeds the generator with getrandom(). Aborts if that fails. */
 void rng_seed_system(struct rng *rng);
 
-/* Any 64 bits. */
+/* Returns 64 random bits. */
 uint64_t rng_next(struct rng *rng);
 
-/* Evenly in [0, bound); bound > 0. */
+/* Returns a uniform value in [0, bound). `bound` must be positive. */
 uint64_t rng_below(struct rng *rng, uint64_t bound);
 
-/* Evenly in [low, high], both included. */
+/* Returns a uniform value from `low` to `high`, inclusive. */
 int64_t rng_range(struct rng *rng, int64_t low, int64_t high);
 
 /*

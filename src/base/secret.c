@@ -17,7 +17,7 @@ static bool is_letter(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* Of a name that needs no escaping: of a host, a user, a parameter. */
+/* Returns true for a nonempty host, user or parameter name that needs no escaping. */
 static bool is_name(struct str s)
 {
     for (size_t i = 0; i < s.n; i++) {
@@ -43,7 +43,7 @@ static void add_or_mask(struct buf *out, bool is_public, struct str s)
     buf_add_str(out, is_public ? s : STR(SECRET_MASK));
 }
 
-/* The scheme with its "://", if it is one that servers and proxies have. */
+/* Returns the scheme including "://" if it is a known store or proxy scheme, and an empty slice otherwise. */
 static struct str scheme_of(struct str url)
 {
     static const char *const schemes[] = {"redis://", "rediss://", "valkey://", "valkeys://", "http://",
@@ -59,7 +59,7 @@ static struct str scheme_of(struct str url)
     return scheme;
 }
 
-/* The length of the head of s without any of these. */
+/* Returns the number of bytes before the first of the characters in `stops`. */
 static size_t length_until(struct str s, const char *stops)
 {
     size_t n = 0;
@@ -69,7 +69,7 @@ static size_t length_until(struct str s, const char *stops)
     return n;
 }
 
-/* "host", "host:port", "[::1]:port". */
+/* Appends "host", "host:port" or "[::1]:port", and masks any part that is malformed. */
 static void add_address(struct buf *out, struct str s)
 {
     struct str host = s;
@@ -88,7 +88,7 @@ static void add_address(struct buf *out, struct str s)
     if (s.n == 0) {
         return;
     }
-    if (port.n > 0 && (host.n == 0 || port.p[0] != ':')) { /* ":secret", "[::1]secret" */
+    if (port.n > 0 && (host.n == 0 || port.p[0] != ':')) { /* such as ":secret" or "[::1]secret" */
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }
@@ -164,8 +164,10 @@ void secret_add_url(struct buf *out, struct str url)
     }
     buf_add_str(out, scheme);
     if (at != NULL) {
-        /* Where a password has signs that it must not have, all up to the last @ is taken for it. But behind the @
-         * of a parameter there is no host. */
+        /*
+         * A password may contain unescaped special characters, so treat everything up to the last @ as
+         * credentials. If that @ is inside a query parameter, no host follows it, and everything is masked.
+         */
         struct str before = str_from(rest.p, (size_t)(at - rest.p));
         size_t user_n = length_until(before, ":");
         size_t query_start = length_until(before, "?");
@@ -181,7 +183,7 @@ void secret_add_url(struct buf *out, struct str url)
         buf_add_str(out, STR(SECRET_MASK "@"));
         rest = str_from(at + 1, rest.n - before.n - 1);
     }
-    if (memmem(rest.p, rest.n, "://", 3) != NULL) { /* of a scheme that nobody knows */
+    if (memmem(rest.p, rest.n, "://", 3) != NULL) { /* unknown scheme */
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }
@@ -218,7 +220,7 @@ bool secret_is_likely(struct str text)
 
 bool secret_is_masked(struct str url)
 {
-    static const char old_mask[] = ":********@"; /* as earlier versions printed it */
+    static const char old_mask[] = ":********@"; /* earlier versions printed this mask */
     if (url.p == NULL || memmem(url.p, url.n, SECRET_MASK, strlen(SECRET_MASK)) == NULL) {
         return false;
     }

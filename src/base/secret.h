@@ -1,7 +1,8 @@
 /*
- * Showing what may hold a secret. Users put passwords where they belong, and also where they don't; so only what can
- * be nothing else (a scheme, a user before a password, a host, a port, the number of a database) is shown, and the
- * rest is SECRET_MASK.
+ * Masks passwords in URLs before they are printed or logged. Users also put passwords in the wrong part of a
+ * URL, so only parts that cannot be a secret are shown: the scheme, a user name that precedes a password, the
+ * host, the port and the database. Everything else becomes SECRET_MASK. The caller owns all buffers, and any
+ * thread may call these functions.
  */
 #pragma once
 
@@ -11,18 +12,24 @@
 
 #define SECRET_MASK "***"
 
-/* Adds a URL, or what was meant to be one, without its secrets. What is added is printable ASCII without spaces. It
- * has commas only between the hosts of a PostgreSQL URL. */
+/*
+ * Appends `url`, which may be malformed, with its secrets masked. The result is printable ASCII without
+ * spaces. It has commas only between the hosts of a PostgreSQL URL.
+ */
 void secret_add_url(struct buf *out, struct str url);
 
 /*
- * Takes the first store URL off a list; false when it is exhausted. Passwords may have commas and semicolons, so one
- * of these, or a space, ends a URL only where the next one begins.
+ * Removes the first store URL from the list in *rest. Returns false if the list is exhausted. Passwords may
+ * contain commas and semicolons, so a comma, semicolon or space is a separator only if another URL follows
+ * it.
  */
 bool secret_next_url(struct str *rest, struct str *url);
 
 /* The text may contain a password: it looks like a URL, user:password@host or a connection string. */
 bool secret_is_likely(struct str text);
 
-/* It is what secret_add_url() makes of a URL with a secret: the secret itself is lost. */
+/*
+ * Returns true if `url` looks like output of secret_add_url() in which a secret was masked. Such a URL has
+ * lost its password.
+ */
 bool secret_is_masked(struct str url);

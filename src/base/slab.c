@@ -26,23 +26,28 @@
 #define PAGE_BYTES_MIN ((size_t)16 * 1024)
 #define PER_PAGE_MIN   8
 
-/* A freed object's first bytes. */
+/* A freed object stores the free list's link in its first bytes. */
 struct free_object {
     struct free_object *next;
 };
 
-/* At the head of its memory. Objects are carved one by one, so that a page costs memory only as it is used.
+/*
+ * The header at the start of a page. New objects are taken from the page in address order, so its unused part
+ * is never touched and needs no physical memory.
  */
 struct slab_page {
     struct slab_page *prev;
     struct slab_page *next;
-    struct slab *owner; /* to catch an object freed into a slab it isn't of */
+    struct slab *owner; /* detects an object that is freed to the wrong slab */
     struct free_object *free;
     size_t used;
-    size_t n_initialized; /* objects that were ever handed out */
+    size_t n_initialized; /* objects that have been allocated at least once */
 };
 
-/* The heap keeps its own words ahead of a block. With room for those of the next page, pages lie side by side. */
+/*
+ * malloc stores a header before each block. Allocating pages this much smaller leaves space for the next
+ * page's header, so aligned pages can be adjacent.
+ */
 #define MALLOC_HEADER_BYTES ((size_t)16)
 
 #define HEAD_BYTES ((sizeof(struct slab_page) + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1))
@@ -148,7 +153,7 @@ void slab_free(struct slab *slab, void *object)
         list_remove(&slab->full, page);
         list_add(&slab->partial, page);
     } else if (page != slab->partial) {
-        /* To the front: the object freed last is in the processor's caches, so it goes out first. */
+        /* Move the page to the front, so that this object is reused while it is still in the CPU cache. */
         list_remove(&slab->partial, page);
         list_add(&slab->partial, page);
     }

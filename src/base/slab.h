@@ -1,7 +1,10 @@
 /*
- * A slab: objects of one size that come and go often (connections, streams, calls). Freed objects are kept on
- * a list and handed out again, last freed first; whole empty pages go back to the heap when more than `keep`
- * objects are idle. One thread. Never returns NULL (see mem.h). Under ASan freed objects are poisoned.
+ * A slab allocator for objects of one size that are allocated and freed often, such as connections, streams
+ * and calls. The most recently freed object is reused first. An empty page is returned to the heap if more
+ * than `keep` objects are idle.
+ *
+ * The slab owns its pages and is not thread-safe. Allocation never returns NULL (see mem.h). Under
+ * AddressSanitizer, freed objects are poisoned.
  */
 #pragma once
 
@@ -10,22 +13,26 @@
 struct slab_page;
 
 struct slab {
-    size_t object_bytes; /* rounded up to 16 */
-    size_t page_bytes;   /* a power of two, and the alignment of pages: an address tells its page */
+    size_t object_bytes; /* rounded up to a multiple of 16 */
+    /* A power of two. Pages are aligned to it, so masking an object's address gives its page. */
+    size_t page_bytes;
     size_t per_page;
-    size_t keep;               /* idle objects kept when pages become empty */
-    size_t used;               /* handed out now */
-    size_t idle;               /* on free lists */
-    struct slab_page *partial; /* pages with a free object */
+    size_t keep;               /* empty pages are kept while at most this many objects are idle */
+    size_t used;               /* allocated objects */
+    size_t idle;               /* free objects in all pages */
+    struct slab_page *partial; /* pages with at least one free object */
     struct slab_page *full;
 };
 
-/* object_bytes of one object, > 0; `keep` idle ones are not given back to the heap. */
+/*
+ * `object_bytes` must be positive. Up to `keep` idle objects are retained instead of being returned to the
+ * heap.
+ */
 void slab_init(struct slab *slab, size_t object_bytes, size_t keep);
 
 /* All objects must have been freed. */
 void slab_fini(struct slab *slab);
 
-/* Not zeroed. */
+/* Returns an uninitialized object. */
 void *slab_alloc(struct slab *slab) __attribute__((returns_nonnull, warn_unused_result));
 void slab_free(struct slab *slab, void *object);

@@ -1,7 +1,6 @@
 /*
- * State machines as tables: for each state the set of states that may follow. One function changes a state; a
- * change that the table does not have is a bug and ends the process (in every build). Each machine draws its
- * diagram above its table.
+ * Table-driven state machines. A static table lists the valid successors of each state, and sm_move() aborts
+ * on any other transition, in release builds too. The caller owns the `struct sm`, which is not thread-safe.
  */
 #pragma once
 
@@ -10,15 +9,15 @@
 
 struct sm_state {
     const char *name;
-    uint32_t next; /* a bit (SM_TO) for each state that may follow */
-    bool final;    /* nothing follows */
+    uint32_t next; /* bit mask of the valid next states, built with SM_TO() */
+    bool final;    /* the state has no successors */
 };
 
 #define SM_TO(state) (UINT32_C(1) << (state))
 
 struct sm {
     const struct sm_state *table;
-    unsigned states; /* rows */
+    unsigned states; /* number of rows in `table` */
     unsigned now;
 };
 
@@ -28,7 +27,10 @@ struct sm {
  */
 bool sm_table_is_sound(const struct sm_state *table, unsigned states, unsigned first);
 
-/* Begins in `first`; a move that the table does not have is a bug and asserted against; the name is the present state's. */
+/*
+ * sm_init() starts the machine in the state `first`. sm_move() aborts if the table does not allow the
+ * transition.
+ */
 void sm_init(struct sm *sm, const struct sm_state *table, unsigned states, unsigned first);
 void sm_move(struct sm *sm, unsigned to);
 

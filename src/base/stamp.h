@@ -1,4 +1,7 @@
-/* What tells one version of a file from the next: also where it was replaced, or a link to it was changed. */
+/*
+ * Detects that a file has changed, including when it was replaced or a symbolic link to it was redirected. A
+ * stamp is a plain value, and any thread may take one.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -11,7 +14,7 @@ struct stamp {
     struct timespec changed;
 };
 
-/* As the file is now; zeroes if it can't be found, or `file` is NULL. */
+/* Returns the file's current stamp, or a zeroed stamp if `file` is NULL or cannot be found. */
 struct stamp stamp_of(const char *file);
 
 static inline bool stamp_equal(const struct stamp *a, const struct stamp *b)

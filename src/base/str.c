@@ -8,7 +8,10 @@
 #define US_PER_H   (60 * US_PER_MIN)
 /* 100 years of 365.25 days. */
 #define DURATION_MAX_US (INT64_C(876600) * US_PER_H)
-/* An hour is 2^10 * 3^2 * 5^8 us: a fraction of it with more decimals is no whole number of them. */
+/*
+ * An hour is 2^10 * 3^2 * 5^8 microseconds, so a fraction with more decimals than this is never a whole
+ * number of microseconds.
+ */
 #define DECIMALS_MAX 10
 
 static const char hex_digits[] = "0123456789abcdef";
@@ -91,7 +94,9 @@ bool str_split(struct str *rest, char sep, struct str *part)
     return true;
 }
 
-/* The bounds of the second byte are what keeps overlong forms, surrogates and > U+10FFFF out (RFC 3629, 4).
+/*
+ * The range check on the second byte rejects overlong forms, surrogates and values above U+10FFFF (RFC 3629,
+ * section 4).
  */
 size_t str_utf8_next(struct str s, uint32_t *code)
 {
@@ -124,7 +129,7 @@ size_t str_utf8_next(struct str s, uint32_t *code)
     return length;
 }
 
-/* Whether the next eight bytes are all ASCII; names mostly are. */
+/* Returns true if the next eight bytes are all ASCII. This is a fast path, since most names are ASCII. */
 static bool eight_ascii(const char *p)
 {
     uint64_t word;
@@ -165,9 +170,9 @@ bool str_has_control(struct str s)
     return false;
 }
 
-#define DIGITS_SAFE 18 /* so many fit into 64 bits in any case */
+#define DIGITS_SAFE 18 /* this many digits cannot overflow 64 bits */
 
-/* Digits of s as a number not above max. */
+/* Parses `s` as decimal digits. Returns false if it is empty, malformed or greater than `max`. */
 static bool parse_digits(struct str s, uint64_t max, uint64_t *out)
 {
     uint64_t value = 0;
@@ -203,12 +208,11 @@ bool str_to_i64(struct str s, int64_t *out)
     if (!parse_digits(digits, (uint64_t)INT64_MAX + negative, &value)) {
         return false;
     }
-    /* Not -(int64_t)value: INT64_MIN has no positive counterpart. */
+    /* Negating the value directly would overflow for INT64_MIN. */
     *out = negative && value > 0 ? -(int64_t)(value - 1) - 1 : (int64_t)value;
     return true;
 }
 
-/* Larger first. */
 static const struct duration_unit {
     struct str name;
     int64_t us;
@@ -219,7 +223,7 @@ static const struct duration_unit {
 
 #define UNITS (sizeof units / sizeof units[0])
 
-/* Takes the letters at the head of *s. */
+/* Consumes the letters at the start of *s, and returns the unit with that name or NULL. */
 static const struct duration_unit *take_unit(struct str *s)
 {
     size_t length = 0;
@@ -249,7 +253,10 @@ static struct str take_digits(struct str *s)
     return digits;
 }
 
-/* 0.<digits> of a unit; false when it isn't a whole number of microseconds. */
+/*
+ * Converts the decimal fraction 0.<digits> of a unit to microseconds. Returns false if the result is not an
+ * integer.
+ */
 static bool fraction_us(struct str digits, int64_t unit_us, int64_t *us)
 {
     uint64_t value;
@@ -401,14 +408,16 @@ size_t str_percent_decode(struct str s, char *out)
     return n;
 }
 
-/* Shown as it is, the character would do something instead of being seen. */
+/* Returns true for characters that control a terminal or the text direction instead of being displayed. */
 static bool is_invisible(uint32_t code)
 {
     return is_control(code) || code == 0x061C || code == 0x200E || code == 0x200F ||
            (code >= 0x2028 && code <= 0x202E) || (code >= 0x2066 && code <= 0x2069);
 }
 
-/* The letter of a two-character escape, or 0. */
+/*
+ * Returns the character that follows the backslash in an escape such as \n, or 0 if there is no such escape.
+ */
 static char short_escape(uint32_t code)
 {
     switch (code) {
@@ -460,13 +469,13 @@ size_t str_escape_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *wr
         piece[2] = hex_digits[byte >> 4];
         piece[3] = hex_digits[byte & 15];
     }
-    *written = 4 * bytes; /* unseen characters are at most three bytes long */
+    *written = 4 * bytes; /* invisible characters have at most three bytes, so this fits */
     return bytes;
 }
 
 size_t str_json_next(struct str s, char out[STR_ESCAPED_BYTES_MAX], size_t *written)
 {
-    static const char replacement[] = {'\xEF', '\xBF', '\xBD'}; /* U+FFFD, one for each broken byte */
+    static const char replacement[] = {'\xEF', '\xBF', '\xBD'}; /* U+FFFD replaces each invalid byte */
     uint32_t code = 0;
     size_t length = str_utf8_next(s, &code);
     char letter = length > 0 ? short_escape(code) : 0;

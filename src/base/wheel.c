@@ -1,23 +1,22 @@
 /*
- * Six levels of 64 slots. A slot of level l is 32^l ms wide, so a level spans two slots of the level above:
- * the one that time is in, and the next one.
+ * The wheel has six levels of 64 slots. A slot of level L is 32^L ms wide, so each level spans two slots of
+ * the level above: the current one and the next one.
  *
- *     level 1   | time is here      | draining          | ...                      32 ms a slot
- *     level 0   | 1 | 2 | ..... | 31| 0 | 1 | ..... | 31|                           1 ms a slot
+ *     level 1   | current slot      | draining          | ...                      32 ms per slot
+ *     level 0   | 1 | 2 | ..... | 31| 0 | 1 | ..... | 31|                           1 ms per slot
  *
- * An entry goes to the lowest level that reaches it. While time passes through one slot of an upper level,
- * the entries of the next slot are moved one level down, a bounded number a millisecond: that is what the
- * second half of the lower level is for. So a slot of a hundred thousand timers is no work in one go (as in a
- * wheel that cascades a slot when time gets there), unless a process was stopped for longer than a slot is
- * wide.
+ * A timer is stored in the lowest level that covers its time. While time passes through a slot of an upper
+ * level, the next slot is drained: a bounded number of its timers per millisecond move down into the second
+ * half of the level below. A classic wheel moves a whole slot at once, which causes a pause with 100,000
+ * timers. Here that backlog arises only if the process was stopped for longer than the width of a slot.
  *
- * Position: a time divided by the width of a slot; its slot is the position modulo 64. All positions in use
- * at a level are 1 to 63 ahead of the one that time is in, so a slot never holds two positions.
+ * A "position" is a time divided by the level's slot width, and the slot index is the position modulo 64. All
+ * positions in use are 1 to 63 ahead of the current one, so a slot never holds two positions.
  *
- * Order within a millisecond: an entry at an upper level was started before every entry with the same
- * millisecond at a lower one, since the level that reaches a time only sinks. So lists get started entries at
- * their tail, and entries from above at their head, the last one first. The exception are times beyond the
- * top level: they wait in its last slot and are placed anew from there.
+ * Timers with the same millisecond fire in the order in which they were started. A timer at an upper level
+ * was started before any such timer at a lower level. New timers are therefore appended to a slot, and
+ * drained timers are prepended, last one first. Times beyond the top level are the exception: they wait in
+ * its last slot and are then placed again.
  */
 #include "base/wheel.h"
 
@@ -27,10 +26,11 @@
 #define TOP        (WHEEL_LEVELS - 1)
 #define US_PER_MS  1000
 /*
- * How many entries are moved down while a millisecond passes. A move costs up to 200 ns (the entry is in no
- * cache). Level 1 has only 32 ms for a slot, the others a second or more; so 130,000 timers may be due within
- * 32 ms, or a million within a second, before a slot is not drained in time. At most four milliseconds' worth
- * in one call. A slot that was not drained in time is drained before time enters it, also in portions.
+ * The number of timers that are moved down per elapsed millisecond. A move costs up to 200 ns, because it
+ * misses the CPU cache. A slot of level 1 must drain in 32 ms, and higher slots have a second or more. These
+ * rates keep up with 130,000 timers in 32 ms, or a million in one second. One call does at most DRAIN_MS_MAX
+ * milliseconds' worth. A slot that was not drained in time is drained in batches of DRAIN_LATE before time
+ * enters it.
  */
 #define DRAIN_PER_MS_LEVEL1 4096
 #define DRAIN_PER_MS_UPPER  1024
@@ -66,7 +66,7 @@ static void list_unlink(struct wheel_entry *entry)
     entry->next->prev = entry->prev;
 }
 
-/* The first millisecond that isn't before t. */
+/* Returns `t` in milliseconds, rounded up. */
 static uint64_t tick_at_or_after(struct mono t)
 {
     if (t.us <= 0) {
@@ -105,7 +105,9 @@ static struct wheel_entry *mark_slot(struct wheel *wheel, unsigned level, uint64
     return &wheel->slots[level][slot];
 }
 
-/* The lowest level whose slots reach `tick`, which lies ahead; and the position there. */
+/*
+ * Returns the lowest level that covers the future time `tick`, and sets *pos to its position in that level.
+ */
 static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *pos)
 {
     unsigned level = 0;
@@ -118,11 +120,11 @@ static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *po
     return level;
 }
 
-/* Takes a started entry out of whatever list it is in, and clears the bit of a slot that this empties. */
+/* Unlinks a started entry, and clears its slot's `busy` bit if the slot is now empty. */
 static void unschedule(struct wheel *wheel, struct wheel_entry *entry)
 {
     struct wheel_entry *head = entry->prev;
-    bool was_alone = entry->next == head; /* then both are the list's head */
+    bool was_alone = entry->next == head; /* in that case, both neighbors are the list head */
     list_unlink(entry);
     if (was_alone && head != &wheel->due) {
         size_t index = (size_t)(head - &wheel->slots[0][0]);
@@ -143,7 +145,7 @@ void wheel_stop(struct wheel *wheel, struct wheel_entry *entry)
 void wheel_start(struct wheel *wheel, struct wheel_entry *entry, struct mono at)
 {
     if (wheel_started(entry) && entry->at.us == at.us) {
-        return; /* to take it out would touch its neighbours, which are in no cache */
+        return; /* relinking would cause cache misses on the neighbors */
     }
     wheel_stop(wheel, entry);
     entry->at = at;
@@ -161,7 +163,7 @@ void wheel_start(struct wheel *wheel, struct wheel_entry *entry, struct mono at)
     wheel->entries++;
 }
 
-/* Position of the level's first slot with entries; false if there is none. */
+/* Sets *pos to the position of the level's first nonempty slot. Returns false if the level is empty. */
 static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *pos)
 {
     uint64_t now = position(wheel->tick, level);
@@ -171,14 +173,14 @@ static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *
     }
     unsigned rotation = (unsigned)(now % WHEEL_SLOTS);
     busy = rotation > 0 ? busy >> rotation | busy << (WHEEL_SLOTS - rotation) : busy;
-    assert((busy & 1) == 0); /* the slot that time is in was emptied before time got there */
+    assert((busy & 1) == 0); /* the current slot was emptied before time entered it */
     *pos = now + (unsigned)__builtin_ctzll(busy);
     return true;
 }
 
 /*
- * Moves entries of a slot one level down, from its tail, at most `budget` of them. Returns what is left of
- * the budget. From the top level an entry may go back to the top level: it was beyond it.
+ * Moves up to `budget` entries from the tail of a slot to the level below, and returns the unused budget. An
+ * entry whose time is beyond the top level may be placed in the top level again.
  */
 static size_t drain(struct wheel *wheel, unsigned level, uint64_t pos, size_t budget)
 {
@@ -200,13 +202,18 @@ static size_t drain(struct wheel *wheel, unsigned level, uint64_t pos, size_t bu
     return budget;
 }
 
-/* The slot of the level that time comes to next, if it has entries to be moved down. */
+/*
+ * Returns true if the slot after the level's current one has entries to drain, and sets *pos to its position.
+ */
 static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 {
     return first_position(wheel, level, pos) && *pos == position(wheel->tick, level) + 1;
 }
 
-/* The ordinary drain, from above to below, since what comes down may have to go on down at once. */
+/*
+ * Does the draining that is due after `passed_ms`. It starts at the top, because an entry may have to move
+ * down several levels.
+ */
 static void drain_ahead(struct wheel *wheel, uint64_t passed_ms)
 {
     size_t ms = passed_ms < DRAIN_MS_MAX ? (size_t)passed_ms : DRAIN_MS_MAX;
@@ -235,8 +242,8 @@ static void fire_slot(struct wheel *wheel, uint64_t tick)
 }
 
 /*
- * Where time can't go past: the first slot with entries of any level. Returns the tick it begins at, NO_TICK
- * if there is none, and the highest level that has one there.
+ * Finds the earliest nonempty slot of any level, which time must not pass. Returns the tick at which it
+ * starts, or NO_TICK if the wheel is empty. If slots of several levels start there, the highest is reported.
  */
 static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint64_t *pos_out)
 {
@@ -252,8 +259,10 @@ static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint6
     return first;
 }
 
-/* Moves time on to `target`, or to the first millisecond before it that has entries, or as far as one portion
- * of moves gets. */
+/*
+ * Advances the wheel to `target`. It stops early at the first millisecond with expired timers, or after
+ * moving DRAIN_LATE entries.
+ */
 static void advance(struct wheel *wheel, uint64_t target)
 {
     uint64_t start_tick = wheel->tick;
@@ -265,8 +274,7 @@ static void advance(struct wheel *wheel, uint64_t target)
         if (first > target) {
             wheel->tick = target;
         } else if (level > 0) {
-            /* Time would enter a slot that isn't drained: time was away for long, or the slot is very full.
-             */
+            /* The next slot is not drained yet, because the process was paused or the slot is very full. */
             wheel->tick = first - 1;
             budget = drain(wheel, level, pos, budget);
             if (budget == 0) {
@@ -315,9 +323,9 @@ struct mono wheel_next(const struct wheel *wheel)
         }
         uint64_t tick = pos << (LEVEL_BITS * level);
         if (level > 0 && pos == position(wheel->tick, level) + 1) {
-            tick = wheel->tick + 1; /* it is being drained */
+            tick = wheel->tick + 1; /* the slot is being drained now */
         } else if (level > 0) {
-            tick = (pos - 1) << (LEVEL_BITS * level); /* its draining begins */
+            tick = (pos - 1) << (LEVEL_BITS * level); /* the time at which draining of the slot starts */
         }
         next = tick < next ? tick : next;
     }
