@@ -19,6 +19,8 @@ bool hlc_observe(struct hlc *hlc, uint64_t seen)
     if (seen >= HLC_SEEN_LIMIT) {
         return false;
     }
-    hlc->last = seen > hlc->last ? seen : hlc->last;
+    if (seen > hlc->last) {
+        hlc->last = seen;
+    }
     return true;
 }

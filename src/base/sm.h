@@ -13,19 +13,14 @@ struct sm_state {
     bool final;    /* the state has no successors */
 };
 
-#define SM_TO(state) (UINT32_C(1) << (state))
+#define SM_STATES_MAX 32U
+#define SM_TO(state)  (UINT32_C(1) << (state))
 
 struct sm {
     const struct sm_state *table;
     unsigned states; /* number of rows in `table` */
     unsigned now;
 };
-
-/*
- * Whether a table makes sense: at most 32 states, only states of the table follow, a state is final if and
- * only if nothing follows it, and every state can be reached from `first`. For the unit test of each table.
- */
-bool sm_table_is_sound(const struct sm_state *table, unsigned states, unsigned first);
 
 /*
  * sm_init() starts the machine in the state `first`. sm_move() aborts if the table does not allow the

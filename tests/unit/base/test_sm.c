@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "base/sm.h"
 #include "helpers.h"
+#include "sm_table.h"
 
 /* idle -> busy <-> paused, busy -> done */
 enum { IDLE, BUSY, PAUSED, DONE };

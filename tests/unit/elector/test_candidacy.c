@@ -12,6 +12,7 @@
 
 #include <cmocka.h>
 
+#include "../base/sm_table.h"
 #include "elector/candidacy.h"
 
 #define MS      INT64_C(1000)

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "../base/sm_table.h"
 #include "base/mem.h"
 
 static void the_table_of_states_makes_sense(void **state)

@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "../base/sm_table.h"
 #include "base/buf.h"
 #include "base/mem.h"
 #include "model_store.h"

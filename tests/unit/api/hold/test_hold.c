@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "../../base/sm_table.h"
 #include "api/call/worker.h"
 #include "api/hold/session.h"
 #include "base/mem.h"

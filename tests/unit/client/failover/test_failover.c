@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "../../base/sm_table.h"
 #include "client/failover/failover.h"
 #include "core/lease.h"
 

@@ -3,6 +3,7 @@
 
 #include <string.h>
 
+#include "../../base/sm_table.h"
 #include "kube/client/internal.h"
 
 #define LEASES "/apis/coordination.k8s.io/v1/namespaces/default/leases"
