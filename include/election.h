@@ -132,10 +132,10 @@ struct election_context;
 
 /* A change of leader, as this node sees it. */
 struct election_change {
-    const char *leader;   /* empty: no leader */
-    const char *previous; /* empty: none, or not known */
-    uint64_t token;       /* the leader's fencing token; 0: none, or not known */
-    bool self;            /* leader is this node */
+    const char *leader;   /* empty if there is no leader */
+    const char *previous; /* empty if there was none or it is unknown */
+    uint64_t token;       /* the leader's fencing token; 0 if there is none or it is unknown */
+    bool self;            /* the new leader is this node */
 };
 
 /*
@@ -145,9 +145,13 @@ struct election_change {
 struct election_config {
     size_t size; /* set by election_config_init() */
 
-    const char *project;   /* required: the election's name; 1 to 200 bytes */
-    const char *node_id;   /* 1 to 253 bytes; default: the host name. Nodes with one name take turns */
-    int32_t node_priority; /* 1 (default) to 1000000; lower is preferred */
+    const char *project; /* required: the election's name; 1 to 200 bytes */
+    /*
+     * This node's name, 1 to 253 bytes. Default: the host name. Nodes with the same name still elect only
+     * one leader.
+     */
+    const char *node_id;
+    int32_t node_priority;           /* 1 (default) to 1000000; lower is preferred */
     enum election_strategy strategy; /* default ELECTION_RACE; the same on all nodes */
 
     /*
@@ -162,7 +166,7 @@ struct election_config {
     const char *redis_tls_ca;          /* CA certificates (PEM file); default: the system's */
     const char *redis_tls_cert;        /* client certificate (PEM file); requires redis_tls_key */
     const char *redis_tls_key;         /* PEM file */
-    const char *redis_tls_server_name; /* expected in the certificates; default: the host of the URL */
+    const char *redis_tls_server_name; /* name to verify; default: the host of the URL */
 
     /*
      * Election agents that share a store, separated by commas: host:port (default port 8080),
@@ -210,9 +214,9 @@ struct election_config {
 
     const char *kind; /* namespace; 1 to 63 of A-Z a-z 0-9 . _ -; default "default" */
 
-    /* --- with `agent` --- */
+    /* --- used only if `agent` is set --- */
     const char *agent_token;  /* bearer token; never shown in a log or an error */
-    const char *agent_tls_ca; /* like redis_tls_*, for https:// */
+    const char *agent_tls_ca; /* These four mean the same as the redis_tls_* fields, for https:// agents. */
     const char *agent_tls_cert;
     const char *agent_tls_key;
     const char *agent_tls_server_name;
@@ -220,8 +224,9 @@ struct election_config {
     /* Connect directly to this store. Same syntax as the agent's EA_STORE, for Redis and PostgreSQL. Set exactly one of
      * store, redis_urls and agent. */
     const char *store;
-    int64_t store_holdoff_ms; /* like the agent's store.holdoff; default 0 */
-    const char *metadata;     /* stored with the lease, such as this node's address; at most 1024 bytes */
+    /* Minimum wait after the store may have lost leases, like the agent's store.holdoff. Default: 0. */
+    int64_t store_holdoff_ms;
+    const char *metadata; /* stored with the lease, such as this node's address; at most 1024 bytes */
 };
 
 static inline void election_config_init(struct election_config *config)
@@ -340,10 +345,10 @@ ELECTION_API enum election_error election_dispatch(struct election *election);
 
 /* --- status --- */
 
-#define ELECTION_NAME_BYTES  254 /* of a node or a project, with its terminator */
-#define ELECTION_NODES_MAX   64  /* beyond this, the nodes with the best priority are listed */
+#define ELECTION_NAME_BYTES  254 /* size of a node or project name, with its terminator */
+#define ELECTION_NODES_MAX   64  /* if more nodes are alive, those with the best priority are listed */
 #define ELECTION_ENTRIES_MAX 100
-#define ELECTION_TEXT_BYTES  1025 /* of metadata or a reason, including the terminator */
+#define ELECTION_TEXT_BYTES  1025 /* size of metadata or a reason, with its terminator */
 
 enum election_state {
     ELECTION_FOLLOWING = 0, /* not the leader */
@@ -354,7 +359,8 @@ enum election_state {
     ELECTION_OVER = 5      /* closed */
 };
 
-ELECTION_API const char *election_state_text(enum election_state state); /* "following" */
+/* Returns the state's name, such as "following". */
+ELECTION_API const char *election_state_text(enum election_state state);
 
 /* A live candidate or leader. */
 struct election_node {
@@ -362,26 +368,28 @@ struct election_node {
     int32_t priority;
     bool leading;
     bool self;
-    int64_t last_seen_ms; /* timestamp */
+    int64_t last_seen_ms; /* Unix time of the node's last heartbeat */
 };
 
 enum election_act {
-    ELECTION_ACT_ELECTED = 0,      /* node leads */
-    ELECTION_ACT_HANDED_OVER = 1,  /* to node, by this one */
-    ELECTION_ACT_RESIGNED = 2,     /* node released its lease */
-    ELECTION_ACT_LOST = 3,         /* node's lease expired or was taken over */
+    ELECTION_ACT_ELECTED = 0,      /* the node became the leader */
+    ELECTION_ACT_HANDED_OVER = 1,  /* this node handed its lease over to the entry's node */
+    ELECTION_ACT_RESIGNED = 2,     /* the node released its lease */
+    ELECTION_ACT_LOST = 3,         /* the node's lease expired or was taken over */
     ELECTION_ACT_STEPPED_DOWN = 4, /* this node began to stop its work */
     ELECTION_ACT_START_FAILED = 5, /* on_start returned nonzero */
     ELECTION_ACT_STOP_LATE = 6,    /* on_stop was abandoned after 1 s */
-    ELECTION_ACT_JOINED = 7,       /* node is alive */
-    ELECTION_ACT_LEFT = 8          /* node's heartbeat stopped */
+    ELECTION_ACT_JOINED = 7,       /* the node's first heartbeat arrived */
+    ELECTION_ACT_LEFT = 8          /* the node's heartbeats stopped */
 };
 
-ELECTION_API const char *election_act_text(enum election_act act); /* "elected" */
+/* Returns the event's name, such as "elected". */
+ELECTION_API const char *election_act_text(enum election_act act);
 
+/* An event in this node's recent history. */
 struct election_entry {
     int64_t time_ms;
-    uint64_t token; /* 0: not known, or none */
+    uint64_t token; /* fencing token; 0 if there is none or it is unknown */
     enum election_act act;
     char node_id[ELECTION_NAME_BYTES];
 };
@@ -390,23 +398,26 @@ struct election_entry {
 struct election_stats {
     size_t size;
     char project[ELECTION_NAME_BYTES];
-    char leader[ELECTION_NAME_BYTES]; /* as last seen by this node; empty: none */
-    uint64_t leader_token;            /* 0: none, or not known */
-    bool is_leader;                   /* this node, now */
-    uint64_t revision;                /* election_revision() */
+    char leader[ELECTION_NAME_BYTES]; /* as last seen by this node; empty if there is no leader */
+    uint64_t leader_token;            /* 0 if there is no leader or its token is unknown */
+    bool is_leader;                   /* the result of election_is_leader() */
+    uint64_t revision;                /* the result of election_revision() */
     enum election_state state;
-    int64_t renewed_ms;  /* timestamp of this node's last renewal; 0: none */
+    int64_t renewed_ms;  /* Unix time of this node's last renewal, or 0 */
     bool store_up;       /* the store or an agent is available */
-    char store_why[160]; /* the reason if it is not, abbreviated */
-    size_t n_nodes;      /* by priority, then by name */
+    char store_why[160]; /* why the store is unavailable, abbreviated */
+    size_t n_nodes;      /* `nodes` is sorted by priority, then by name */
     struct election_node nodes[ELECTION_NODES_MAX];
-    size_t n_entries; /* oldest first */
+    size_t n_entries; /* `entries` is sorted oldest first */
     struct election_entry entries[ELECTION_ENTRIES_MAX];
-    char store_reason[ELECTION_TEXT_BYTES];    /* store_why in full */
-    char leader_metadata[ELECTION_TEXT_BYTES]; /* empty: none, or not known */
+    char store_reason[ELECTION_TEXT_BYTES];    /* the unabbreviated text of store_why */
+    char leader_metadata[ELECTION_TEXT_BYTES]; /* empty if the leader has none or it is unknown */
 };
 
-/* This node as others see it. ELECTION_INVALID: NULL. Works after election_close(), too. */
+/*
+ * Describes this node as other nodes see it. Also works after election_close(). Returns ELECTION_INVALID if
+ * an argument is NULL.
+ */
 ELECTION_API enum election_error election_node_info(struct election *election, struct election_node *out);
 
 /* In C++, write `struct election_stats` to distinguish the type from the function. */

@@ -22,7 +22,7 @@ struct agent_store {
     struct http_request id_request;
     char store_id[STORE_ID_BYTES];
     struct http_request block_request;
-    struct mono block_request_at; /* not before */
+    struct mono block_request_at; /* earliest time for the next block_request */
     void (*on_block)(void *user, enum election_block block, struct mono until);
 };
 
@@ -31,7 +31,7 @@ static struct agent_store *agent_store_of(struct store *store)
     return CONTAINER_OF(store, struct agent_store, store);
 }
 
-/* --- questions --- */
+/* --- election requests --- */
 
 static void on_response(struct agent_call *call)
 {
@@ -66,7 +66,7 @@ void agent_store_cancel_campaign(struct store *store)
     on_response(call);
 }
 
-/* --- diagnosis --- */
+/* --- diagnostic requests --- */
 
 static bool parse_response(const struct http_request *http, struct agent_response *response)
 {
@@ -120,7 +120,7 @@ void agent_store_request_block(struct store *store,
     buf_fini(&path);
 }
 
-/* --- news --- */
+/* --- events, heartbeats and status --- */
 
 static void on_event(struct agent_watch *watch, const struct election_event *event)
 {
@@ -128,7 +128,7 @@ static void on_event(struct agent_watch *watch, const struct election_event *eve
     self->options.on_event(self->options.user, 0, event);
 }
 
-/* What was missed, if anything was. */
+/* Reports the election's current state as an event, in case a change was missed while the stream was down. */
 static void on_state(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata)
 {
     on_event(watch, &(struct election_event){.action = leader.n > 0 ? ACTION_ELECTED : ACTION_EXPIRED,
@@ -172,7 +172,7 @@ static void on_client_change(void *user)
     self->options.on_status(self->options.user);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
@@ -180,8 +180,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
     struct agent_store *self = mem_zalloc(sizeof *self);
     self->store.ops = &agent_store_ops;
     self->options = *options;
-    self->block_request_at =
-        mono_add_ms(clock_mono(options->clock), INSPECT_MS); /* most elections are decided by then */
+    /* Delay the first diagnostic request, because most campaigns are decided sooner. */
+    self->block_request_at = mono_add_ms(clock_mono(options->clock), INSPECT_MS);
     self->watch.kind = agent->kind;
     self->watch.election = agent->election;
     enum err err =
@@ -203,7 +203,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     return EA_OK;
 }
 
-/* Who closes it has no question left, or wants no answer. */
+/* Cancels pending requests without calling their callbacks. */
 static void close_store(struct store *store)
 {
     struct agent_store *self = agent_store_of(store);

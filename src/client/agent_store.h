@@ -1,38 +1,54 @@
-/* The elections of an agent as a store: what the engine asks goes there over HTTP (agent_client/agent_client.h). */
+/*
+ * A store driver that forwards requests to election agents over HTTP, so that libelection's engine works the
+ * same way with agents as with a direct store. The engine owns the store and calls it only on the loop's
+ * thread.
+ */
 #pragma once
 
 #include "agent_client/encode.h"
 #include "net/tls/tls.h"
 #include "store/driver.h"
 
-/* store_options.own; needed during open only. */
+/*
+ * The driver's options, passed as store_options.own. The struct is read only while the store is being opened.
+ */
 struct agent_store_options {
-    const char *servers; /* see http_client_options */
-    const char *token;   /* NULL: none */
+    const char *servers; /* agent addresses, in the format of http_client_options */
+    const char *token;   /* bearer token; optional */
     struct tls_options tls;
-    const char *server_name; /* NULL: the host */
-    struct str kind;         /* the one election that is asked about; both outlive the store */
+    const char *server_name; /* name to verify in certificates; NULL selects the host name */
+    struct str kind; /* The only election that this store serves. Both strings must outlive the store. */
     struct str election;
 };
 
-/* One lease request and one checkpoint request at a time. Of a tenure that was granted `expires` says until when to believe in it. */
+/*
+ * At most one lease request and one checkpoint request may be in flight. In a granted lease, `expires` is the
+ * lease deadline by this process's clock.
+ */
 extern const struct store_ops agent_store_ops;
 
-/* Sets the fields for the following lease requests. */
+/* Sets the agent-only request fields, such as the long-poll time, for all following requests. */
 void agent_store_set_fields(struct store *store, struct agent_request_fields fields);
 
-/* The successor that a renewal named, or an empty string. Valid during the request's `done`. */
+/*
+ * Returns the preferred candidate that the agent reported in response to a renewal, or an empty string. Valid
+ * only during the request's `done` callback.
+ */
 const char *agent_store_successor(struct store *store);
 
-/* Completes a pending campaign with EA_CANCELLED. The agent releases a lease that it could not deliver. */
+/*
+ * Completes the pending campaign with EA_CANCELLED. If the agent has just granted the lease and cannot
+ * deliver the response, it releases the lease.
+ */
 void agent_store_cancel_campaign(struct store *store);
 
-/* Asks for the ID of the agent's store. It then appears in store_status(). */
+/* Requests the ID of the agent's store in the background. The ID then appears in store_status(). */
 void agent_store_request_id(struct store *store);
 
 /*
- * Asks what blocks the election, which a waiting campaign does not report. Does nothing if called more than once a second. `done`
- * receives store_options.user.
+ * Requests the reason why no leader can be elected, such as a hold-off, because a waiting campaign does not
+ * report it. Sends at most one request per second and ignores other calls. `done` receives
+ * store_options.user.
  */
 void agent_store_request_block(struct store *store,
                                void (*done)(void *user, enum election_block block, struct mono until));

@@ -1,8 +1,9 @@
 /*
- * The thread of on_start and on_stop, and on_start's context.
+ * The callback thread, which runs the program's on_start and on_stop, and the context that on_start receives.
  *
- * The context's descriptor is an epoll of two: an eventfd that is written when the leadership ends, and a timer at the
- * deadline, so that it becomes readable by itself when every other thread stands still.
+ * The context's descriptor is an epoll instance with two members: an eventfd that is written when the
+ * leadership ends, and a timer that is set to the lease deadline. The timer makes the descriptor readable on
+ * time even if all of the library's threads are stalled.
  */
 #include <errno.h>
 #include <poll.h>
@@ -25,12 +26,12 @@ static void close_fd(int *fd)
     }
 }
 
-/* --- the context --- */
+/* --- on_start's context --- */
 
 static void set_timer(int fd, struct mono at)
 {
     struct itimerspec spec = {.it_value = {.tv_sec = at.us / 1000000, .tv_nsec = at.us % 1000000 * 1000}};
-    (void)timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, NULL); /* 0 disarms */
+    (void)timerfd_settime(fd, TFD_TIMER_ABSTIME, &spec, NULL); /* a time of 0 disarms the timer */
 }
 
 static bool add_to_epoll(int epoll_fd, int fd)
@@ -52,7 +53,10 @@ static enum err open_context(struct election_context *context, struct error *err
     return EA_OK;
 }
 
-/* Also without a lock: what it looks at is atomic, and the deadline is the last word. */
+/*
+ * Returns the time until the lease deadline, or 0 if the leadership has ended. Reads only atomics, so it
+ * needs no lock.
+ */
 static int64_t left_us(const struct election_context *context)
 {
     if (atomic_load_explicit(&context->is_over, memory_order_acquire)) {
@@ -95,7 +99,10 @@ enum election_error election_context_wait(struct election_context *context, int6
         int64_t ms = end.us == MONO_NEVER.us ? -1 : (mono_sub(end, now) + 999) / 1000;
         struct pollfd fd = {.fd = context->epoll_fd, .events = POLLIN};
         if (poll(&fd, 1, ms > 3600000 ? 3600000 : (int)ms) > 0 && left_us(context) > 0) {
-            /* The timer fired for a deadline that a renewal has moved meanwhile: it is armed again by then. */
+            /*
+             * The timer fired, but a concurrent renewal has moved the deadline. Sleep briefly while the timer
+             * is set again.
+             */
             (void)poll(NULL, 0, 1);
         }
     }
@@ -114,12 +121,14 @@ bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t toke
         shared_lease_begin(lease, until, token);
         return true;
     }
-    /* The clock is read after the timer was set: if it says that the old deadline is not over, the timer has not told
-     * anybody so. */
+    /*
+     * Read the clock only after moving the timer. If the old deadline is still in the future now, the timer
+     * cannot have fired for it, so no waiter has seen the leadership end.
+     */
     return shared_lease_renew(lease, until, clock_mono(&clock_system));
 }
 
-/* --- the thread --- */
+/* --- the callback thread --- */
 
 static void post_done(struct election *e, enum callback_task completed, int result)
 {
@@ -141,8 +150,11 @@ static void run_start(struct election *e)
     e->callbacks.is_in_on_start = false;
     post_done(e, TASK_START, result);
     if (e->is_loop_stopped && e->callbacks.task == TASK_NONE) {
-        e->callbacks.task =
-            TASK_STOP; /* nobody is there to say so: the instance is out of memory, or abandoned us */
+        /*
+         * The loop has stopped (out of memory, or closed without waiting for on_start), so it cannot request
+         * on_stop. Run on_stop anyway.
+         */
+        e->callbacks.task = TASK_STOP;
     }
 }
 
@@ -220,7 +232,7 @@ void callbacks_quit(struct election *e)
     assign_task(e, TASK_QUIT);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 enum err callbacks_open(struct election *e, struct error *error)
 {
@@ -232,7 +244,7 @@ enum err callbacks_open(struct election *e, struct error *error)
     callbacks->done.deliver = engine_on_callback_done;
     int failed = pthread_create(&callbacks->thread, NULL, run_callback_thread, e);
     if (failed != 0) {
-        /* EAGAIN is also what glibc says when there is no memory for the stack. */
+        /* glibc also returns EAGAIN if it cannot allocate the thread's stack. */
         return error_set_errno(error, failed == EAGAIN || failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
                                "cannot create a thread");
     }

@@ -13,7 +13,7 @@
 
 #define OPERATION_MIN_MS 500
 #define OPERATION_MAX_MS 3000
-#define AGENT_PREFIX     "ela" /* the default of the agent and electctl */
+#define AGENT_PREFIX     "ela" /* the default key prefix of the agent and electctl */
 
 static bool is_set(const char *text)
 {
@@ -33,7 +33,10 @@ static int64_t operation_timeout_ms(const struct election_settings *settings)
 
 /* --- Redis --- */
 
-/* The store would reject these names only after election_run() has returned. */
+/*
+ * Rejects a prefix or project name that cannot be used in Redis keys. The store would detect it only after
+ * election_run() has returned.
+ */
 static enum err check_keys(const struct election_settings *settings, const struct election_config *config,
                            struct error *error)
 {
@@ -58,7 +61,10 @@ static enum err check_keys(const struct election_settings *settings, const struc
                      (int)strcspn(settings->project, "/"), settings->project);
 }
 
-/* If the prefix is one of the two defaults, returns the other. */
+/*
+ * libelection's default key prefix is the project name, and the agent's is "ela". If the configured prefix is
+ * one of them, returns the other, so that the store can warn about processes that use it.
+ */
 static const char *other_default_prefix(const struct election_settings *settings)
 {
     bool is_agents = strcmp(settings->prefix, AGENT_PREFIX) == 0;
@@ -69,7 +75,10 @@ static const char *other_default_prefix(const struct election_settings *settings
 static enum err configure_redis(struct election_settings *out, const struct election_config *config,
                                 struct error *error)
 {
-    /* The same mapping as the agent's redis.key_layout. Any difference allows two leaders. */
+    /*
+     * This mapping must match the agent's redis.key_layout. Otherwise the two would use different keys and
+     * could both elect a leader.
+     */
     static const enum redis_layout layouts[] = {[ELECTION_REDIS_FLAT] = REDIS_FLAT,
                                                 [ELECTION_REDIS_KIND] = REDIS_SHARED,
                                                 [ELECTION_REDIS_AUTO] = REDIS_AUTO};
@@ -82,7 +91,7 @@ static enum err configure_redis(struct election_settings *out, const struct elec
         }
         url = str_trim(url);
         out->urls[n] = url.p;
-        out->url_text[url.p + url.n - out->url_text] = '\0'; /* overwrites the separator */
+        out->url_text[url.p + url.n - out->url_text] = '\0'; /* terminate the URL in place */
     }
     if (config->redis_tls_server_name != NULL) {
         out->server_name = mem_text(str_of(config->redis_tls_server_name));
@@ -156,7 +165,7 @@ static enum err configure_agent(struct election_settings *out, const struct elec
     return EA_OK;
 }
 
-/* --- selection --- */
+/* --- driver selection --- */
 
 static const struct driver {
     const char *scheme;

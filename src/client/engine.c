@@ -1,4 +1,8 @@
-/* Carries out what failover/failover.c decides: the loop, the store, and the program's calls on the loop's thread. */
+/*
+ * The I/O side of libelection. It runs the event loop, sends the requests that the state machine
+ * (failover/failover.h) chooses, feeds responses and events back to it, and calls the program's on_change and
+ * logger.
+ */
 #include "client/engine_uv.h"
 #include "client/internal.h"
 #include "client/setting_names.h"
@@ -8,11 +12,11 @@
 #include <stdio.h>
 #include <string.h>
 
-#define STEPS_MAX 64 /* turns in one dispatch; what is left comes with the next */
+#define STEPS_MAX 64 /* loop iterations per election_dispatch(); remaining work waits for the next call */
 
 #define RETIRED_POLL_MS 50
 
-/* Virtual memory; what is not used is never touched. */
+/* Sizes of the instance's memory pool. The pool is virtual memory, so unused pages cost nothing. */
 #define POOL_BYTES         ((size_t)4 * 1024 * 1024)
 #define POOL_SERVER_BYTES  ((size_t)512 * 1024)
 #define POOL_CLUSTER_BYTES ((size_t)16 * 1024 * 1024)
@@ -43,7 +47,7 @@ static void unlock(struct election *e)
     (void)pthread_mutex_unlock(&e->lock);
 }
 
-/* --- hooks of the decisions: with the lock --- */
+/* --- state machine hooks; called with the lock held --- */
 
 static void hook_set_deadline(void *arg, struct mono until, uint64_t token)
 {
@@ -71,7 +75,7 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
 {
     struct election *e = arg;
     if (e->n_changes == CHANGES_MAX) {
-        return; /* can't be: a call decides on less, and they are told after each */
+        return; /* unreachable: the list is emptied after each step, and a step adds fewer changes */
     }
     struct pending_change *change = &e->changes[e->n_changes++];
     (void)snprintf(change->leader, sizeof change->leader, "%s", leader);
@@ -92,7 +96,7 @@ static void hook_record(void *arg, enum election_act act, const char *node, uint
     e->n_entries++;
 }
 
-/* --- telling the program: without the lock --- */
+/* --- calls to the program's logger and on_change; made without the lock --- */
 
 static enum log_level level_of(const struct election_entry *entry, bool self)
 {
@@ -157,7 +161,7 @@ static void notify_changes(struct election *e)
     unlock(e);
 }
 
-/* --- questions to the store --- */
+/* --- requests to the store --- */
 
 static enum failover_outcome outcome_of(const struct election_request *request)
 {
@@ -172,7 +176,7 @@ static enum failover_outcome outcome_of(const struct election_request *request)
     }
 }
 
-/* With the lock. */
+/* The caller must hold the lock. */
 static void remember_metadata(struct election *e, uint64_t token, struct str metadata)
 {
     if (metadata.n > 0) {
@@ -181,7 +185,7 @@ static void remember_metadata(struct election *e, uint64_t token, struct str met
     }
 }
 
-/* With the lock. */
+/* Saves the parts of a response that the status functions report. The caller must hold the lock. */
 static void remember_result(struct election *e, const struct election_request *request)
 {
     char reason[STORE_REASON_BYTES] = "";
@@ -193,7 +197,10 @@ static void remember_result(struct election *e, const struct election_request *r
     if (request->err == EA_OK) {
         remember_metadata(e, request->lease.token, request->lease.metadata);
     }
-    /* A read that finds no leader says nothing about the next campaign. An agent reports a block only when asked (job.c). */
+    /*
+     * Update the reason why no leader can be elected, if this response can tell. A read that finds no leader
+     * cannot. An agent's responses never include the reason; job.c requests it separately.
+     */
     bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
     if (has_leader || (!e->settings.uses_agent && request->err != EA_NOT_FOUND)) {
         e->blocked = request->blocked;
@@ -298,7 +305,7 @@ static void send_heartbeat(struct election *e, bool is_candidate, int32_t priori
     store_heartbeat(e->store, 0, &heartbeat);
 }
 
-/* --- the turn --- */
+/* --- driving the state machine --- */
 
 static void update_store_status(struct election *e)
 {
@@ -313,6 +320,7 @@ static void update_store_status(struct election *e)
     unlock(e);
 }
 
+/* Advances the state machine to the current time, and performs the I/O that it requests. */
 static void step(struct loop *loop, struct loop_task *task)
 {
     struct election *e = CONTAINER_OF(task, struct election, step_task);
@@ -424,7 +432,7 @@ static void on_status(void *user)
 {
     struct election *e = user;
     if (e->store == NULL) {
-        return; /* still opening */
+        return; /* the store is still being opened */
     }
     update_store_status(e);
     lock(e);
@@ -443,7 +451,7 @@ bool engine_is_over(struct election *e)
     return is_over;
 }
 
-/* --- out of memory: the instance ends, the program does not --- */
+/* --- running the loop; running out of memory ends this instance, not the program --- */
 
 static void abort_instance(struct election *e)
 {
@@ -485,7 +493,7 @@ void engine_dispatch(struct election *e)
     engine_leave(before);
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static size_t pool_bytes(const struct election_config *config)
 {
@@ -572,7 +580,10 @@ enum err engine_open(struct election *e, struct error *error)
 void engine_free(struct election *e)
 {
     struct engine_scope before = engine_enter(e);
-    /* After a failure the loop is in the middle of something: only its pool can be thrown away. */
+    /*
+     * After running out of memory, the loop and the store are in an undefined state. Skip closing them and
+     * only release the pool.
+     */
     if (!e->is_out_of_memory && setjmp(e->out_of_memory) == 0) {
         if (e->store != NULL) {
             store_close(e->store);

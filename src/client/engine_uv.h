@@ -1,5 +1,8 @@
-/* libelection has libuv and jansson of its own, hidden from the program. They allocate from the instance's pool, because libuv ends
- * the process when an allocation fails. */
+/*
+ * libelection links private copies of libuv and jansson. They allocate from the instance's pool, because
+ * libuv aborts the process when an allocation fails.
+ */
 #pragma once
 
-void use_pool_in_libraries(void); /* before its first use; any thread, any number of times */
+/* Installs the allocators. Call it before the first use of either library. Thread-safe and idempotent. */
+void use_pool_in_libraries(void);

@@ -1,14 +1,16 @@
 /*
- * The static libraries of libuv and jansson, as distributions build them, are position-independent but for these variables
- * of the C library: they refer to them directly, in functions that the library never calls (starting programs, printing
- * handles, reading files). These of the library alone, seen by nobody else, satisfy the linker.
+ * Private stand-ins for variables of the C library, needed only to link libelection.so.
+ *
+ * The static libuv and jansson of some distributions refer to these variables directly, which the linker
+ * rejects in a shared library. The references are in functions that libelection never calls (starting
+ * programs, printing handles, reading files), so hidden definitions are enough.
  */
 #include <stddef.h>
 
 #define HIDDEN __attribute__((visibility("hidden")))
 
 HIDDEN extern char **election_environ __asm__("environ");
-/* All zeros, as the real one. */
+/* All zeros, like the C library's in6addr_any. */
 HIDDEN extern const unsigned char election_in6addr_any[16] __asm__("in6addr_any");
 HIDDEN extern void *election_stdin __asm__("stdin");
 HIDDEN extern void *election_stdout __asm__("stdout");

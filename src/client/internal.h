@@ -1,26 +1,25 @@
 /*
- * Inside libelection: what its files share.
+ * The state of a libelection instance, shared by the files of this directory.
  *
- *   failover/failover.c   decides (see failover/failover.h)
- *   settings.c     checks a configuration and copies it
- *   drivers.c    selects and opens the store
- *   peers.c      handover messages between the processes on a store
- *   job.c        private extensions for electctl run
- *   engine.c     carries out what is decided: the loop's side
- *   agent_store.c   what it asks, where an election agent is between it and the store
- *   shared_lease.c       how long this node leads, for readers without a lock (see shared_lease.h)
- *   setting_names.c      the agent's settings by the names that the library's have
- *   callbacks.c  the thread of on_start and on_stop, and their context
- *   library.c    the public functions: life and leadership
- *   status.c       the public functions that show something; logging
+ *   library.c        public functions: starting, closing and leadership
+ *   status.c         public functions: status and logging
+ *   settings.c       validates and copies the configuration
+ *   drivers.c        selects and opens the store
+ *   failover/        the state machine, without I/O
+ *   engine.c         the event loop, which sends the state machine's requests
+ *   callbacks.c      the thread that runs on_start and on_stop
+ *   shared_lease.c   the lease deadline, readable without a lock
+ *   agent_store.c    a store driver that forwards to election agents
+ *   peers.c          handover messages between the processes on a store
+ *   setting_names.c  translates the names of settings in messages
+ *   job.c            private extensions for electctl run
  *
- * Threads. The engine runs on the loop's thread: the library's own, or whoever calls election_dispatch(). What others
- * look at (`failover`, the entries, the phases) is guarded by `lock`, which is never held while a callback of the
- * program runs or the store is asked. is_leader and revision read `term` without a lock.
+ * Threads. The engine runs on the loop's thread, which is either the library's own or the caller of
+ * election_dispatch(). `lock` guards the state that other threads read. It is never held during a callback of
+ * the program or a call to the store. election_is_leader() and election_revision() read `lease` without it.
  *
- * Memory. Everything that lives after election_run() comes from the instance's pool, so that nothing that happens
- * later can fail for want of memory; the struct itself and its pages are allocated once. See base/mem.h for what
- * happens if that should not suffice: the instance stops, and is never leader again.
+ * Memory. election_run() allocates the struct and a pool, and all later allocations come from that pool. If
+ * the pool is exhausted (see base/mem.h), the instance stops and never leads again.
  */
 #pragma once
 
@@ -48,26 +47,27 @@
 
 #define CHANGES_MAX 8
 
-/* What on_start gets. One serves all leaderships of an instance, one after the other. */
+/* The argument of on_start. An instance reuses one context for all of its leaderships. */
 struct election_context {
     struct shared_lease *lease;
-    _Atomic uint64_t token; /* of the present on_start */
+    _Atomic uint64_t token; /* fencing token of the current on_start call */
     _Atomic bool is_over;
-    int epoll_fd; /* readable: over_fd was written, or the deadline has come */
+    int epoll_fd; /* readable once over_fd is written or timer_fd expires */
     int over_fd;
     int timer_fd;
 };
 
 enum callback_task { TASK_NONE, TASK_START, TASK_STOP, TASK_QUIT };
 
+/* The thread that runs on_start and on_stop. It posts `done` to the loop after each of them. */
 struct callback_thread {
     pthread_t thread;
     bool started;
-    _Atomic pid_t id; /* while it runs */
+    _Atomic pid_t id; /* the thread's ID while it runs, otherwise 0 */
     pthread_cond_t wake;
-    enum callback_task task; /* to be done; guarded by the instance's lock */
+    enum callback_task task; /* the next task; guarded by the instance's lock */
     bool is_busy;
-    bool is_in_on_start; /* on_start runs */
+    bool is_in_on_start;
     uint64_t token;
     int result;
     struct loop_message done;
@@ -76,6 +76,7 @@ struct callback_thread {
 
 enum phase { PHASE_OPEN, PHASE_CLOSING, PHASE_CLOSED };
 
+/* A leader change that has not been passed to on_change yet. */
 struct pending_change {
     char leader[ELECTION_NAME_BYTES];
     char previous[ELECTION_NAME_BYTES];
@@ -91,54 +92,54 @@ struct election {
 
     struct pool pool;
     struct mem_source source;
-    jmp_buf out_of_memory; /* of the thread that runs the engine */
+    jmp_buf out_of_memory; /* where the engine jumps if the pool is exhausted */
     struct log_tap tap;
 
     struct loop *loop;
     struct store *store;
     pthread_t loop_thread;
-    pthread_mutex_t dispatch_lock; /* program's loop: dispatch against close */
-    _Atomic pid_t engine_tid;      /* the thread that runs the engine now, by its id; 0: none */
-    int program_fd;                /* epoll of the loop and of program_timer; -1: own thread */
+    pthread_mutex_t dispatch_lock; /* serializes election_dispatch() with election_close() */
+    _Atomic pid_t engine_tid;      /* ID of the thread that is running the engine, or 0 */
+    int program_fd;                /* returned by election_fd(); -1 with ELECTION_LOOP_THREAD */
     int program_timer;
 
     struct loop_task step_task;
     struct loop_timer timer;
     struct loop_message step_down;
     struct loop_message close;
-    struct election_request request; /* at most one is under way */
+    struct election_request request; /* the only lease request in flight */
     struct arena arena;
     char arena_block[2048] __attribute__((aligned(16)));
     char handover_to[ELECTION_NAME_BYTES];
     struct loop_message inspect;
     struct loop_message retire;
     bool close_received;
-    struct mono announce_at;    /* earliest time for the next PEER_STEP_DOWN */
-    uint64_t announced_token;   /* the leader's token in the last one; 0: none was sent */
+    struct mono announce_at;    /* earliest time to send the next PEER_STEP_DOWN */
+    uint64_t announced_token;   /* the leader's token in the last PEER_STEP_DOWN, or 0 */
     uint64_t handed_over_token; /* token of the last lease that this node handed over */
 
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
     enum phase phase;
     enum election_error result;
-    unsigned references; /* the handle, the worker */
+    unsigned references; /* one for the handle, one for the callback thread */
     bool step_down_posted;
-    char step_down_to[ELECTION_NAME_BYTES]; /* who leads after it; empty: nobody */
-    bool is_loop_stopped;                   /* the loop is gone: nothing is posted to it */
-    bool is_out_of_memory;                  /* out of memory */
-    bool has_late_renewal;                  /* a renewal came too late: the end was seen */
+    char step_down_to[ELECTION_NAME_BYTES]; /* successor for the posted step-down; empty to resign */
+    bool is_loop_stopped;                   /* no more messages may be posted to the loop */
+    bool is_out_of_memory;
+    bool has_late_renewal; /* a renewal arrived after the lease deadline had passed */
     struct failover failover;
     struct election_entry entries[ELECTION_ENTRIES_MAX];
     char entry_reasons[ELECTION_ENTRIES_MAX][64];
-    uint64_t n_entries; /* ever */
-    uint64_t n_logged;  /* to the log */
+    uint64_t n_entries; /* total ever added; `entries` is a ring buffer */
+    uint64_t n_logged;  /* how many of those entries have been logged */
     struct pending_change changes[CHANGES_MAX];
     unsigned n_changes;
     bool store_up;
     char store_reason[STORE_REASON_BYTES];
     bool store_permanent;
     bool store_readmitting;
-    enum err failure; /* of the last request; EA_OK if the store decided it */
+    enum err failure; /* error of the last request, or EA_OK if the store decided it */
     char failure_reason[STORE_REASON_BYTES];
     char store_id[STORE_ID_BYTES];
     enum election_block blocked;
@@ -152,13 +153,20 @@ struct election {
 /* --- engine.c --- */
 
 enum err engine_open(struct election *e, struct error *error) EA_MUST_CHECK;
-void engine_run(struct election *e);      /* own thread: until it is over */
-void engine_dispatch(struct election *e); /* program's loop: everything that is due */
-void engine_free(struct election *e);     /* what engine_open() made; the loop does not run */
-void engine_schedule(struct election *e); /* loop's thread: a turn soon */
+/* Runs the loop on the library's own thread until the instance is closed. */
+void engine_run(struct election *e);
+/* Performs all work that is due, without blocking. For ELECTION_LOOP_PROGRAM. */
+void engine_dispatch(struct election *e);
+/* Frees everything that engine_open() created. The loop must not be running. */
+void engine_free(struct election *e);
+/* Schedules a step of the state machine at the end of this loop iteration. Call it on the loop's thread. */
+void engine_schedule(struct election *e);
 bool engine_is_over(struct election *e);
 void engine_on_callback_done(struct loop *loop, struct loop_message *message);
-/* The pool's memory and the program's logger, for calls into the rooms below. */
+/*
+ * engine_enter() makes the calling thread allocate from the instance's pool and log to the program's logger.
+ * It returns the previous allocator and logger, which engine_leave() restores.
+ */
 struct engine_scope {
     struct mem_source *source;
     struct log_tap *tap;
@@ -166,25 +174,30 @@ struct engine_scope {
 struct engine_scope engine_enter(struct election *e);
 void engine_leave(struct engine_scope before);
 
-/* --- peers.c: on the loop's thread, without the lock --- */
+/* --- peers.c; call these on the loop's thread, without the lock --- */
 
 void peers_receive(void *election, struct str text);
 void peers_withdraw(struct election *e);
-/* Publishes what other processes need to know about a completed request. */
+/* Publishes the handover or preemption message, if any, that follows from a completed request. */
 void peers_report(struct election *e, enum failover_op op, const struct failover_response *response);
 
 /* --- callbacks.c --- */
 
 enum err callbacks_open(struct election *e, struct error *error) EA_MUST_CHECK;
-void callbacks_close(struct election *e); /* descriptors; the worker is gone */
-/* False: see shared_lease_renew(). {0}, 0: leads no more. */
+/* Closes the context's descriptors. The callback thread must have exited. */
+void callbacks_close(struct election *e);
+/*
+ * Publishes the lease deadline, or ends the leadership if `token` is 0. Returns false if a renewal came after
+ * the previous deadline.
+ */
 bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t token);
-/* With the lock. */
+/* The caller of these four functions must hold the lock. */
 void callbacks_start(struct election *e, uint64_t token);
 void callbacks_end_context(struct election *e);
 void callbacks_stop(struct election *e, uint64_t token);
 void callbacks_quit(struct election *e);
-void instance_release(struct election *e); /* a reference; the last one frees */
+/* Drops a reference to the instance, and frees it with the last one. */
+void instance_release(struct election *e);
 
 /* --- status.c --- */
 

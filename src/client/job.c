@@ -33,7 +33,10 @@ static void on_inspect(struct loop *loop, struct loop_message *message)
     }
 }
 
-/* With the lock. A direct store reports the same information without being asked. */
+/*
+ * Makes the loop request the store ID or the blocking reason from the agent. A direct store reports both by
+ * itself. The caller must hold the lock.
+ */
 static void inspect_agent(struct election *e)
 {
     if (e->settings.uses_agent && !e->is_loop_stopped && !e->inspect_posted) {
@@ -62,7 +65,10 @@ void job_status(struct election *e, struct job_status *out)
 {
     const struct failover *f = &e->failover;
     (void)pthread_mutex_lock(&e->lock);
-    /* An agent or a single Redis counts as down during a hold-off. In a real outage, the next request clears `blocked`. */
+    /*
+     * An agent or a single Redis reports itself as down during a hold-off, which is not a failure. In a real
+     * outage, the next request clears `blocked`.
+     */
     bool held_off = e->blocked == BLOCK_HOLD_OFF;
     *out = (struct job_status){
         .failing = !held_off && (!e->store_up || e->failure != EA_OK),
@@ -81,7 +87,10 @@ void job_status(struct election *e, struct job_status *out)
     (void)pthread_mutex_unlock(&e->lock);
 }
 
-/* Lives on the stack of the blocked caller. */
+/*
+ * A checkpoint request that the loop's thread executes. It lives on the stack of the thread that waits for
+ * it.
+ */
 struct checkpoint_call {
     struct election *election;
     struct election_request request;
@@ -111,7 +120,8 @@ static void checkpoint_done(struct election_request *request)
                       : request->reason.n > 0 ? request->reason
                                               : str_of(err_text(request->err));
     (void)snprintf(call->out, ELECTION_TEXT_BYTES, "%.*s", (int)text.n, text.n > 0 ? text.p : "");
-    loop_post(call->election->loop, &call->release); /* after the store's call stack has unwound */
+    /* Wake the caller later, because the store may still use the request until this callback has returned. */
+    loop_post(call->election->loop, &call->release);
 }
 
 static void submit_checkpoint(struct loop *loop, struct loop_message *message)

@@ -1,4 +1,4 @@
-/* The public functions: life and leadership. election.h is their contract. */
+/* The public functions for starting, closing and leadership. election.h documents them. */
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
@@ -16,14 +16,17 @@
 
 #define PAGE_BYTES 4096
 
-/* --- where we are called --- */
+/* --- detecting calls from callbacks --- */
 
 static bool is_callback_thread(const struct election *e)
 {
     return atomic_load_explicit(&e->callbacks.id, memory_order_relaxed) == gettid();
 }
 
-/* On the thread that runs the engine, which is only here while a callback of the program runs. */
+/*
+ * Whether the caller is the thread that is running the engine. If so, the call comes from on_change or the
+ * logger.
+ */
 static bool is_engine_thread(const struct election *e)
 {
     return atomic_load_explicit(&e->engine_tid, memory_order_relaxed) == gettid();
@@ -39,7 +42,7 @@ static void unmark_engine_thread(struct election *e)
     atomic_store_explicit(&e->engine_tid, 0, memory_order_relaxed);
 }
 
-/* --- making --- */
+/* --- starting --- */
 
 static enum election_error error_of(enum err err)
 {
@@ -74,7 +77,10 @@ static enum err map_shared_lease(struct election *e, struct error *error)
     return EA_OK;
 }
 
-/* One descriptor that is readable when the loop has something to do: its own, or the time of its next timer. */
+/*
+ * Creates the descriptor of election_fd(). It becomes readable when the loop has I/O to process or its next
+ * timer is due.
+ */
 static enum err open_program_fd(struct election *e, struct error *error)
 {
     struct epoll_event event = {.events = EPOLLIN};
@@ -130,7 +136,10 @@ static struct election *new_election(const struct election_config *config)
     if (e == NULL) {
         return NULL;
     }
-    /* A program that was built with a shorter struct has nothing behind it; settings_load() judges the size. */
+    /*
+     * A program that was built with an older header passes a shorter struct, so copy only its size.
+     * settings_load() validates the size.
+     */
     memcpy(&e->settings.program, config, config->size < sizeof *config ? config->size : sizeof *config);
     e->settings.program.size = config->size;
     e->references = 1;
@@ -169,7 +178,7 @@ void instance_release(struct election *e)
     free(e);
 }
 
-/* The worker has nothing to do: it ends now. */
+/* Stops the callback thread, which must be idle, and waits for it to exit. */
 static void join_callback_thread(struct election *e)
 {
     if (e->callbacks.started) {
@@ -209,7 +218,7 @@ enum election_error election_run(struct election **out, const struct election_co
     *out = NULL;
     struct election *e = new_election(config);
     if (e != NULL) {
-        *out = e; /* before there are threads: callbacks may look at it */
+        *out = e; /* set before any thread starts, because callbacks may read it */
         (void)sigfillset(&all);
         (void)pthread_sigmask(SIG_SETMASK, &all, &before);
         err = open_all(e, &error);
@@ -231,7 +240,7 @@ enum election_error election_run(struct election **out, const struct election_co
     return error_of(err);
 }
 
-/* --- who leads --- */
+/* --- leadership --- */
 
 bool instance_is_forked(const struct election *e)
 {
@@ -251,7 +260,7 @@ uint64_t election_revision(const struct election *e)
     return e != NULL ? shared_lease_token(e->lease, clock_mono(&clock_system)) : 0;
 }
 
-/* --- the program's loop --- */
+/* --- running in the program's loop --- */
 
 int election_fd(const struct election *e)
 {
@@ -297,7 +306,9 @@ enum election_error election_dispatch(struct election *e)
 
 /* --- closing --- */
 
-/* Without a thread of its own the closing one does the loop's work. */
+/*
+ * With ELECTION_LOOP_PROGRAM, the thread that closes the instance runs the loop until the node has resigned.
+ */
 static void dispatch_until_closed(struct election *e)
 {
     mark_engine_thread(e);
@@ -312,7 +323,10 @@ static void dispatch_until_closed(struct election *e)
     unmark_engine_thread(e);
 }
 
-/* After a failure nobody counts the time of on_start and on_stop. With the lock. */
+/*
+ * After running out of memory, the state machine no longer times the callbacks, so wait for them here. The
+ * caller must hold the lock.
+ */
 static void wait_for_callbacks(struct election *e)
 {
     struct timespec until;
@@ -330,10 +344,10 @@ static enum election_error finish_close(struct election *e)
     wait_for_callbacks(e);
     bool busy = e->callbacks.is_busy;
     bool failed = e->is_out_of_memory;
-    e->is_loop_stopped = true; /* the worker posts nothing any more */
+    e->is_loop_stopped = true; /* keeps the callback thread from posting to the loop */
     (void)pthread_mutex_unlock(&e->lock);
     if (busy) {
-        (void)pthread_detach(e->callbacks.thread); /* ends by itself, see callbacks.c */
+        (void)pthread_detach(e->callbacks.thread); /* it exits when the callback returns */
     } else {
         join_callback_thread(e);
     }
@@ -405,9 +419,9 @@ enum election_error election_free(struct election *e)
     return result;
 }
 
-/* --- step down, wait --- */
+/* --- stepping down and waiting --- */
 
-/* `successor`: who leads afterwards; empty: nobody. */
+/* Makes the loop's thread step down. It hands over to `successor`, or resigns if that is empty. */
 static enum election_error request_step_down(struct election *e, const char *successor)
 {
     if (instance_is_forked(e)) {
@@ -456,7 +470,10 @@ static bool is_condition_met(const struct election *e, enum election_until until
     }
 }
 
-/* The end of a leadership comes by itself, without a signal. */
+/*
+ * Returns the earlier of `end` and the lease deadline. A waiter must wake up at the deadline, because no
+ * thread may signal it.
+ */
 static struct mono next_check(const struct election *e, struct mono end)
 {
     int64_t until = atomic_load_explicit(&e->lease->deadline_us, memory_order_acquire);

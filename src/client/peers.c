@@ -1,6 +1,7 @@
 /*
- * Handover and priority messages (core/peer_message.h) for a node that uses a store directly. Agents send the same messages for
- * their clients, so both kinds of candidates can preempt each other and take part in an operator's handover.
+ * Handover and preemption messages (core/peer_message.h) for a node that uses a store directly. Agents send
+ * the same messages for their clients, so both kinds of candidates can preempt each other and take part in an
+ * operator's handover.
  */
 #include "client/internal.h"
 
@@ -16,6 +17,7 @@ static void publish(struct election *e, struct peer_message message)
     buf_fini(&text);
 }
 
+/* Announces the lease that this node has just handed over, so that the successor claims it. */
 static void offer_lease(struct election *e, struct str successor)
 {
     publish(
@@ -38,7 +40,7 @@ void peers_receive(void *election, struct str text)
     }
     if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->handed_over_token &&
         str_eq(message.candidate, str_of(e->handover_to))) {
-        offer_lease(e, message.candidate); /* the heir missed the first offer */
+        offer_lease(e, message.candidate); /* the successor is still waiting, so it missed the first offer */
     }
     (void)pthread_mutex_lock(&e->lock);
     failover_on_message(&e->failover, &message, loop_now(e->loop));
@@ -46,7 +48,10 @@ void peers_receive(void *election, struct str text)
     engine_schedule(e);
 }
 
-/* A leader that sends heartbeats learns of this node from them. */
+/*
+ * Whether the node `name` sends heartbeats. Such a leader also receives this node's heartbeats, so it needs
+ * no message.
+ */
 static bool sends_heartbeats(const struct failover *f, const char *name)
 {
     for (size_t i = 0; i < f->n_nodes; i++) {
@@ -57,7 +62,10 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
     return false;
 }
 
-/* Asks the leader to yield to a better priority or, for a lease with this node's name, asks whether it is on offer. */
+/*
+ * Sends PEER_STEP_DOWN, at most once a second per lease. This asks the leader to yield if this node has a
+ * better priority. If the lease has this node's name, it makes the previous leader repeat its offer.
+ */
 static void announce(struct election *e, const struct failover_response *response)
 {
     const struct failover *f = &e->failover;

@@ -14,7 +14,7 @@ static const struct name_replacement library_names[] = {
     {"redis.tls.key", "redis_tls_key"},
     {"redis.tls.server_name", "redis_tls_server_name"},
     {"key_prefix", "redis_prefix"},
-    {"for redis.operation_timeout", "in time"}, /* no option: it follows from lease_ttl_ms */
+    {"for redis.operation_timeout", "in time"}, /* libelection derives this timeout from lease_ttl_ms */
     {"redis.operation_timeout", "lease_ttl_ms"},
     {"lease.max_term", "lease_ttl_ms"},
     {"every agent", "every node"},
@@ -27,7 +27,7 @@ static bool is_name_char(char c)
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
 }
 
-/* A dot that ends a sentence is no part of a name. */
+/* Whether a name ends at `at`. A period continues the name unless it ends a sentence. */
 static bool ends_name(const char *at)
 {
     return !is_name_char(at[0]) && !(at[0] == '.' && is_name_char(at[1]));

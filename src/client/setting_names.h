@@ -1,9 +1,14 @@
-/* Translates names of settings in messages from the agent's (redis.urls) to those of struct election_config (redis_urls). */
+/*
+ * Rewrites the names of settings in messages. The stores use the agent's names (redis.urls), but users of
+ * libelection know the fields of struct election_config (redis_urls). Stateless and thread-safe.
+ */
 #pragma once
 
 #include <stddef.h>
 
-/* Writes `from` with every name of a setting replaced, cut to `bytes` with the terminator. */
+/*
+ * Copies `from` to `out` with libelection's names. Truncates the result to `bytes`, including the terminator.
+ */
 void setting_names_translate(char *out, size_t bytes, const char *from);
 
 /* A table of replacements ends with a NULL `from`. */
@@ -12,5 +17,5 @@ struct name_replacement {
     const char *to;
 };
 
-/* The same with another table. */
+/* Like setting_names_translate(), with the caller's table of replacements. */
 void setting_names_replace(char *out, size_t bytes, const char *from, const struct name_replacement *pairs);

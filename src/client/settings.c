@@ -1,4 +1,4 @@
-/* A configuration, checked: every message names the field, what it is, and what would be right. */
+/* Validates and copies struct election_config. Each error names the field, its value and the valid range. */
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
@@ -16,7 +16,7 @@
 #define DELAY_MAX_MS      86400000
 #define PROJECT_BYTES_MAX 200
 
-/* The first version of the struct; a smaller one is no configuration. */
+/* The size of the first released version of struct election_config. Smaller sizes are rejected. */
 #define SIZE_MIN (offsetof(struct election_config, user) + sizeof(void *))
 
 static enum err load_name(char to[ELECTION_NAME_BYTES], const char *field, const char *from, size_t max,

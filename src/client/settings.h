@@ -1,4 +1,7 @@
-/* A validated copy of struct election_config (settings.c), and the store that it selects (drivers.c). */
+/*
+ * A validated copy of struct election_config (settings.c), and the store that it selects (drivers.c). The
+ * caller owns the struct. It does not change after loading, so any thread may read it.
+ */
 #pragma once
 
 #include "client/agent_store.h"
@@ -13,19 +16,23 @@ struct election_settings {
     char node_id[ELECTION_NAME_BYTES];
     char kind[KIND_BYTES_MAX + 1];
     char prefix[ELECTION_NAME_BYTES];
-    struct failover_settings failover; /* without seed and hooks */
+    struct failover_settings failover; /* the engine adds the seed and the hooks */
     char metadata[METADATA_BYTES_MAX + 1];
     const struct store_ops *driver;
-    const void *driver_options; /* one of the members below */
+    const void *driver_options; /* points to `agent`, `redis` or `postgres` below */
     bool uses_agent;
-    struct agent_store_options agent; /* the program's texts, during election_run() */
-    struct redis_options redis;       /* without agent */
+    struct agent_store_options agent; /* points to the program's strings; valid only in election_run() */
+    struct redis_options redis;
     struct postgres_options postgres;
     const char *urls[15];
-    char *url_text;    /* owned */
-    char *server_name; /* owned */
+    char *url_text;    /* a copy of the URL list; `urls` points into it */
+    char *server_name; /* a copy of redis_tls_server_name */
     bool has_loop_thread;
-    struct election_config program; /* its callbacks; texts are not looked at after the run */
+    /*
+     * The program's configuration, kept for its callbacks. Its strings are invalid after election_run()
+     * returns.
+     */
+    struct election_config program;
 };
 
 /* Errors begin with the name of the invalid field. `out` points into itself and must not be moved. */

@@ -2,7 +2,7 @@
 
 void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token)
 {
-    /* A reader that sees the new token can't find the old deadline any more. */
+    /* Clear the deadline first, so that no reader pairs the new token with the old deadline. */
     atomic_store_explicit(&lease->deadline_us, 0, memory_order_seq_cst);
     atomic_store_explicit(&lease->token, token, memory_order_seq_cst);
     atomic_store_explicit(&lease->deadline_us, until.us, memory_order_seq_cst);
@@ -15,7 +15,7 @@ bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mo
         shared_lease_end(lease);
         return false;
     }
-    /* Fails if a reader has found it over meanwhile. */
+    /* The exchange fails if a reader has meanwhile seen the old deadline pass and cleared it. */
     return atomic_compare_exchange_strong_explicit(&lease->deadline_us, &old, until.us, memory_order_seq_cst,
                                                    memory_order_seq_cst);
 }
@@ -46,7 +46,7 @@ uint64_t shared_lease_token(struct shared_lease *lease, struct mono now)
             return 0;
         }
         if (atomic_load_explicit(&lease->deadline_us, memory_order_seq_cst) == until) {
-            return token; /* of this very deadline */
+            return token; /* the deadline is unchanged, so the token belongs to it */
         }
     }
 }

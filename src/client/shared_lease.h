@@ -1,10 +1,12 @@
 /*
- * How long this node leads, and with which token: what election_is_leader(), election_revision() and on_start's context
- * read on any thread without a lock. On a page of its own that a fork empties: a child reads zeros, which is nobody's
- * leadership.
+ * This node's lease deadline and fencing token. The loop's thread writes them. election_is_leader(),
+ * election_revision() and on_start's context read them on any thread without a lock.
  *
- * Once a deadline has passed and somebody was told so, the leadership is over for good: a renewal that comes later does
- * not bring it back. Otherwise on_start could see the end and return, and the node would lead on with nobody at work.
+ * library.c maps the struct on a page that fork() wipes, so a child process reads zeros and never leads.
+ *
+ * Once any reader has seen the deadline pass, the leadership has ended for good, and a late renewal does not
+ * restore it. Otherwise on_start could see the end and return, while the node kept the lease with no work
+ * running.
  */
 #pragma once
 
@@ -14,29 +16,38 @@
 
 #include "base/clock.h"
 
-/* All zeros: no leadership, in a child of the process that set `is_creator`. */
+/* In a forked child, all members are zero. */
 struct shared_lease {
-    _Atomic uint64_t is_creator; /* 1 in the process that made it */
+    _Atomic uint64_t is_creator; /* 1 in the process that created the instance */
     _Atomic int64_t deadline_us;
     _Atomic uint64_t token;
 };
 
-/* --- the loop's thread --- */
+/* --- called on the loop's thread --- */
 
-/* A deadline is never used twice, so that a reader that finds it unchanged has read its token. */
+/*
+ * Starts a leadership. No two leaderships have the same deadline, so a reader that finds the deadline
+ * unchanged has read the matching token.
+ */
 void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token);
 
-/* False: the deadline before was over at `now`, or seen to be over; there is no leadership any more. */
+/*
+ * Moves the deadline. Returns false and ends the leadership if the previous deadline has passed, by `now` or
+ * for any reader.
+ */
 bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mono now);
 
 void shared_lease_end(struct shared_lease *lease);
 
-/* --- any thread --- */
+/* --- called on any thread --- */
 
-/* The deadline, or 0 if there is none after `now`; then it stays 0 until the next leadership. */
+/*
+ * Returns the deadline, or 0 if it has passed. After returning 0, it keeps doing so until the next leadership
+ * begins.
+ */
 int64_t shared_lease_deadline_us(struct shared_lease *lease, struct mono now);
 
-/* The token of the leadership, 0 where shared_lease_deadline_us() is. */
+/* Returns the fencing token, or 0 if the deadline has passed. */
 uint64_t shared_lease_token(struct shared_lease *lease, struct mono now);
 
 bool shared_lease_is_forked(const struct shared_lease *lease);

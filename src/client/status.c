@@ -1,4 +1,4 @@
-/* The public functions that show something, and the log on its way to the program. */
+/* The public functions that report status, and the delivery of log messages to the program's logger. */
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -14,9 +14,9 @@
 #define LINE_BYTES   4096
 #define SHOWN_NODES  10
 #define SHOWN_EVENTS 5
-#define SHOWN_NAME   64 /* bytes of a name in format_stats */
+#define SHOWN_NAME   64 /* election_format_stats() truncates names to this many bytes */
 
-/* --- words --- */
+/* --- names of enum values --- */
 
 #define NAME_OF(array, i) ((size_t)(i) < ARRAY_LENGTH(array) ? (array)[i] : "unknown")
 
@@ -64,9 +64,12 @@ const char *election_version(void)
     return ELECTION_VERSION;
 }
 
-/* --- log --- */
+/* --- logging --- */
 
-/* Names come as they are; sentences in the library's own words. */
+/*
+ * Escapes a text field. In the fields that hold error messages, also replaces the agent's setting names with
+ * libelection's.
+ */
 static void text_value(const struct log_field *field, char out[VALUE_BYTES])
 {
     char text[VALUE_BYTES];
@@ -113,7 +116,7 @@ void status_log(struct log_tap *tap, enum log_level level, const char *part, con
                     n);
 }
 
-/* One write, so that lines of different threads and processes don't mix. */
+/* Uses a single write(), so that lines from different threads and processes do not interleave. */
 void election_log_stderr(void *user, enum election_level level, const char *message,
                          const struct election_field *fields, size_t n)
 {
@@ -135,7 +138,7 @@ void election_log_stderr(void *user, enum election_level level, const char *mess
     (void)!write(STDERR_FILENO, line, at);
 }
 
-/* --- facts --- */
+/* --- election_stats() and election_node_info() --- */
 
 static int by_priority(const void *a, const void *b)
 {
@@ -147,7 +150,7 @@ static int by_priority(const void *a, const void *b)
     return strcmp(x->node_id, y->node_id);
 }
 
-/* With the lock. */
+/* The caller must hold the lock. */
 static void fill_self(const struct election *e, struct election_node *out)
 {
     *out = (struct election_node){.priority = e->settings.failover.priority,
@@ -179,14 +182,17 @@ static void fill_entries(const struct election *e, struct election_stats *out)
     }
 }
 
-/* A follower at an agent nearly always has a campaign waiting there. */
+/*
+ * A follower that uses an agent nearly always has a campaign waiting there. Report it as following while
+ * another node leads.
+ */
 static enum election_state public_state(const struct failover *f)
 {
     bool waiting = failover_state(f) == ELECTION_STANDING && f->leader[0] != '\0';
     return waiting ? ELECTION_FOLLOWING : failover_state(f);
 }
 
-/* Text that does not fit ends with " ..." after a whole word. */
+/* Copies `text`. If it does not fit, cuts it after a whole word and appends " ...". */
 static void abbreviate(char *out, size_t bytes, const char *text)
 {
     static const char ellipsis[] = " ...";
@@ -245,7 +251,7 @@ enum election_error election_stats(struct election *e, struct election_stats *ou
     return ELECTION_OK;
 }
 
-/* --- for people --- */
+/* --- election_format_stats() --- */
 
 struct html_page {
     char *out;
@@ -254,7 +260,7 @@ struct html_page {
     bool full;
 };
 
-/* A whole line or nothing; after the first that did not fit nothing more is written. */
+/* Appends a line only if all of it fits. After the first line that does not fit, appends nothing more. */
 static void add_line(struct html_page *page, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static void add_line(struct html_page *page, const char *format, ...)
 {
@@ -274,7 +280,9 @@ static void add_line(struct html_page *page, const char *format, ...)
     }
 }
 
-/* Every character that means something in HTML becomes an entity; a long name is cut, never inside a character. */
+/*
+ * escape_html() replaces special characters with entities, and truncates a long name at a character boundary.
+ */
 #define HTML_BYTES (SHOWN_NAME * 6 + 8)
 static const char *escape_html(const char *text, char out[HTML_BYTES])
 {
@@ -308,11 +316,14 @@ static const char *escape_html(const char *text, char out[HTML_BYTES])
 static const char *clock_time(int64_t ms, char out[WALL_TEXT_BYTES])
 {
     wall_format((struct wall){ms * 1000}, out);
-    out[19] = '\0'; /* to the second */
+    out[19] = '\0'; /* drop the fraction of a second */
     return out + 11;
 }
 
-/* With the lock: reads what election_stats() copies, without 45 KiB of stack. */
+/*
+ * Reads the instance directly, because a struct election_stats would need 47 KiB of stack. The caller must
+ * hold the lock.
+ */
 static void write_page(const struct election *e, struct html_page *page)
 {
     const struct failover *f = &e->failover;

@@ -6,7 +6,10 @@
 
 #include "electctl/output.h"
 
-/* A waiting candidate is reported every 10 seconds, or with each of its polls. One that has exited stays listed for a minute. */
+/*
+ * A candidate counts as live if it was seen within this time. Waiting candidates are reported at least every
+ * 10 seconds, but one that has exited stays listed for a minute.
+ */
 #define LIVE_S 25
 
 #define SUFFIX_DIGITS_MIN 6

@@ -1,4 +1,7 @@
-/* Resolves the name that an operator types to a candidate. The client libraries and `electctl run` append a random suffix to names. */
+/*
+ * Resolves the name that an operator types to a candidate. The client libraries and `electctl run` append a
+ * random suffix to names. Stateless; results point into the arguments.
+ */
 #pragma once
 
 #include <jansson.h>

@@ -45,7 +45,7 @@ const struct command commands[] = {
 #undef C
     {.name = NULL}};
 
-/* --- what commands say --- */
+/* --- printing results and errors --- */
 
 int command_fail(const struct error *error)
 {
@@ -72,7 +72,7 @@ int command_print(struct buf *text, int code)
     return code;
 }
 
-/* --- which command --- */
+/* --- command lookup --- */
 
 const struct command *command_find(char *const *args, int *used)
 {
@@ -90,7 +90,7 @@ const struct command *command_find(char *const *args, int *used)
     return NULL;
 }
 
-/* "campaign, extend, ...": what may stand behind the first word of commands of two. */
+/* Appends the subcommands of a group such as "elect", separated by commas. */
 static void list_subcommands(const char *first, struct buf *out)
 {
     size_t n = strlen(first);
@@ -110,7 +110,7 @@ enum err command_unknown(char *const *args, struct error *error)
     buf_format(&typed, args[1] != NULL ? "%s %s" : "%s", args[0], args[1]);
     struct near one = {.wanted = str_of(args[0])};
     struct near both = {.wanted = buf_str(&typed)};
-    const char *full_name = NULL; /* "elect leader" to who types "leader" */
+    const char *full_name = NULL; /* suggests "elect leader" if the user typed "leader" */
     for (const struct command *command = commands; command->name != NULL; command++) {
         const char *space = strchr(command->name, ' ');
         near_try(space == NULL ? &one : &both, command->name);
@@ -147,12 +147,16 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
                          command->name, command->arguments);
     }
     for (int i = 0; i < invocation->n_args && command->max_args >= 0;
-         i++) { /* else they are somebody else's */
+         /*
+          * Arguments are not checked if their number is unlimited, because they then belong to another
+          * program.
+          */
+         i++) {
         if (invocation->args[i][0] == '\0') {
             return error_set(error, EA_CONFIG, "empty argument; usage: electctl %s %s", command->name,
                              command->arguments);
         }
-        if (!str_is_utf8(str_of(invocation->args[i]))) { /* JSON has no other text */
+        if (!str_is_utf8(str_of(invocation->args[i]))) { /* requests are JSON, which requires UTF-8 */
             return error_set_str(error, EA_CONFIG, "expected UTF-8", str_of(invocation->args[i]));
         }
     }
@@ -165,11 +169,14 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
     return EA_OK;
 }
 
-/* --- the command line --- */
+/* --- parsing the command line --- */
 
 enum intent { INTENT_COMMAND, INTENT_HELP, INTENT_VERSION };
 
-/* What behind it looks like an option belongs to the command that `run` starts, with or without "--", as with sudo and ssh. */
+/*
+ * Whether the last argument named the program that `run` starts. As with sudo and ssh, all later options
+ * belong to that program, even without "--".
+ */
 static bool ends_options(const struct invocation *invocation)
 {
     return invocation->n_args == 2 && strstr(invocation->command->arguments, "-- ") != NULL;
@@ -187,7 +194,10 @@ static enum intent intent_of(const struct invocation *invocation, char *const *a
     return version ? INTENT_VERSION : INTENT_COMMAND;
 }
 
-/* Everything that is there, in any order; what stands behind "--" is no option. */
+/*
+ * Parses the command's name, options and arguments, which may come in any order. Nothing after "--" is an
+ * option.
+ */
 static enum err parse_command_line(struct invocation *invocation, char **argv, enum intent *intent,
                                    struct error *error)
 {
@@ -212,7 +222,8 @@ static enum err parse_command_line(struct invocation *invocation, char **argv, e
             int used = 0;
             invocation->command = command_find(&argv[i], &used);
             if (invocation->command == NULL && argv[i + 1] != NULL && strcmp(argv[i + 1], "--help") == 0) {
-                invocation->args[invocation->n_args++] = argv[i]; /* perhaps the first of two */
+                /* it may be a group, as in "elect --help" */
+                invocation->args[invocation->n_args++] = argv[i];
                 *intent = INTENT_HELP;
                 return EA_OK;
             }

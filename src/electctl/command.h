@@ -1,16 +1,17 @@
 /*
- * The commands of electctl, and what each is called with.
+ * The commands of electctl and the arguments that they receive. Commands run on the main thread.
+ * command_main() owns the invocation and all parsed options.
  *
- * commands.def has a row for each: from it follow what is looked up, --help and "did you mean". A command's options are a
- * table beside its function, read into a struct of its own; those that all commands have are in struct invocation.
+ * commands.def has one row per command, which drives lookup, --help and suggestions. Each command defines a
+ * table of its options next to its handler. The parser fills the command's own struct from that table:
  *
- *     struct campaign { int64_t term_us; };
+ *     struct campaign_options { int64_t term_us; };
  *     const struct option options_campaign[] = {
- *         OPTION(DURATION, struct campaign, term_us, 't', "term", "TIME", "10s", "how long it leads", .low = ..., .high = ...),
- *         OPTION_END(struct campaign)};
- *     int command_campaign(const struct invocation *call)
+ *         OPTION(DURATION, struct campaign_options, term_us, 't', "term", "TIME", "10s", "Lease duration"),
+ *         OPTION_END(struct campaign_options)};
+ *     int command_campaign(const struct invocation *invocation)
  *     {
- *         const struct campaign *campaign = call->command_options;
+ *         const struct campaign_options *options = invocation->command_options;
  */
 #pragma once
 
@@ -18,20 +19,23 @@
 #include "base/error.h"
 #include "config/option.h"
 
-/* Exit codes; `run` ends with that of its command instead. */
+/*
+ * Exit statuses of all commands except `run`. OUTCOME_NEGATIVE means not elected, no leader, or a failed
+ * check.
+ */
 enum outcome { OUTCOME_SUCCESS = 0, OUTCOME_NEGATIVE = 1, OUTCOME_USAGE_ERROR = 2, OUTCOME_UNAVAILABLE = 3 };
 
 enum output { OUTPUT_TEXT, OUTPUT_JSON };
 
-/* Options of all commands. */
+/* The options that all commands accept. */
 struct global_options {
-    char *host; /* host:port of an agent, which answers HTTP and gRPC there */
+    char *host; /* agent addresses, separated by commas */
     char *kind;
     enum output output;
-    char *tls_ca; /* of agents at https:// addresses */
+    char *tls_ca; /* CA file for TLS connections */
     char *tls_cert;
     char *tls_key;
-    char *bearer; /* a token that is shown to agents */
+    char *bearer; /* bearer token for the agents */
 };
 
 enum { OPTIONS_COMMAND, OPTIONS_GLOBAL, OPTIONS_STORE, OPTIONS_COUNT };
@@ -40,37 +44,37 @@ struct invocation {
     struct option_target options[OPTIONS_COUNT];
     const struct command *command;
     const struct global_options *global;
-    const void *command_options; /* the struct of the command's own options */
-    char **args;                 /* behind the command's name, without options; NULL at the end */
+    const void *command_options; /* the struct that the command's option table fills */
+    char **args;                 /* positional arguments after the command's name; ends with NULL */
     int n_args;
 };
 
 struct command {
-    const char *name;                                /* also of two words: "elect leader" */
-    int (*run)(const struct invocation *invocation); /* returns the exit code */
+    const char *name;                                /* one word, or two as in "elect leader" */
+    int (*run)(const struct invocation *invocation); /* returns the exit status */
     const struct option *options;
-    bool store;   /* accepts options_store */
-    int min_args; /* words behind its name */
-    int max_args; /* -1: any number */
+    bool store;   /* the command accepts the store options */
+    int min_args; /* minimum number of positional arguments */
+    int max_args; /* -1 if there is no limit */
     const char *arguments;
     const char *summary;
     const char *example;
 };
 
-extern const struct command commands[]; /* ends with .name NULL */
+extern const struct command commands[]; /* ends with an entry whose name is NULL */
 extern const struct option options_shared[];
 extern const struct option options_store[];
 
-/* The command that the words begin with, and how many of them are its name; NULL: none. */
+/* Returns the command that `args` begins with, or NULL. *used receives the number of words in its name. */
 const struct command *command_find(char *const *args, int *used);
 
-/* EA_CONFIG: there is none, and which may be meant. */
+/* Sets an EA_CONFIG error for an unknown command, with a suggestion if one is similar. */
 enum err command_unknown(char *const *args, struct error *error);
 
-/* Reads the command line and does what it asks for; the exit code. */
+/* Parses the command line, runs the command and returns the exit status. */
 int command_main(int argc, char **argv, char **env);
 
-/* "electctl: words" on standard error; the exit code that belongs to the error. */
+/* Prints the error to standard error, and returns the exit status for it. */
 int command_fail(const struct error *error);
 
 /* Writes the text to standard output and frees it. Returns `code`; command_main() reports write errors. */

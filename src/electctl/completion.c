@@ -5,14 +5,14 @@
 #include "config/value.h"
 #include "electctl/command.h"
 
-/* Typed so far. */
+/* The result of parsing the words that the user has typed so far. */
 struct completion_state {
-    const struct command *command;       /* NULL: not known yet */
-    const char *group;                   /* of a command of two words, of which one is there */
-    int n_args;                          /* behind the command's name */
-    const struct option *pending_option; /* the value of this option is being typed */
+    const struct command *command;       /* NULL until the command's name is complete */
+    const char *group;                   /* first word of a two-word command, or NULL */
+    int n_args;                          /* positional arguments after the command's name */
+    const struct option *pending_option; /* the option whose value is being typed, or NULL */
     bool options_ended;
-    bool is_help; /* `help` was typed: the name of a command follows */
+    bool is_help; /* `help` was typed, so a command's name follows */
     const char *prefix;
 };
 
@@ -25,7 +25,7 @@ static void add_match(struct buf *out, const struct completion_state *state, con
     }
 }
 
-/* --- reading what is there --- */
+/* --- parsing the typed words --- */
 
 static const struct option *find_option(const struct option *table, const char *word)
 {
@@ -79,7 +79,7 @@ static void read_word(struct completion_state *state, char *word)
     }
 }
 
-/* --- offering --- */
+/* --- listing the matches --- */
 
 static void complete_command(struct buf *out, const struct completion_state *state)
 {
@@ -94,7 +94,7 @@ static void complete_command(struct buf *out, const struct completion_state *sta
             }
         } else if (space == NULL) {
             add_match(out, state, c->name, n, c->summary);
-        } else if (strncmp(group, c->name, n + 1) != 0) { /* once for all of its commands */
+        } else if (strncmp(group, c->name, n + 1) != 0) { /* list each group only once */
             add_match(out, state, c->name, n, "...");
             group = c->name;
         }
@@ -112,7 +112,7 @@ static void complete_option(struct buf *out, const struct completion_state *stat
     }
 }
 
-/* Words that the table of commands has between bars: "active|standby [normal]" */
+/* Completes an argument whose usage text lists literal choices, such as "active|standby [normal]". */
 static void complete_argument(struct buf *out, const struct completion_state *state)
 {
     struct str rest = str_of(state->command->arguments);
@@ -163,7 +163,7 @@ void completion_add(char *const *args, struct buf *out)
     }
 }
 
-/* --- shells --- */
+/* --- shell scripts --- */
 
 static const char bash[] =
     "# bash completion for electctl; `electctl completion bash` prints it.\n"

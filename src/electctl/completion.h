@@ -1,8 +1,10 @@
-/* What may be typed next, from the table of commands: shells ask for it through `electctl completion words`. */
+/* Shell completion from the table of commands. The shell scripts call `electctl completion words`. */
 #pragma once
 
 #include "base/buf.h"
 
-/* `args` are typed behind "electctl"; the last one is being typed, and may be empty. Adds lines "word\twhat it is". Nothing fits:
- * the shell offers files. */
+/*
+ * Appends one line of the form "match\tdescription" for each possible completion. `args` are the words after
+ * "electctl". The last one is being typed and may be empty. If nothing matches, the shell offers file names.
+ */
 void completion_add(char *const *args, struct buf *out);

@@ -1,4 +1,4 @@
-/* electctl control: whether agents serve or stand by, and which zone is active. */
+/* electctl control: shows or sets the agents' active or standby state, and queries a zone coordinator. */
 #include <stdio.h>
 #include <string.h>
 
@@ -59,9 +59,12 @@ int command_set_status(const struct invocation *invocation)
     return finish_status(&session, outcome);
 }
 
-/* --- active-zone --- */
+/* --- control active-zone --- */
 
-/* The coordinator says it as text, or as the first of a list. Empty: it says none. */
+/*
+ * Returns the zone in a coordinator's response, which is plain text, a JSON string, or a JSON array with the
+ * zone first. Returns an empty string if there is none. The caller must release *list.
+ */
 static struct str zone_of(const struct ctl_response *response, json_t **list)
 {
     struct str text = str_trim(buf_str(&response->text));
@@ -74,7 +77,7 @@ static struct str zone_of(const struct ctl_response *response, json_t **list)
     return *list == NULL && str_is_utf8(text) && !str_has_control(text) ? text : STR("");
 }
 
-/* "http://host:port/path": the server, and the path. Where nothing else is said it is plain HTTP. */
+/* Splits "http://host:port/path" into the server and the path. The default scheme is http. */
 static void split_url(const char *url, struct buf *server, struct buf *path)
 {
     const char *scheme = strstr(url, "://");

@@ -27,12 +27,12 @@ struct direct {
     struct loop *loop;
     struct store *store;
     struct store_status status;
-    struct election_request request; /* after it completes, only its numbers remain valid */
+    struct election_request request; /* after completion, its strings are no longer valid */
     struct ctl_response *response;
     bool done;
 };
 
-/* --- responses --- */
+/* --- converting results to the agent's JSON --- */
 
 static void set_text(json_t *object, const char *key, struct str text)
 {
@@ -185,7 +185,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     loop_stop(loop);
 }
 
-/* Returns early when a request completes. */
+/* Runs the loop for `ms`, or until a request completes. */
 static void run_for(struct loop *loop, int64_t ms)
 {
     struct loop_timer timer = {.fire = on_timer};
@@ -231,7 +231,7 @@ static void publish(struct direct *direct, const struct election_request *handov
                         &text);
     store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
     buf_fini(&text);
-    run_for(direct->loop, DRAIN_POLL_MS); /* sends it */
+    run_for(direct->loop, DRAIN_POLL_MS); /* lets the store send the message */
 }
 
 static bool is_leader(const struct direct *direct, struct str name)
@@ -239,7 +239,11 @@ static bool is_leader(const struct direct *direct, struct str name)
     return str_eq(str_of(response_text(direct->response, "leader")), name);
 }
 
-/* Asks the leader to stop until it has passed the lease on or released it. It is never overridden, so nothing overlaps. */
+/*
+ * Performs a handover with --drain. Repeatedly asks the leader to step down, until it has handed over or its
+ * lease has ended. If the election becomes vacant, campaigns on behalf of the successor. The lease is never
+ * taken by force, so the two leaders cannot overlap.
+ */
 static void drain(struct direct *direct, const struct election_request *handover, int64_t drain_ms)
 {
     const struct election_lease *lease = &direct->request.lease;
@@ -287,10 +291,10 @@ static void drain(struct direct *direct, const struct election_request *handover
             publish(direct, handover, PEER_TAKE_OVER, lease->token, 0);
         }
     }
-    publish(direct, handover, PEER_HANDOVER_DONE, 1, 0); /* receivers ignore its token */
+    publish(direct, handover, PEER_HANDOVER_DONE, 1, 0); /* receivers ignore the token of this message */
 }
 
-/* A store asserts what an agent would have validated. */
+/* Validates a handover as an agent would. The store treats invalid arguments as a bug and aborts. */
 static enum err check_handover(const struct election_request *request, struct error *error)
 {
     enum err err = name_check("leader", request->candidate, error);
@@ -322,14 +326,14 @@ void direct_election(struct direct *direct, const struct election_request *reque
     }
 }
 
-/* --- lifecycle --- */
+/* --- opening and closing --- */
 
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access, struct error *error)
 {
     struct direct *direct = mem_zalloc(sizeof *direct);
     direct->invocation = invocation;
-    log_set_level(LOG_ERROR); /* failures are reported with the request */
+    log_set_level(LOG_ERROR); /* each request reports its own failure, so hide warnings */
     enum err err = settings_load(&direct->settings, config, error);
     if (err == EA_OK) {
         err = loop_new(&direct->loop, &(struct loop_options){0}, error);

@@ -1,4 +1,7 @@
-/* Blocking requests to a store, without an agent. The results have the JSON shape of the agent's responses. */
+/*
+ * Blocking requests to a store, for commands that run with --store instead of an agent. The results have the
+ * JSON shape of the agent's responses. Runs on the main thread; direct_close() frees the handle.
+ */
 #pragma once
 
 #include "electctl/request.h"
@@ -7,14 +10,17 @@
 
 struct direct;
 
-/* Reading never creates a store. */
+/* The two read modes never initialize an empty store. */
 enum direct_access {
     DIRECT_WRITE,
     DIRECT_READ,
-    DIRECT_READ_ALL /* also other elections than the configured one */
+    DIRECT_READ_ALL /* also reads elections other than the configured one */
 };
 
-/* Waits up to 5 seconds for the store. If it is still unavailable then, each request reports the cause. */
+/*
+ * Opens the store and waits up to 5 seconds for it. If it is still unavailable, this succeeds and each
+ * request reports the cause.
+ */
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access,
                      struct error *error) EA_MUST_CHECK;
@@ -23,6 +29,9 @@ void direct_close(struct direct *direct);
 /* Waits briefly for the store's ID. Returns false if the store is unavailable. The ID is empty if the store has none yet. */
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
-/* Like request_election(). Of the fields, only drain_ms applies. OP_LIST_CHECKPOINTS returns jobs, with a cursor as page token. */
+/*
+ * Like request_election(), but `fields` supplies only drain_ms. OP_LIST_CHECKPOINTS returns a page in the
+ * format of ListJobs.
+ */
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct agent_request_fields *fields, struct ctl_response *response);

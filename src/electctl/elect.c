@@ -1,6 +1,6 @@
 /*
- * electctl elect: a question about an election, and its answer as words, or with -o json as the agent gave it (docs/reference/api.md). What
- * is known of an election as a whole is shown by elect_info.c.
+ * The `electctl elect` commands that change or list leaders. They print text or, with -o json, the agent's
+ * response (docs/reference/api.md). elect_info.c has the remaining commands.
  */
 #include "electctl/session.h"
 
@@ -16,15 +16,16 @@
 #include "electctl/target.h"
 
 #define REQUEST_TIMEOUT_MS \
-    INT64_C(10000) /* the agent answers within redis.operation_timeout, 3 s if nobody changed it */
+    INT64_C(10000) /* An agent responds within its redis.operation_timeout, which is 3 s by default. */
 #define PAGE_SIZE         100
 #define JOBS_PAGE_SIZE    250
 #define STEP_DOWN_NAME    "electctl/step-down"
 #define STEP_DOWN_TERM_MS 10000
 #define LEASE_EXPIRY_MAX_MS \
-    (CONFIG_HOUR_US / 1000) /* a leader that does not answer may believe in itself for its term */
+    (CONFIG_HOUR_US /       \
+     1000) /* A drain can take this much longer, because an unresponsive leader's lease must expire first. */
 
-/* --- asking --- */
+/* --- sessions --- */
 
 static void open_session(struct ctl_session *session, const struct invocation *invocation,
                          int64_t extra_timeout_ms, enum direct_access access)
@@ -78,7 +79,8 @@ enum err session_open_jobs(struct ctl_session *session, const struct invocation 
     do {
         read_jobs(session, str_of(token));
         const char *next = response_text(&session->response, "next_page_token");
-        bool repeated = token[0] != '\0' && strcmp(token, next) == 0; /* by a cache that ignores the query */
+        /* A cache that ignores the query string returns the same page again. */
+        bool repeated = token[0] != '\0' && strcmp(token, next) == 0;
         if (!repeated) {
             (void)json_array_extend(jobs, json_object_get(session->response.json, "jobs"));
         }
@@ -156,9 +158,9 @@ static enum outcome submit_or_report(struct ctl_session *session, struct electio
     return output_failure(&session->response, session->invocation->global->output);
 }
 
-/* --- arguments: a parser that returns false has printed the error --- */
+/* --- argument parsers; each prints the error before returning false --- */
 
-/* The lowest possible lease.min_term. A smaller number was meant as seconds. */
+/* The lowest possible lease.min_term. A smaller number without a unit was probably meant as seconds. */
 #define TERM_MIN_MS 100
 
 static bool reject(const char *name, const char *text, const char *expected)
@@ -169,7 +171,7 @@ static bool reject(const char *name, const char *text, const char *expected)
     return false;
 }
 
-/* "10s", or milliseconds as in the API. The agent checks the range. */
+/* Parses a duration such as "10s", or plain milliseconds as in the API. The agent checks the range. */
 static bool parse_ms(const char *name, const char *text, int64_t *ms)
 {
     int64_t us;
@@ -207,7 +209,7 @@ static bool parse_token(const char *name, const char *text, uint64_t *token)
 
 /* --- output --- */
 
-/* "NAME SAYS, token 17..., for 9.9 s" */
+/* Prints a line such as "alice is elected, token 17, for 9.9 s". */
 static void print_lease_line(const struct ctl_session *session, const char *name, const char *verb)
 {
     struct buf line = BUF_EMPTY;
@@ -322,7 +324,8 @@ int command_extend(const struct invocation *invocation)
          !parse_ms("retry_interval", invocation->args[4], &fields.retry_interval_ms))) {
         return OUTCOME_USAGE_ERROR;
     }
-    session_open(&session, invocation, INT64_C(40000)); /* ten retries of 3 s, and a second between them */
+    /* allows for ten retries of 3 s with 1 s between them */
+    session_open(&session, invocation, INT64_C(40000));
     session.fields = fields;
     enum outcome outcome = submit_or_report(&session, request);
     if (outcome == OUTCOME_SUCCESS) {
@@ -331,7 +334,9 @@ int command_extend(const struct invocation *invocation)
     return session_close(&session, outcome);
 }
 
-/* Only for an operator. Scripts use these commands for their own leases, and cron would mail the warning. */
+/*
+ * Warns only on a terminal. Scripts use these commands for their own leases, and cron would mail the warning.
+ */
 static void warn_of_overlap(const char *advice)
 {
     if (isatty(STDERR_FILENO)) {
@@ -378,7 +383,8 @@ int command_handover(const struct invocation *invocation)
     session_open(&session, invocation,
                  options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
     (void)session_submit(&session, (struct election_request){.op = OP_INFO});
-    if (session.response.err != EA_OK) { /* no response; other failures are left to the handover */
+    /* The agent is unreachable. Any other failure is left for the handover request to report. */
+    if (session.response.err != EA_OK) {
         return session_close(&session, output_failure(&session.response, invocation->global->output));
     }
     json_t *info = json_incref(session.response.json);
@@ -410,7 +416,10 @@ const struct option options_step_down[] = {OPTION(TEXT, struct lease_options, fr
                                                   .low = CONFIG_MS_US, .high = CONFIG_HOUR_US),
                                            OPTION_END(struct lease_options)};
 
-/* A drained handover to a placeholder, which then resigns. Every client that supports handovers supports this too. */
+/*
+ * Hands over with a drain to a placeholder candidate, which then resigns. This works with every client that
+ * supports handovers.
+ */
 int command_step_down(const struct invocation *invocation)
 {
     const struct lease_options *options = invocation->command_options;
@@ -456,7 +465,7 @@ int command_leader(const struct invocation *invocation)
     enum outcome outcome = submit_or_report(&session, (struct election_request){.op = OP_GET});
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
         output_json(session.response.json);
-    } else if (outcome == OUTCOME_SUCCESS) { /* the name alone, as scripts want it */
+    } else if (outcome == OUTCOME_SUCCESS) { /* print only the name, for use in scripts */
         struct buf line = BUF_EMPTY;
         output_escape(&line, response_text(&session.response, "leader"));
         buf_add(&line, "\n", 1);
@@ -465,8 +474,11 @@ int command_leader(const struct invocation *invocation)
     return session_close(&session, outcome);
 }
 
-/* Adds the answer's leaders to `all`; writes the path of the next page. False: that was the last, or one that names itself as the next,
- * which is an earlier one from a cache that does not heed the query. */
+/*
+ * Adds the response's leaders to `all`, and sets `path` to the next page. Returns false after the last page.
+ * Also stops at a page that names itself as the next one, which happens behind a cache that ignores the query
+ * string.
+ */
 static bool collect_page(const struct ctl_session *session, json_t *all, struct buf *path)
 {
     struct buf next = BUF_EMPTY;
@@ -516,7 +528,7 @@ int command_leaders(const struct invocation *invocation)
     json_t *all = json_array();
     enum outcome outcome;
     session_open(&session, invocation, 0);
-    if (invocation->n_args > 0) { /* the kind may also be said so */
+    if (invocation->n_args > 0) { /* the argument overrides --kind */
         session.kind = invocation->args[0];
     }
     (void)collect_page(&session, all, &path);

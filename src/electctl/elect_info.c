@@ -19,7 +19,10 @@ static const char *text_of(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-/* "2026-12-18T04:28:02.123Z" as how long ago that was, by this machine's clock; its own words if they are no time. */
+/*
+ * Formats an RFC 3339 time as an age such as "3.0 s ago", by this host's clock. Returns `at` unchanged if it
+ * is not a time.
+ */
 static const char *format_age(const char *at, char out[AGE_BYTES])
 {
     struct tm parts = {0};
@@ -45,7 +48,7 @@ static void add_timestamp(struct output_table *table, const char *label, const c
 
 static const char *const option_names[] = {"fail_back_delay", "min_tenure", "lock_delay"};
 
-/* Those of the election that are set. */
+/* Adds a row for each election option that is not 0. */
 static void add_options(struct output_table *table, const struct ctl_response *response)
 {
     char span[OUTPUT_DURATION_BYTES];
@@ -139,7 +142,7 @@ static void print_candidates(const json_t *candidates)
     output_table_print(&table, stdout);
 }
 
-/* The last ones. */
+/* Prints the most recent EVENTS_SHOWN events. */
 static void print_events(const json_t *events)
 {
     struct output_table table = {.columns = 4};
@@ -159,13 +162,19 @@ static void print_events(const json_t *events)
     output_table_print(&table, stdout);
 }
 
-/* Adds the record of a job to the response. It outlives everything else that is known about an election. */
+/*
+ * Adds the job's record to the response, if the election is a scheduled job. The record outlives the lease
+ * and its history, so it may exist even if the election was not found.
+ */
 static void add_job_record(struct ctl_session *session)
 {
     struct ctl_response info = session->response;
     session->response = (struct ctl_response){.json = NULL};
     enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
-    /* Omitting the record would suggest that the job has never succeeded. A hold-off explains its absence. */
+    /*
+     * If the read failed, report that failure. Omitting the record would suggest that the job has never
+     * succeeded. During a hold-off, the output already explains why it is missing.
+     */
     if (err_retryable(err) &&
         election_block_parse(str_of(response_text(&info, "blocked"))) != BLOCK_HOLD_OFF) {
         response_fini(&info);
@@ -236,7 +245,10 @@ static void print_options(const int32_t *ms, enum output output)
     output_table_print(&table, stdout);
 }
 
-/* The API replaces all options, so those that are not given are read first. */
+/*
+ * The API replaces all options at once, so this first reads the current values of those that were not
+ * specified.
+ */
 int command_options(const struct invocation *invocation)
 {
     const struct options_arguments *options = invocation->command_options;

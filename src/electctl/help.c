@@ -21,7 +21,7 @@ static void write_wrapped(struct str text, struct buf *out)
     buf_add_str(out, STR("\n"));
 }
 
-/* `omit`: the name of an option to leave out, or "". */
+/* Appends a titled list of options. `omit` is the name of an option to leave out, or "". */
 static void write_options(const char *title, const struct option *table, const char *omit, struct buf *out)
 {
     if (table->value.key != NULL) {

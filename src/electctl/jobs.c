@@ -8,7 +8,7 @@
 
 #define FORGET_NAME    "electctl/forget"
 #define FORGET_TERM_MS 10000
-#define SECONDS_BYTES  19 /* of an RFC 3339 time without its fraction and zone */
+#define SECONDS_BYTES  19 /* length of an RFC 3339 time without its fraction and zone */
 
 static const char *text_of(const json_t *object, const char *name)
 {
@@ -16,7 +16,7 @@ static const char *text_of(const json_t *object, const char *name)
     return text != NULL ? text : "";
 }
 
-/* 64-bit integers are strings in the API. */
+/* Returns an integer field. The API encodes 64-bit integers as strings, so both forms are accepted. */
 static int64_t number_of(const json_t *object, const char *name)
 {
     int64_t number = 0;
@@ -25,7 +25,7 @@ static int64_t number_of(const json_t *object, const char *name)
                : json_integer_value(json_object_get(object, name));
 }
 
-/* --- one job --- */
+/* --- formatting one job --- */
 
 static json_t *new_time(struct wall at)
 {
@@ -84,7 +84,7 @@ const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BY
     return out;
 }
 
-/* --- the list --- */
+/* --- listing jobs --- */
 
 static bool needs_attention(const json_t *job)
 {
@@ -156,7 +156,7 @@ static enum outcome list(struct ctl_session *session)
     return outcome == OUTCOME_SUCCESS && !healthy ? OUTCOME_NEGATIVE : outcome;
 }
 
-/* --- forget --- */
+/* --- jobs forget --- */
 
 static enum outcome fail_forget(struct ctl_session *session, enum err err, const char *reason,
                                 const char *name)
@@ -183,7 +183,10 @@ static enum outcome read_record(struct ctl_session *session, struct job_record *
                : fail_forget(session, EA_NOT_FOUND, "no such job in kind", session->kind);
 }
 
-/* The last success stays in the record, so that a late invocation does not repeat the run. */
+/*
+ * Marks the job as forgotten. Its last success stays in the record, so that a late invocation does not repeat
+ * the run.
+ */
 static enum outcome mark_forgotten(struct ctl_session *session)
 {
     struct job_record record = {.forgotten = false};
@@ -201,7 +204,10 @@ static enum outcome mark_forgotten(struct ctl_session *session)
     return output_failure(&session->response, session->invocation->global->output);
 }
 
-/* Only the leader can write a checkpoint. The first read keeps this from taking the lease of an election that is not a job. */
+/*
+ * Takes the job's lease, because only the leader can write its record. Reads the record first, to avoid
+ * taking the lease of an election that is not a job.
+ */
 static enum outcome forget(struct ctl_session *session)
 {
     enum output output = session->invocation->global->output;
@@ -252,7 +258,8 @@ int command_jobs(const struct invocation *invocation)
         (void)error_set(&error, EA_CONFIG, "usage: electctl jobs %s", invocation->command->arguments);
         return command_fail(&error);
     }
-    struct invocation named = *invocation; /* an inquiry takes the election from the first word */
+    /* Drop the word "forget", because a session takes the election's name from the first argument. */
+    struct invocation named = *invocation;
     named.args++;
     named.n_args--;
     session_open(&session, &named, 0);

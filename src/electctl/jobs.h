@@ -1,4 +1,7 @@
-/* Shows the records of jobs, in `electctl jobs` and `elect info`. */
+/*
+ * Formats the records of scheduled jobs for `electctl jobs` and `elect info`. Stateless; the caller owns all
+ * arguments.
+ */
 #pragma once
 
 #include <jansson.h>

@@ -1,6 +1,4 @@
-/*
- * electctl: elections from the command line.
- */
+/* The entry point of electctl, the command-line client. */
 #include <unistd.h>
 
 #include "base/fd.h"

@@ -28,7 +28,7 @@ void output_escape(struct buf *out, const char *text)
     char piece[STR_ESCAPED_BYTES_MAX];
     size_t written;
     for (struct str rest = str_of(text); rest.n > 0;) {
-        if (rest.p[0] == '"') { /* nothing here stands in quotes */
+        if (rest.p[0] == '"') { /* the output is not quoted, so quotes need no escaping */
             buf_add(out, "\"", 1);
             rest = (struct str){rest.p + 1, rest.n - 1};
             continue;
@@ -39,7 +39,7 @@ void output_escape(struct buf *out, const char *text)
     }
 }
 
-/* Columns of a terminal that escaped text takes. */
+/* Returns the number of terminal columns that escaped text occupies. */
 static size_t width_of(struct str text)
 {
     size_t width = 0;
@@ -64,7 +64,7 @@ static void end_cell(struct output_table *table, enum text_style style, size_t a
 void output_table_add(struct output_table *table, enum text_style style, const char *text)
 {
     if (table->n == 0) {
-        (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() asks it */
+        (void)setlocale(LC_CTYPE, "C.UTF-8"); /* wcwidth() needs a UTF-8 locale */
     }
     size_t at = table->text.n;
     output_escape(&table->text, text);

@@ -1,4 +1,7 @@
-/* Output for terminals and scripts: aligned tables, escaping of untrusted text, JSON and error reports. */
+/*
+ * Output for terminals and scripts: aligned tables, escaping of untrusted text, JSON and error reports.
+ * Called on the main thread. A table owns copies of its cells until it is printed.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -10,16 +13,16 @@
 
 enum text_style { STYLE_PLAIN, STYLE_HEAD, STYLE_GOOD, STYLE_BAD, STYLE_FAINT };
 
-/* The file is a terminal that has colours, and nobody has said NO_COLOR. */
+/* Whether `file` is a terminal that supports color, and NO_COLOR is not set. */
 bool output_has_color(FILE *file);
 
 #define OUTPUT_COLUMNS_MAX 8
 
-/* Zeroed, with a number of columns, it is empty. */
+/* To create an empty table, zero the struct and set `columns`. */
 struct output_table {
     unsigned columns;
     struct cell {
-        size_t at; /* in text */
+        size_t at; /* offset of the cell in `text` */
         size_t n;
         size_t width;
         enum text_style style;
@@ -29,36 +32,37 @@ struct output_table {
     struct buf text;
 };
 
-/* The next cell, from left to right and from the top down; escaped. */
+/* Escapes `text` and appends it as the next cell. Cells fill the table row by row. */
 void output_table_add(struct output_table *table, enum text_style style, const char *text);
 void output_table_format(struct output_table *table, enum text_style style, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
-void output_table_add_header(struct output_table *table,
-                             const char *const *titles); /* as many as there are columns */
+/* Adds the header row. `titles` must have one entry per column. */
+void output_table_add_header(struct output_table *table, const char *const *titles);
 
-/* Writes it, and empties it. */
+/* Prints the table and frees its cells. */
 void output_table_print(struct output_table *table, FILE *file);
 
-/* Foreign text in a line. */
+/* Appends untrusted text with its control characters escaped. */
 void output_escape(struct buf *out, const char *text);
 
-/* "4.2 s", "350 ms", "2 h 5 min": as exact as a person wants it. */
+/* output_duration() formats a duration for people, such as "350 ms", "4.2 s" or "2 h 5 min". */
 #define OUTPUT_DURATION_BYTES 32
 const char *output_duration(int64_t us, char out[OUTPUT_DURATION_BYTES]);
-const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]); /* however many somebody says */
+/* The same for milliseconds. Clamps values that are negative or would overflow. */
+const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]);
 
 /* --- responses --- */
 
 enum outcome output_outcome(const struct ctl_response *response);
 
 /*
- * Of an answer that does not mean yes: says why. For programs that is the agent's own answer, or {"message":...} where there is
- * none, on standard output; for people a line on standard error.
+ * Returns the outcome of a response, and prints the error if it is not a success. Text goes to standard
+ * error. With -o json, prints the agent's response to standard output, or {"message": ...} if there is none.
  */
 enum outcome output_failure(const struct ctl_response *response, enum output output);
 
-/* A JSON string of text that came from elsewhere: broken UTF-8, of which JSON can have none, becomes U+FFFD. */
+/* Returns a new JSON string. Invalid UTF-8, which JSON cannot represent, becomes U+FFFD. */
 json_t *output_json_string(struct str text);
 
-/* A line of standard output. */
+/* Prints `value` to standard output as one line. */
 void output_json(const json_t *value);

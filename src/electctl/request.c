@@ -48,7 +48,7 @@ void request_close(struct request_client *agent)
         return;
     }
     http_client_close(agent->client);
-    /* What was closed last is freed in a turn of its own. */
+    /* Run one more loop iteration, which frees the connections that were just closed. */
     struct loop_timer timer = {.fire = stop_loop};
     loop_timer_start(agent->loop, &timer, loop_now(agent->loop));
     loop_run(agent->loop);
@@ -56,7 +56,7 @@ void request_close(struct request_client *agent)
     *agent = (struct request_client){0};
 }
 
-/* --- a question --- */
+/* --- requests and responses --- */
 
 struct blocking_request {
     struct http_request request;

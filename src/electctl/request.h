@@ -1,4 +1,7 @@
-/* Blocking HTTP requests to agents, for commands that send one request at a time. */
+/*
+ * Blocking HTTP requests to agents, for commands that send one request at a time. Runs on the main thread.
+ * The caller owns each client and response, and releases them with request_close() and response_fini().
+ */
 #pragma once
 
 #include <jansson.h>
@@ -13,29 +16,35 @@
 struct request_client {
     struct loop *loop;
     struct http_client *client;
-    int64_t timeout_ms; /* of a question */
+    int64_t timeout_ms; /* timeout of each request */
 };
 
-/* How a client of agents is opened, as all commands are told; `servers`: host:port[,host:port...]. `tls` outlives the opening. */
+/*
+ * Returns HTTP client options for `servers` (host:port, separated by commas), with the global TLS and bearer
+ * options. The result points to `tls`, which must remain valid until the client is open.
+ */
 struct http_client_options request_options(struct loop *loop, const struct global_options *global,
                                            struct str servers, struct tls_options *tls);
 
-/* EA_CONFIG: what is wrong with the servers. */
+/* Returns EA_CONFIG if the addresses or credentials are invalid. */
 enum err request_open(struct request_client *agent, const struct global_options *global, struct str servers,
                       int64_t timeout_ms, struct error *error) EA_MUST_CHECK;
 void request_close(struct request_client *agent);
 
 struct ctl_response {
-    enum err err; /* EA_OK: there is one, whatever its status */
+    enum err err; /* EA_OK if a response arrived, whatever its HTTP status */
     struct error error;
     enum err result; /* EA_OK, or the error code of the agent, the store or the connection */
     int status;
     int64_t took_us;
     struct buf text;
-    json_t *json; /* NULL: it is no object */
+    json_t *json; /* NULL if the body is not a JSON object */
 };
 
-/* `body` may be empty. The answer belongs to the caller, and may be of an earlier question: that is freed. */
+/*
+ * Sends a request and waits for the result. `body` may be empty. `response` must be zeroed or hold an earlier
+ * response, which is freed.
+ */
 void request_send(struct request_client *agent, const char *method, struct str path, struct str body,
                   struct ctl_response *response);
 void request_election(struct request_client *agent, const struct election_request *request,
@@ -45,7 +54,7 @@ void request_election(struct request_client *agent, const struct election_reques
 void response_init(struct ctl_response *response, const struct http_request *request);
 void response_fini(struct ctl_response *response);
 
-/* A field of the answer: "" and 0 where there is none. */
+/* Each of these returns a field of the JSON body. A missing field yields "", 0 or false. */
 const char *response_text(const struct ctl_response *response, const char *name);
 int64_t response_number(const struct ctl_response *response, const char *name);
-bool response_flag(const struct ctl_response *response, const char *name); /* true */
+bool response_flag(const struct ctl_response *response, const char *name);

@@ -1,4 +1,4 @@
-/* electctl store schema */
+/* electctl store schema: prints the SQL that sets up PostgreSQL for a role. */
 #include "electctl/command.h"
 #include "store/postgres/options.h"
 

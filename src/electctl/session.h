@@ -1,4 +1,7 @@
-/* A command that asks agents, from its first question to its exit code. */
+/*
+ * A command's connection to the agents or, with --store, to the store. The command owns the struct, uses it
+ * on the main thread, and ends it with session_close(). Each request replaces `response`.
+ */
 #pragma once
 
 #include "electctl/direct.h"
@@ -8,26 +11,34 @@ struct ctl_session {
     const struct invocation *invocation;
     const char *kind;
     struct request_client agent;
-    struct direct *direct; /* used instead of `agent`; may be NULL */
+    struct direct *direct; /* if not NULL, requests go to the store instead of `agent` */
     struct agent_request_fields fields;
     struct ctl_response response;
 };
 
-/* `extra_timeout_ms`: for which the agent may take its time, besides what a question takes. That the address is none, is told by the first
- * question. */
+/*
+ * Opens a session. `extra_timeout_ms` is added to the timeout, for requests that wait at the agent. A failure
+ * to open is reported by the first request.
+ */
 void session_open(struct ctl_session *session, const struct invocation *invocation, int64_t extra_timeout_ms);
 
-/* The same for a command that only reads, and so must not create a store. */
+/* Like session_open(), for a command that only reads and so must not initialize an empty store. */
 void session_open_read_only(struct ctl_session *session, const struct invocation *invocation);
 
-/* Begins an inquiry and lists all jobs. On success, inquiry->answer.json is {"jobs": [...]}, as in ListJobs. Prints nothing. */
+/*
+ * Opens a session and lists all jobs. On success, session->response.json is {"jobs": [...]}, as in ListJobs.
+ * Prints nothing.
+ */
 enum err session_open_jobs(struct ctl_session *session, const struct invocation *invocation);
 
-/* Describes the response's `blocked` and `blocked_for`. Returns an empty string if nothing blocks the election. */
+/*
+ * describe_block() explains the response's `blocked` and `blocked_for` fields. It returns an empty string if
+ * nothing blocks the election.
+ */
 #define BLOCK_TEXT_BYTES 200
 const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES]);
 
-/* Sends a request to the agent and reports a failure. `body` may be NULL. */
+/* Sends an HTTP request to the agent, and prints the error if it fails. `body` may be NULL. */
 enum outcome session_send(struct ctl_session *session, const char *method, const char *path,
                           const char *body);
 

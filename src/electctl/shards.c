@@ -57,7 +57,10 @@ static const struct shard_plan *read_plan(struct str group, const json_t *leader
     return plan;
 }
 
-/* The shards of a member or, with NO_MEMBER, those of `leader`. An empty leader selects the vacant shards. */
+/*
+ * Returns the shard numbers that `member` owns. With NO_MEMBER, returns those that `leader` leads without
+ * being a member, or the vacant shards if `leader` is empty.
+ */
 static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str leader)
 {
     json_t *list = json_array();
@@ -76,7 +79,10 @@ static void add_owner(json_t *owners, struct str name, struct str slot, json_t *
                                                   output_json_string(slot), "shards", shards));
 }
 
-/* Leaders without a slot follow the members. They are shutting down, have crashed, or received a handover. */
+/*
+ * Lists the members, followed by shard leaders that have no slot. Those are shutting down, have crashed, or
+ * received a handover.
+ */
 static json_t *new_owners(const struct shard_plan *plan, struct str group, struct arena *arena)
 {
     json_t *owners = json_array();
@@ -94,7 +100,7 @@ static json_t *new_owners(const struct shard_plan *plan, struct str group, struc
         if (json_integer_value(json_array_get(shards, 0)) == i) {
             add_owner(owners, shard->leader, STR(""), shards);
         } else {
-            json_decref(shards); /* already listed with its lowest shard */
+            json_decref(shards); /* this leader was already listed at its lowest shard */
         }
     }
     return owners;

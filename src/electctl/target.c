@@ -110,7 +110,10 @@ enum err target_select(struct election_config *config, const struct invocation *
         return conflict(url_name(invocation, uses_alias(invocation)), agent != NULL ? "--agent" : "--host",
                         error);
     }
-    /* With both variables set, `run` uses the store and other commands use the agent. */
+    /*
+     * If both the store and the host come from environment variables, `run` uses the store and other commands
+     * use the agent.
+     */
     if (store > host ||
         (store == OPTION_VARIABLE && host == store && invocation->command->run == command_run)) {
         return err;
@@ -141,7 +144,7 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
         {"ELECTION_REDIS_FLAT", "--redis-layout flat"},
         {"ELECTION_REDIS_KIND", "--redis-layout kind"},
         {NULL, NULL}};
-    /* These are also ordinary words, so they are replaced only as the subject of the message. */
+    /* These setting names are also ordinary words, so they are replaced only at the start of the message. */
     const struct name_replacement subjects[] = {{"store:", url},
                                                 {"project:", "election"},
                                                 {"kind:", "--kind"},

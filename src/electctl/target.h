@@ -1,4 +1,7 @@
-/* Resolves options and variables to the agents or the store that a command uses. Options override variables. */
+/*
+ * Resolves options and environment variables to the agents or the store that a command uses. Options override
+ * variables. Stateless; the resulting configuration points into the invocation.
+ */
 #pragma once
 
 #include "electctl/command.h"
@@ -8,12 +11,15 @@
 enum err target_store(struct election_config *config, const struct invocation *invocation,
                       struct error *error) EA_MUST_CHECK;
 
-/* The same, but sets exactly one of config->store and config->agent. `agent` is the --agent option, or NULL. */
+/*
+ * Like target_store(), but sets exactly one of config->store and config->agent. `agent` is the --agent
+ * option, or NULL.
+ */
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error) EA_MUST_CHECK;
 
 /* Copies a message from libelection or a store, replacing the names of their settings with electctl's options. */
 void target_translate(const struct invocation *invocation, char *out, size_t bytes, const char *message);
 
-/* command_fail() for such a message. */
+/* Like command_fail(), but first translates the message with target_translate(). */
 int target_fail(const struct invocation *invocation, const struct error *error);

@@ -1,6 +1,6 @@
 /*
- * electctl watch: every change, a line each, as agents tell it. A stream that breaks is opened again, at the next agent if there
- * are several, and goes on behind the last event that was seen.
+ * electctl watch: prints one line per leader change. If the stream breaks, it reconnects, to the next agent
+ * if there are several, and resumes after the last event that it received.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -14,17 +14,17 @@
 struct watch_command {
     const struct invocation *invocation;
     struct loop *loop;
-    bool has_started; /* an agent has told something */
-    bool broken;      /* and that was said */
+    bool has_started; /* at least one event has arrived */
+    bool broken;      /* a broken stream has been reported and is not restored yet */
     enum outcome outcome;
 };
 
-/* --- a line --- */
+/* --- formatting events --- */
 
 struct event_format {
     const char *action;
     enum text_style style;
-    const char *text; /* behind the leader's name, or alone where there is none */
+    const char *text; /* printed after the leader's name, or alone if there is no leader */
 };
 
 static const struct event_format event_formats[] = {
@@ -48,7 +48,7 @@ static const struct event_format *find_format(const char *action)
     return NULL;
 }
 
-/* "TIME  ELECTION  LEADER is elected, token 17..." */
+/* Prints a line such as "TIME  ELECTION  alice is elected, token 17". */
 static void print_event(const struct watch_command *watch, const json_t *event)
 {
     const char *election = json_string_value(json_object_get(event, "election"));
@@ -58,7 +58,7 @@ static void print_event(const struct watch_command *watch, const json_t *event)
     const char *at = json_string_value(json_object_get(event, "at"));
     const char *action = json_string_value(json_object_get(event, "action"));
     const struct event_format *format = find_format(action != NULL ? action : "");
-    if (format == NULL) { /* `complete`, and what later agents tell besides */
+    if (format == NULL) { /* skip `complete`, and actions that newer agents may add */
         return;
     }
     struct output_table table = {.columns = 3};
@@ -87,7 +87,7 @@ static void print_event(const struct watch_command *watch, const json_t *event)
     buf_fini(&name);
 }
 
-/* --- the stream --- */
+/* --- the event stream --- */
 
 static void report_break(struct watch_command *watch, const char *reason)
 {
@@ -118,7 +118,7 @@ static void on_event(struct agent_watch *stream, struct str json)
     }
     json_decref(value);
     if (fflush(stdout) != 0) {
-        if (errno == EPIPE) { /* the reader has seen enough, as with `| head` */
+        if (errno == EPIPE) { /* A closed pipe, as with `| head`, is not an error. */
             clearerr(stdout);
         }
         loop_stop(watch->loop);

@@ -1,3 +1,4 @@
+/* State changes of a node: starting and ending a leadership, tracking live nodes, and timeouts. */
 #include "client/failover/failover.h"
 
 #include <assert.h>
@@ -9,9 +10,10 @@
 #include "core/names.h"
 
 #define TICK_JITTER_PERCENT      20
-#define POLL_JITTER_MS           INT64_C(20)   /* after a hint the nodes don't all come in the same moment */
+#define POLL_JITTER_MS           INT64_C(20)   /* spreads out the nodes' requests after a leader change */
 #define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000) /* agents announce a waiting candidate this often */
-#define RESERVED_MS              INT64_C(2500) /* a pending handover is announced every second */
+/* outlasts two announcements of a handover, which come every second */
+#define RESERVED_MS INT64_C(2500)
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
     [ELECTION_FOLLOWING] = {"following", SM_TO(ELECTION_STANDING) | SM_TO(ELECTION_OVER), false},
@@ -59,7 +61,7 @@ void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms)
     f->pause_until = mono_max(f->pause_until, mono_add_ms(now, ms));
 }
 
-/* --- who leads --- */
+/* --- the known leader --- */
 
 static struct failover_node *find_node(struct failover *f, const char *name)
 {
@@ -71,7 +73,10 @@ static struct failover_node *find_node(struct failover *f, const char *name)
     return NULL;
 }
 
-/* A leader that stopped leading without a successor counts as gone until it is heard of again. */
+/*
+ * Removes a leader that has resigned or failed from the live nodes, so that this node does not yield to it. A
+ * newer heartbeat adds it again.
+ */
 static void remove_former_leader(struct failover *f, const char *name, struct mono now)
 {
     struct failover_node *node = find_node(f, name);
@@ -106,7 +111,10 @@ void failover_set_leader(struct failover *f, const char *leader, uint64_t token,
     f->settings.hooks.change(f->settings.hooks.arg, leader, previous, token);
 }
 
-/* Our own end is no news of somebody else's: it was noted where it began. */
+/*
+ * Reports that there is no leader, without adding a history entry. The caller has recorded the cause, if
+ * there is one.
+ */
 void failover_clear_leader(struct failover *f)
 {
     char previous[ELECTION_NAME_BYTES];
@@ -118,20 +126,24 @@ void failover_clear_leader(struct failover *f)
     }
 }
 
-/* --- the end of a leadership --- */
+/* --- ending a leadership --- */
 
 static void begin_stop_callback(struct failover *f, struct mono now)
 {
-    assert(f->callback_token != 0 && !f->is_in_on_start && !f->is_in_on_stop); /* F2 */
+    /* F2: on_stop follows a finished on_start */
+    assert(f->callback_token != 0 && !f->is_in_on_start && !f->is_in_on_stop);
     f->is_in_on_stop = true;
     f->on_stop_deadline = mono_add_ms(now, FAILOVER_STOP_MS);
     f->settings.hooks.stop(f->settings.hooks.arg, f->callback_token);
 }
 
-/* Callbacks are over, or had their time: what is still ours is given, and then the node follows. */
+/*
+ * Leaves STOPPING after the callbacks have returned or timed out. The lease is released unless it is already
+ * lost or on_start is still running.
+ */
 static void leave_stopping(struct failover *f, struct mono now)
 {
-    assert(!f->is_in_on_start || f->is_closing); /* F3 */
+    assert(!f->is_in_on_start || f->is_closing); /* F3: only closing may abandon on_start */
     f->on_stop_deadline = MONO_NEVER;
     if ((f->holds_lease || f->must_resign) && !f->is_in_on_start) {
         failover_set_state(f, ELECTION_GIVING);
@@ -151,7 +163,10 @@ static void stop_leading(struct failover *f, struct mono now, bool holds_lease)
     f->must_resign = false;
     f->renew_until = holds_lease ? mono_add_ms(now, f->settings.ttl_ms) : now;
     f->past = f->token > f->past ? f->token : f->past;
-    f->is_heartbeat_due = true; /* it stands no more: others must not wait for it, nor hand over to it */
+    /*
+     * Withdraw the candidacy immediately, so that other nodes neither wait for this node nor hand over to it.
+     */
+    f->is_heartbeat_due = true;
     failover_clear_leader(f);
     if (!f->is_in_on_start) {
         begin_stop_callback(f, now);
@@ -214,7 +229,7 @@ void failover_close(struct failover *f, struct mono now)
     }
 }
 
-/* --- callbacks --- */
+/* --- on_start and on_stop --- */
 
 void failover_on_start_returned(struct failover *f, int result, struct mono now)
 {
@@ -247,7 +262,7 @@ void failover_on_stop_returned(struct failover *f, struct mono now)
 
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall)
 {
-    assert(f->callback_token == 0 && token != 0); /* F2 */
+    assert(f->callback_token == 0 && token != 0); /* F2: the previous on_stop has returned */
     failover_set_state(f, ELECTION_LEADING);
     f->token = token;
     f->callback_token = token;
@@ -260,13 +275,13 @@ void failover_begin_leading(struct failover *f, uint64_t token, struct mono now,
     f->is_safe_to_campaign = true;
     f->challenged_at = (struct mono){0};
     failover_set_leader(f, f->settings.node_id, token, now);
-    /* F1: before on_start can ask */
+    /* Publish the lease deadline (F1) first, because on_start may read it immediately. */
     f->settings.hooks.set_deadline(f->settings.hooks.arg,
                                    lease_valid_until(f->renewed_at, f->settings.ttl_ms), token);
     f->settings.hooks.start(f->settings.hooks.arg, token);
 }
 
-/* --- nodes --- */
+/* --- live nodes and preemption --- */
 
 int64_t failover_heartbeat_timeout_us(const struct failover *f)
 {
@@ -296,14 +311,16 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now)
     return ms < 0 ? 0 : ms < ELECTION_OPTION_MS_MAX ? (int32_t)ms : ELECTION_OPTION_MS_MAX;
 }
 
-/* Both this node's setting and the election's option must have elapsed. */
+/* Whether both this node's delay setting and the election's option have elapsed since `since`. */
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms)
 {
     return mono_sub(now, since) >= (setting_ms > option_ms ? setting_ms : option_ms) * 1000;
 }
 
-/* A place for a node that is seen for the first time, or NULL. A full table keeps the most wanted nodes, because the heir is chosen
- * among them. */
+/*
+ * Returns a table entry for a new node, or NULL. A full table evicts the node with the worst priority,
+ * because successors are chosen among the best.
+ */
 static struct failover_node *allocate_node(struct failover *f, int32_t priority)
 {
     if (f->n_nodes < ELECTION_NODES_MAX) {
@@ -319,7 +336,10 @@ static struct failover_node *allocate_node(struct failover *f, int32_t priority)
     return worst != NULL && priority < worst->priority ? worst : NULL;
 }
 
-/* Stopping can take long, and a lease that is handed to a candidate who has left meanwhile blocks the election for a term. */
+/*
+ * Notes that the chosen successor is still alive. Stopping the work can take long, and handing the lease to a
+ * candidate that has left meanwhile would block the election for a term.
+ */
 static void confirm_successor(struct failover *f, const char *name, struct mono now)
 {
     if (f->is_handing_over && strcmp(name, f->successor) == 0) {
@@ -368,7 +388,10 @@ static void expire_nodes(struct failover *f, struct mono now)
     }
 }
 
-/* The most wanted of those that are more wanted than this node, and have been alive long enough. */
+/*
+ * Returns the live node with the best priority if it is preferred to this node and has been alive for the
+ * fail-back delay. Otherwise returns NULL.
+ */
 const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now)
 {
     const struct failover_node *best = NULL;
@@ -384,6 +407,7 @@ const struct failover_node *failover_preferred_node(const struct failover *f, st
     return best;
 }
 
+/* Begins a handover to a preferred candidate, unless this node has led for less than min_tenure. */
 void failover_preempt(struct failover *f, const char *successor, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING && f->settings.strategy == ELECTION_PRIORITY &&
@@ -410,6 +434,7 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
     char name[ELECTION_NAME_BYTES];
     (void)snprintf(name, sizeof name, "%.*s", STR_ARG(message->candidate));
     if (failover_is_self(f, name)) {
+        /* The lease was handed to this node's name. Claim it with the next request. */
         if (message->what == PEER_TAKE_OVER && message->token != f->token) {
             f->offered_token = message->token;
             f->offered_version = message->version;
@@ -418,6 +443,10 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
     } else if (message->what == PEER_HANDOVER_DONE) {
         f->reserved_until = now;
     } else if (message->what == PEER_STEP_DOWN && message->named) {
+        /*
+         * An operator is handing over to `name`. Followers do not campaign meanwhile, and the leader
+         * complies.
+         */
         f->reserved_until = mono_add_ms(now, RESERVED_MS);
         if (message->token == f->token) {
             failover_hand_over(f, name, now);
@@ -430,12 +459,16 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
     }
 }
 
-/* --- time --- */
+/* --- timeouts and events --- */
 
 static void tick_stopping(struct failover *f, struct mono now)
 {
     if (f->holds_lease && f->is_in_on_start && !mono_before(now, f->renew_until)) {
-        f->holds_lease = false; /* on_start goes on without it: tokens protect from here on */
+        /*
+         * on_start has outlasted a whole term. Let the lease expire; from now on only the fencing token
+         * protects the resource.
+         */
+        f->holds_lease = false;
     }
     if (f->is_in_on_stop && !mono_before(now, f->on_stop_deadline)) {
         failover_record(f, ELECTION_ACT_STOP_LATE, f->settings.node_id, f->callback_token,
@@ -461,7 +494,7 @@ void failover_tick(struct failover *f, struct mono now)
         } else if (!mono_before(now, mono_add_ms(f->renewed_at, f->settings.max_drift_ms))) {
             failover_pause_for_ms(f, now, f->settings.tick_ms);
             step_down(f, now, true, "no renewal has succeeded for max_drift");
-            f->renew_until = now; /* what can't be renewed is not kept */
+            f->renew_until = now; /* renewals are failing, so send no more */
         } else {
             yield_to_preferred_node(f, now);
         }
@@ -483,7 +516,7 @@ void failover_tick(struct failover *f, struct mono now)
 void failover_poll_soon(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
-        /* At startup there is no herd to spread out. */
+        /* Jitter keeps all followers from sending at once. A node's first request needs none. */
         struct mono soon =
             f->is_safe_to_campaign ? mono_add_us(now, rng_range(&f->rng, 0, POLL_JITTER_MS * 1000)) : now;
         f->tick_at = mono_min(f->tick_at, soon);
@@ -518,7 +551,7 @@ struct mono failover_next_wakeup(const struct failover *f)
     return at;
 }
 
-/* --- life --- */
+/* --- initialization --- */
 
 void failover_init(struct failover *f, const struct failover_settings *settings, struct mono now)
 {

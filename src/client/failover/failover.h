@@ -1,15 +1,24 @@
 /*
- * How one node takes part in the election of its project: when it stands, renews, steps down, hands over, and when the
- * program's callbacks run. Deciding code: times, chance and answers come in, wants go out; at most one question to the
- * store is under way. One thread at a time.
+ * The state machine of one libelection node. It decides when the node campaigns, renews, steps down and hands
+ * over, and when the program's callbacks run.
  *
- * What is safe rests on four rules, each asserted where it is kept:
- *   F1  A leadership is told (hooks.lead) only up to the start of the last proven renewal + lease_ttl - drift.
- *   F2  start and stop alternate, and a stop carries the token of its start.
- *   F3  A lease is given away (resigned, handed over) only after on_start has returned and on_stop has, or has had its
- *       time.
- *   F4  A node leads only under a lease that its own request created, because another process may have the same name. It
- *       claims a lease that was handed to its name with a compare-and-set, which only one such process can win.
+ * This is pure logic. The caller (engine.c) passes in the time, responses and events, and fetches the next
+ * request to send. At most one request is in flight. The caller owns struct failover and serializes all
+ * calls.
+ *
+ * A handover has three steps. The leader ends on_start's context and keeps renewing while the work stops. It
+ * then transfers the lease to the successor's name. On a direct store, it finally announces the new token
+ * (peers.c), and the successor claims the lease with a compare-and-set.
+ *
+ * Safety depends on four invariants, which are marked where the code maintains them:
+ *   F1  The lease deadline given to hooks.set_deadline is at most the send time of the last successful
+ *       renewal, plus lease_ttl_ms, minus the allowance for clock drift.
+ *   F2  on_start and on_stop alternate, and on_stop receives the token of the preceding on_start.
+ *   F3  The node resigns or hands over only after on_start has returned, and on_stop has returned or
+ *       timed out.
+ *   F4  The node leads only under a lease that its own request created, because another process may have
+ *       the same name. It claims a lease that was handed to its name with a compare-and-set, which only
+ *       one such process can win.
  */
 #pragma once
 
@@ -22,19 +31,21 @@
 #include "core/peer_message.h"
 #include "election.h"
 
-#define FAILOVER_STOP_MS 1000 /* on_stop's time */
+#define FAILOVER_STOP_MS 1000 /* how long the node waits for on_stop to return */
 
 /*
- *                     ┌────────────lost────────────┐
- *                     ▼                            │
- *   FOLLOWING ──tick──► STANDING ──elected──► LEADING ──lost, drift, step down, hand over──► STOPPING
- *     ▲   ▲               │                                                               │    │
- *     │   └───────────────┘ not elected            ┌──────────callbacks over, still ours──┘    │ not ours
- *     │                                            ▼                                           │
- *     └─────────────────────────────────────── GIVING                                          │
- *     ▲                                                                                        │
- *     └────────────────────────────────────────────────────────────────────────────────────────┘
- *   OVER follows FOLLOWING, STANDING, STOPPING and GIVING once it was closed.
+ * The states (enum election_state) and their transitions:
+ *
+ *   FOLLOWING -> STANDING   a campaign or claim is sent
+ *   STANDING  -> FOLLOWING  the campaign is lost or fails
+ *   STANDING  -> LEADING    the lease is granted; on_start begins
+ *   STANDING  -> GIVING     the lease is granted too late to use, or while closing
+ *   LEADING   -> STOPPING   the lease is lost, renewals fail, or the node steps down or hands over
+ *   STOPPING  -> GIVING     the callbacks have returned, and the node still holds the lease
+ *   STOPPING  -> FOLLOWING  the callbacks have returned, and the lease is gone
+ *   GIVING    -> FOLLOWING  the resignation or handover has completed
+ *
+ * After failover_close(), every transition to FOLLOWING leads on to OVER.
  */
 extern const struct sm_state failover_states[ELECTION_OVER + 1];
 
@@ -45,58 +56,70 @@ enum failover_op {
     FAILOVER_RENEW,
     FAILOVER_RESIGN,
     FAILOVER_HAND_OVER,
-    FAILOVER_CONFIRM, /* the renewal that gives a lease won after a long wait a usable deadline */
-    FAILOVER_CLAIM    /* a handover to this node, conditional on the offered token */
+    FAILOVER_CONFIRM, /* renews a lease that was won after a long poll, to get a usable lease deadline */
+    FAILOVER_CLAIM    /* takes over a lease that another process handed to this node's name (F4) */
 };
 
-/* What the store is asked. `start` and the texts are valid until the answer. */
+/* A request for the caller to send to the store. Its strings remain valid until the response is applied. */
 struct failover_request {
     enum failover_op op;
     struct mono start;
     struct mono deadline;
-    uint64_t token;               /* extend, resign, hand over: of our tenure */
-    uint64_t past;                /* campaign */
-    const char *successor;        /* hand over: to whom */
-    struct lease_version version; /* claim */
+    uint64_t token;               /* the lease to renew, release or claim */
+    uint64_t past;                /* campaign: the highest token that this node has released */
+    const char *successor;        /* handover: the new leader */
+    struct lease_version version; /* claim: succeed only if the lease still has this version */
     int32_t priority;
-    bool exclusive;    /* campaign: never adopt an existing lease */
-    int64_t wait_ms;   /* campaign: long poll */
-    int64_t waited_ms; /* campaign: duration of the candidacy so far */
+    bool exclusive;    /* campaign: never adopt an existing lease with this node's name */
+    int64_t wait_ms;   /* campaign: how long the agent may wait for the lease */
+    int64_t waited_ms; /* campaign: how long this node has been a candidate */
 };
 
 enum failover_outcome {
-    FAILOVER_OK,   /* campaign: elected; read: there is a leader; others: done */
-    FAILOVER_LOST, /* campaign, extend, hand over: another holds it, `leader`; read, extend, resign: nobody */
-    FAILOVER_UNKNOWN /* the store could not decide */
+    FAILOVER_OK,     /* the request succeeded; a campaign won, or a read found a leader */
+    FAILOVER_LOST,   /* another candidate holds the lease, or no lease exists */
+    FAILOVER_UNKNOWN /* the store is unavailable; the request may or may not have taken effect */
 };
 
 struct failover_response {
     enum failover_outcome outcome;
-    const char *leader; /* campaign, read, extend: who leads; empty: nobody. Valid during the call */
-    uint64_t token;     /* of the leader; 0: not known */
-    bool held;          /* extend, lost: by another tenure, also if `leader` is not known */
-    struct mono
-        until;    /* campaign, extend: granted until then, if that is sooner than the lease says; 0: not */
-    bool adopted; /* campaign: the lease already existed under this name */
-    const char *successor; /* extend: a waiting candidate with a better priority; NULL or empty: none */
-    struct election_options options; /* of the election, if reported */
+    /* The current leader, or an empty string if there is none. Valid only during the call. */
+    const char *leader;
+    uint64_t token; /* the leader's fencing token, or 0 if unknown */
+    bool held;      /* A renewal was rejected because another lease exists, even if `leader` is empty. */
+    /*
+     * The lease deadline that an agent reported for a campaign or renewal, or 0. It can only shorten the
+     * deadline that follows from the term.
+     */
+    struct mono until;
+    bool adopted; /* the campaign renewed an existing lease with this node's name */
+    /*
+     * A waiting candidate with a better priority, as reported by an agent in response to a renewal. May be
+     * NULL or empty.
+     */
+    const char *successor;
+    struct election_options options; /* the election's options, if the response has them */
 };
 
-/* Called inside the functions below; must not call back. */
+/* Actions that the state machine triggers. They are called synchronously and must not call back into it. */
 struct failover_hooks {
-    /* This node leads until then under that token; {0}, 0: not any more. */
+    /*
+     * Publishes the lease deadline and token of this node's leadership. Both are 0 when the leadership ends.
+     */
     void (*set_deadline)(void *arg, struct mono until, uint64_t token);
-    void (*start)(void *arg,
-                  uint64_t token);           /* on_start begins; failover_on_start_returned() tells its end */
-    void (*end)(void *arg, uint64_t token);  /* its context is over */
-    void (*stop)(void *arg, uint64_t token); /* on_stop begins; failover_on_stop_returned() tells its end */
+    /* Starts on_start. The caller reports its return with failover_on_start_returned(). */
+    void (*start)(void *arg, uint64_t token);
+    /* Ends on_start's context, which tells the program to stop its work. */
+    void (*end)(void *arg, uint64_t token);
+    /* Starts on_stop. The caller reports its return with failover_on_stop_returned(). */
+    void (*stop)(void *arg, uint64_t token);
     void (*change)(void *arg, const char *leader, const char *previous, uint64_t token);
     void (*record)(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason);
     void *arg;
 };
 
 struct failover_settings {
-    const char *node_id; /* outlives it, as a text of at most 253 bytes */
+    const char *node_id; /* at most 253 bytes; must outlive the state machine */
     int32_t priority;
     enum election_strategy strategy;
     int64_t ttl_ms;
@@ -105,16 +128,16 @@ struct failover_settings {
     int64_t fail_back_delay_ms;
     int64_t min_tenure_ms;
     int64_t close_timeout_ms;
-    bool long_poll; /* campaigns wait at an agent */
+    bool long_poll; /* the node uses an agent, where campaigns wait for the lease */
     uint64_t seed;
     struct failover_hooks hooks;
 };
 
-/* A node that is alive. */
+/* A node whose heartbeats are arriving. */
 struct failover_node {
     char name[ELECTION_NAME_BYTES];
     int32_t priority;
-    struct mono alive_since; /* alive without a break, as seen here */
+    struct mono alive_since; /* start of the current unbroken series of heartbeats */
     struct mono seen_at;
     struct wall seen_wall;
 };
@@ -126,105 +149,118 @@ struct failover {
     struct rng rng;
 
     struct mono tick_at;
-    struct mono pause_until; /* does not stand before */
-    unsigned deferred_ticks; /* ticks left to a better node */
+    struct mono pause_until; /* the node does not campaign before this time */
+    unsigned deferred_ticks; /* campaigns skipped so that a preferred node can win */
     bool is_heartbeat_due;
 
-    enum failover_op pending_op; /* under way */
-    struct mono sent_at;         /* when */
-    bool is_request_due;         /* tell the store now, not at the next tick */
+    enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */
+    struct mono sent_at;         /* when the last request was sent */
+    bool is_request_due;         /* send the next request without waiting for a tick */
 
-    uint64_t token;            /* of our tenure, until it was given or lost; 0: none */
-    uint64_t past;             /* the highest that was given up */
-    bool is_safe_to_campaign;  /* no tenure of a former life has this node's name any more: it may stand */
-    bool is_held_by_same_name; /* a lease with this node's name belongs to another process */
+    uint64_t token; /* The fencing token of this node's lease until it is released or lost, otherwise 0. */
+    uint64_t past; /* The highest token that this node has released. It never leads under that token again. */
+    /* A read has shown that no other process holds a lease under this node's name (F4). */
+    bool is_safe_to_campaign;
+    bool is_held_by_same_name; /* another process with this node's name holds the lease */
     bool has_unique_name;      /* no other process has this node's name, so F4 does not apply */
     bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
     bool has_campaigned;       /* the store has decided at least one campaign */
-    int64_t wait_ms;           /* of the last campaign */
-    bool has_lost_campaign;    /* that campaign was lost, so the next one can wait long */
-    uint64_t offered_token;    /* token of a lease to claim; 0: none */
+    int64_t wait_ms;           /* long-poll time of the last campaign */
+    bool has_lost_campaign;    /* the last campaign was lost, so the next one is a long poll */
+    uint64_t offered_token;    /* token of a lease that was handed to this node, or 0 */
     struct lease_version offered_version;
     struct mono candidate_since;
-    struct mono reserved_until; /* a handover to another node is in progress */
-    struct mono demoted_until;  /* campaigns with the worst priority until then */
-    struct mono challenged_at;  /* since then every renewal has named a successor; 0: the last one did not */
+    struct mono reserved_until; /* until then, stay out of a handover to another node */
+    struct mono demoted_until;  /* until then, campaign with the worst priority */
+    /* Since when every renewal has reported a preferred candidate. 0 if the last renewal reported none. */
+    struct mono challenged_at;
     struct election_options options;
     struct mono elected_at;
-    struct mono renewed_at; /* the start of the last proven renewal */
+    struct mono renewed_at; /* send time of the last successful campaign or renewal */
     struct wall renewed_wall;
 
-    uint64_t callback_token; /* the token of the start that has no finished stop; 0: none */
-    bool is_in_on_start;     /* on_start runs */
-    bool is_in_on_stop;      /* on_stop runs */
-    bool holds_lease;        /* STOPPING: the lease is still ours */
-    bool must_resign;        /* STOPPING: resign even if the lease seems lost */
-    struct mono renew_until; /* STOPPING: renewed until then */
+    /* The token passed to on_start, until the matching on_stop has returned. Otherwise 0. */
+    uint64_t callback_token;
+    bool is_in_on_start;
+    bool is_in_on_stop;
+    bool holds_lease;        /* while STOPPING: the node still holds the lease */
+    bool must_resign;        /* while STOPPING: resign even if the lease seems lost */
+    struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
-    struct mono close_deadline; /* closing: on_start is not waited for any longer */
+    struct mono close_deadline; /* when a closing node stops waiting for on_start */
     bool is_handing_over;
-    struct mono successor_valid_until; /* the heir counts as a candidate until then */
-    bool has_abandoned_callback;       /* closed while a callback runs */
+    struct mono successor_valid_until; /* after this time, resign instead of handing over */
+    bool has_abandoned_callback;       /* the node closed while a callback was still running */
     bool is_closing;
     char successor[ELECTION_NAME_BYTES];
 
-    char leader[ELECTION_NAME_BYTES]; /* as known; empty: nobody */
+    char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
     uint64_t leader_token;
-    char former_leader
-        [ELECTION_NAME_BYTES]; /* led, and left or died: what it said of itself until then does not count */
+    /* The last leader that resigned or failed. Its heartbeats from before former_leader_at are ignored. */
+    char former_leader[ELECTION_NAME_BYTES];
     struct mono former_leader_at;
 
-    struct failover_node nodes[ELECTION_NODES_MAX]; /* the others and this one */
+    struct failover_node nodes[ELECTION_NODES_MAX]; /* live nodes, including this one */
     size_t n_nodes;
 };
 
 void failover_init(struct failover *f, const struct failover_settings *settings, struct mono now);
 
-/* --- news --- */
+/* --- inputs: time, responses, events and the program's calls --- */
 
 void failover_tick(struct failover *f, struct mono now);
 void failover_on_response(struct failover *f, const struct failover_response *response, struct mono now,
                           struct wall wall);
-void failover_on_start_returned(struct failover *f, int result, struct mono now); /* on_start returned */
-void failover_on_stop_returned(struct failover *f, struct mono now);              /* on_stop returned */
-/* The election changed hands, somebody said: the truth is asked for now. */
+void failover_on_start_returned(struct failover *f, int result, struct mono now);
+void failover_on_stop_returned(struct failover *f, struct mono now);
+/* Makes a follower send its next request within a few milliseconds, because the leader may have changed. */
 void failover_poll_soon(struct failover *f, struct mono now);
-/* An event reported a new leader. During a long poll there is no other way to learn of it. */
+/* Records a new leader that an event reported. During a long poll, events are the only source of that. */
 void failover_on_leader_event(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_step_down(struct failover *f, struct mono now);
-/* The same, and `successor` leads next. */
+/* Like failover_step_down(), but transfers the lease to `successor` instead of resigning. */
 void failover_hand_over(struct failover *f, const char *successor, struct mono now);
-/* A message about this election from another process on the store. */
+/* Applies a handover or preemption message from another process that uses the same store. */
 void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
-/* What hooks.lead prolonged was over already: somebody was told so. */
+/*
+ * Steps down because hooks.set_deadline came too late: the old deadline had passed, and the program may have
+ * seen that.
+ */
 void failover_on_late_renewal(struct failover *f, struct mono now);
 
-/* --- nodes --- */
+/* --- live nodes --- */
 
-/* A server tells that a node was alive so long ago. */
+/* Records that the store last received a heartbeat from the node `name`, `age_us` ago. */
 void failover_on_heartbeat(struct failover *f, const char *name, int32_t priority, int64_t age_us,
                            struct mono now, struct wall wall);
-/* How long a silent node counts as alive. Less than lease_ttl: a leader that died is not alive any more when the next
- * one is elected. */
+/*
+ * How long a node counts as alive after its last heartbeat. This is less than the term, so that a crashed
+ * leader no longer counts as alive when its successor is elected.
+ */
 int64_t failover_heartbeat_timeout_us(const struct failover *f);
-/* Whether this node may be elected or leads: only then it says that it lives. */
+/*
+ * Whether this node leads or is ready to be elected. Only then do its heartbeats advertise it as a candidate.
+ */
 bool failover_is_candidate(const struct failover *f, struct mono now);
 
-/* The priority to advertise, which is the worst one while the node is demoted. */
+/* The priority to advertise. It is the worst priority while job_demote() is in effect. */
 int32_t failover_priority(const struct failover *f, struct mono now);
 /* How long the node has been a candidate without interruption. */
 int32_t failover_waited_ms(const struct failover *f, struct mono now);
 
-/* --- wants --- */
+/* --- outputs: requests, heartbeats and the next wakeup --- */
 
-/* What to ask the store now; anything but FAILOVER_NONE is answered by failover_on_response() before there is another. */
+/*
+ * Returns the request to send now, if any. After a request, returns FAILOVER_NONE until
+ * failover_on_response() is called.
+ */
 struct failover_request failover_next_request(struct failover *f, struct mono now);
 
-/* Once a tick: whether to tell that this node lives, and to hear who else does. */
+/* Returns true if a heartbeat is due, which happens once per tick, and clears that flag. */
 bool failover_take_heartbeat(struct failover *f);
 
-/* When failover_tick() and failover_next_request() should be called again, if nothing happens before. */
+/* When to call failover_tick() and failover_next_request() again if no other input arrives first. */
 struct mono failover_next_wakeup(const struct failover *f);
 
 static inline enum election_state failover_state(const struct failover *f)

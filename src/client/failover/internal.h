@@ -1,4 +1,4 @@
-/* The state changes in failover.c that requests.c triggers. */
+/* The state changes in failover.c that requests.c triggers. Private to those two files. */
 #pragma once
 
 #include "client/failover/failover.h"

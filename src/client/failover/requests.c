@@ -4,11 +4,11 @@
 #include "client/failover/internal.h"
 #include "core/lease.h"
 
-#define DEFER_TICKS   2            /* so long a free election is left to a better node that is alive */
+#define DEFER_TICKS   2            /* ticks for which a vacant election is left to a preferred live node */
 #define POLL_FIRST_MS INT64_C(100) /* short, to learn quickly whether the agent works */
 #define POLL_MAX_MS   INT64_C(20000)
 
-/* --- questions --- */
+/* --- choosing the next request --- */
 
 bool failover_take_heartbeat(struct failover *f)
 {
@@ -88,7 +88,7 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
         request.version = f->offered_version;
         f->offered_token = 0;
     } else if (request.op == FAILOVER_CAMPAIGN && f->settings.long_poll) {
-        int64_t poll_ms = f->settings.ttl_ms / 3; /* a dead agent is noticed well within a term */
+        int64_t poll_ms = f->settings.ttl_ms / 3; /* short enough to detect a dead agent within a term */
         f->wait_ms = !f->has_lost_campaign ? POLL_FIRST_MS : poll_ms < POLL_MAX_MS ? poll_ms : POLL_MAX_MS;
         request.wait_ms = f->wait_ms;
         request.waited_ms = failover_waited_ms(f, now);
@@ -97,9 +97,12 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
     return request;
 }
 
-/* --- answers --- */
+/* --- applying responses --- */
 
-/* When the lease began that was granted: the question counts, or what would end as soon as the answer says. */
+/*
+ * Returns the time from which a granted lease counts. That is the send time of the request, moved back if an
+ * agent reported an earlier deadline than the term implies.
+ */
 static struct mono lease_start(const struct failover *f, const struct failover_response *response)
 {
     int64_t usable_us = mono_sub(lease_valid_until(f->sent_at, f->settings.ttl_ms), f->sent_at);
@@ -107,20 +110,27 @@ static struct mono lease_start(const struct failover *f, const struct failover_r
                                    : f->sent_at;
 }
 
-/* A tenure that we have given up is no news, while the store has not heard of its end. */
+/*
+ * Updates the known leader from a response. Ignores a lease that this node has given up but the store still
+ * shows.
+ */
 static void update_leader(struct failover *f, const struct failover_response *response, struct mono now)
 {
     bool is_released =
         failover_is_self(f, response->leader) && response->token != 0 && response->token <= f->past;
     f->is_held_by_same_name = failover_is_self(f, response->leader);
     if (f->is_held_by_same_name && !is_released) {
-        failover_clear_leader(f); /* reporting the name would tell the program that this node leads */
+        /* Another process has this node's name. Reporting that name would suggest that this node leads. */
+        failover_clear_leader(f);
     } else if (!is_released) {
         failover_set_leader(f, response->leader, response->token, now);
     }
 }
 
-/* Leads under f->token, or releases that lease if it is unconfirmed or came too late. */
+/*
+ * Starts leading under the lease f->token. Releases it instead if its confirmation failed, it has already
+ * expired, or the node is closing.
+ */
 static void accept_grant(struct failover *f, const struct failover_response *response, struct mono now,
                          struct wall wall)
 {
@@ -145,22 +155,27 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
         return;
     }
     f->has_campaigned = true;
-    if (response->outcome == FAILOVER_LOST || (response->adopted && !f->has_unique_name)) { /* F4 */
+    /* An adopted lease may belong to another process with the same name, so it counts as a loss (F4). */
+    if (response->outcome == FAILOVER_LOST || (response->adopted && !f->has_unique_name)) {
         failover_set_state(f, ELECTION_FOLLOWING);
         f->deferred_ticks = 0;
         update_leader(f, response, now);
         if (f->settings.long_poll) {
-            /* Stay in the agent's queue, unless it responded early, as a standby agent does. */
+            /*
+             * Campaign again immediately to stay in the agent's queue. If the agent responded early, as one
+             * in standby does, wait for the next tick.
+             */
             f->is_request_due = f->is_request_due || mono_sub(now, f->sent_at) >= f->wait_ms * 1000 / 2;
         } else if (f->is_held_by_same_name) {
-            f->is_safe_to_campaign = false; /* further campaigns would keep renewing that lease */
+            /* Only read from now on, because each campaign would renew the other process's lease. */
+            f->is_safe_to_campaign = false;
         }
         return;
     }
     f->token = response->token;
     if (!f->settings.long_poll || mono_sub(now, f->sent_at) <= f->settings.tick_ms * 1000) {
         accept_grant(f, response, now, wall);
-    } /* otherwise choose_op() confirms it */
+    } /* after a longer wait, choose_op() first renews the lease to confirm it */
 }
 
 static void on_renew_response(struct failover *f, const struct failover_response *response, struct mono now,
@@ -168,13 +183,16 @@ static void on_renew_response(struct failover *f, const struct failover_response
 {
     unsigned state = sm_now(&f->state);
     if (state != ELECTION_LEADING && state != ELECTION_STOPPING) {
-        return; /* being given away already */
+        return; /* the lease is already being released */
     }
     if (response->outcome == FAILOVER_LOST) {
         failover_lose_lease(f, now,
                             response->held ? "held by another node, or handover in progress"
                                            : "lease not found in the store");
-        /* An agent also rejects renewals during a handover. Resigning once the work has stopped completes it. */
+        /*
+         * An agent also rejects renewals during a handover. Resigning after the work has stopped completes
+         * that handover.
+         */
         f->must_resign = response->held && f->settings.long_poll;
         return;
     }
@@ -184,7 +202,8 @@ static void on_renew_response(struct failover *f, const struct failover_response
         f->renewed_at = from;
         f->renewed_wall = wall;
         if (state == ELECTION_LEADING && mono_before(now, until)) {
-            f->settings.hooks.set_deadline(f->settings.hooks.arg, until, f->token); /* F1 */
+            /* F1: `until` counts from the send time */
+            f->settings.hooks.set_deadline(f->settings.hooks.arg, until, f->token);
         }
     }
     if (response->outcome == FAILOVER_OK && str_of(response->successor).n > 0) {
@@ -203,7 +222,11 @@ static void on_release_response(struct failover *f, enum failover_op op,
     if (op == FAILOVER_HAND_OVER) {
         f->is_handing_over = false;
         if (response->outcome != FAILOVER_OK) {
-            return; /* resigned instead: of this very token, which ends nothing else */
+            /*
+             * The next request resigns instead. It carries this node's token, so it cannot end a successor's
+             * lease.
+             */
+            return;
         }
         failover_record(f, ELECTION_ACT_HANDED_OVER, f->successor, response->token, "");
         failover_set_leader(f, f->successor, response->token, now);
@@ -217,9 +240,9 @@ static void on_release_response(struct failover *f, enum failover_op op,
 }
 
 /*
- * A tenure that has this node's name before the node has stood for election is that of a former life, of which a
- * resignation may still be under way, or of another program by the same name: the store would give it to us, and it is
- * not ours. It is left to lapse.
+ * Applies the response to a read. A lease that has this node's name before its first campaign belongs to an
+ * earlier process, whose resignation may still be in flight, or to another process with the same name. A
+ * campaign would adopt that lease, so the node waits for it to end (F4).
  */
 static void on_read_response(struct failover *f, const struct failover_response *response, struct mono now)
 {

@@ -47,12 +47,12 @@ struct bench_options {
 const struct option options_bench[] = {BENCH_OPTIONS("100", "10000", "0")};
 const struct option options_latency[] = {BENCH_OPTIONS("1", "1000", "500")};
 
-/* What a client asks, in this order; EXTEND and LOSE in turn. */
+/* A client's requests: one campaign, then STEP_RENEW and STEP_LOSE alternately, then a resignation. */
 enum step { STEP_CAMPAIGN, STEP_RENEW, STEP_LOSE, STEP_RESIGN, STEPS };
 
 struct bench_client {
     struct load_request requests[STEPS];
-    uint32_t left; /* requests between the campaign and the end */
+    uint32_t left; /* requests remaining before the resignation */
     enum step step;
     bool has_campaigned;
     bool has_resigned;
@@ -61,14 +61,14 @@ struct bench_client {
 struct bench {
     const struct bench_options *options;
     struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX];
-    struct buf authority; /* "host:port", terminated */
+    struct buf authority; /* "host:port", NUL-terminated */
     struct tls_context *tls;
     struct bench_client *clients;
     struct histogram all;
     struct histogram recent;
-    uint64_t failed; /* no answer, or none that decides */
-    uint64_t lost;   /* campaigns and extensions that should have succeeded */
-    uint64_t stolen; /* campaigns that should have lost */
+    uint64_t failed; /* requests that got an error or no response */
+    uint64_t lost;   /* campaigns that lost although the election was vacant */
+    uint64_t stolen; /* campaigns that won although the election had a leader */
 };
 
 /* --- requests --- */
@@ -76,7 +76,10 @@ struct bench {
 static const enum election_op ops[STEPS] = {OP_CAMPAIGN, OP_RENEW, OP_CAMPAIGN, OP_RESIGN};
 static const char *const methods[STEPS] = {"Campaign", "ExtendElectedTerm", "Campaign", "Resign"};
 
-/* Fields 1, 2 and 3 are election, who, and term in all four; the kind is 4, of a resignation 3. */
+/*
+ * Encodes a gRPC request. In all of these messages, field 1 is the election and field 2 the candidate. Fields
+ * 3 and 4 are the term and the kind, except in Resign, where field 3 is the kind.
+ */
 static void make_grpc(struct load_request *request, enum step step, const struct global_options *global,
                       const char *name, const char *candidate_name, int64_t term_ms)
 {
@@ -160,12 +163,12 @@ static void on_response(void *user, unsigned index, const struct load_answer *re
     enum step step = bench->clients[index].step;
     histogram_add(&bench->recent, response->delay_ns / 1000);
     bench->failed += !response->good;
-    /* An extension over HTTP has no word for yes but its status. */
+    /* Check the result only for campaigns. The HTTP response to a renewal has no such field. */
     bench->lost += response->good && !response->yes && step == STEP_CAMPAIGN;
     bench->stolen += response->good && response->yes && step == STEP_LOSE;
 }
 
-/* --- what is shown --- */
+/* --- output --- */
 
 static void print_progress(struct bench *bench, int64_t began_ns, int64_t took_ns)
 {
@@ -226,7 +229,7 @@ static void print_result(const struct bench *bench, double seconds)
     output_table_print(&table, stdout);
 }
 
-/* How the delays spread: a bar for each doubling. */
+/* Prints a latency histogram with one bar per power of two. */
 static void print_bars(const struct histogram *all)
 {
     struct output_table table = {.columns = 3};
@@ -235,7 +238,7 @@ static void print_bars(const struct histogram *all)
     uint64_t counts[64] = {0};
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
         unsigned doubling = 0;
-        while (histogram_end(i) >> doubling > 0) { /* < 1 << doubling */
+        while (histogram_end(i) >> doubling > 0) { /* find the first power of two above this bucket */
             doubling++;
         }
         counts[doubling] += all->counts[i];
@@ -254,7 +257,7 @@ static void print_bars(const struct histogram *all)
     (void)putchar('\n');
 }
 
-/* --- the run --- */
+/* --- running the benchmark --- */
 
 static enum err run(struct bench *bench, struct load *load, double *seconds, struct error *error)
 {

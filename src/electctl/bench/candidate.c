@@ -1,10 +1,7 @@
 /*
- * A simulated candidate. It campaigns by polling or long polling and renews every third of its term. Faults
- * are injected while it leads.
- *
- *     STANDING ──elected──► LEADING ──lease lost or released──► STANDING
- *         ▲                    └── crash, pause ──► AWAY
- *         └───────── later ─────────────────────────┘
+ * A simulated candidate. It campaigns by polling or long polling, and renews every third of its term. Faults
+ * are injected while it leads. After a simulated crash or pause, it stays down for a random time and then
+ * campaigns again.
  */
 #include <stdio.h>
 
@@ -31,7 +28,7 @@ static void schedule_after(struct simulated_candidate *candidate, int64_t ms)
     schedule(candidate, mono_add_ms(now_of(candidate), ms));
 }
 
-/* --- beliefs --- */
+/* --- reporting leases to the safety checker --- */
 
 static void record_violations(struct simulation *simulation, const struct simulated_election *election,
                               struct buf *report)
@@ -76,7 +73,7 @@ static void stop_leading(struct simulated_candidate *candidate, bool releases)
     candidate->token = 0;
 }
 
-/* --- questions --- */
+/* --- requests --- */
 
 static void on_response(struct agent_call *call);
 
@@ -122,8 +119,11 @@ static void on_campaign_response(struct simulated_candidate *candidate,
 {
     if (request->err != EA_OK || !request->elected) {
         schedule_after(candidate, candidate->simulation->interval_ms);
-    } else if (candidate
-                   ->uses_long_poll) { /* what it was granted counts from the answer, which may be late */
+        /*
+     * After a long poll, the send time is too old to give a usable lease deadline. Renew immediately to get
+     * one.
+     */
+    } else if (candidate->uses_long_poll) {
         candidate->token = request->lease.token;
         candidate->state = CANDIDATE_LEADING;
         candidate->until = (struct mono){0};
@@ -140,9 +140,9 @@ static void on_renew_response(struct simulated_candidate *candidate, const struc
         lead(candidate, &request->lease);
         schedule_after(candidate, candidate->simulation->term_ms / 3);
     } else if (request->err == EA_HELD || request->err == EA_NOT_FOUND) {
-        stop_leading(candidate, true); /* it is told so, and believes it */
+        stop_leading(candidate, true); /* the lease is lost */
         schedule_after(candidate, 0);
-    } else { /* perhaps it is extended: it asks again while it may still lead */
+    } else { /* The outcome is unknown. Retry while the lease deadline has not passed. */
         schedule_after(candidate, candidate->simulation->interval_ms);
     }
 }
@@ -161,12 +161,16 @@ static void on_response(struct agent_call *call)
         on_campaign_response(candidate, request);
     } else if (request->op == OP_RENEW) {
         on_renew_response(candidate, request);
-    } else { /* Given up, whatever is answered. Without an answer it does not stand before its old validity is over. */
+    } else {
+        /*
+         * A resignation or handover has ended. If its outcome is unknown, do not campaign before the old
+         * lease deadline.
+         */
         schedule(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
     }
 }
 
-/* --- what happens to a leader --- */
+/* --- fault injection --- */
 
 static void go_down(struct simulated_candidate *candidate, int64_t max_ms)
 {
@@ -180,7 +184,7 @@ static void assign_name(struct simulated_candidate *candidate)
                    candidate->incarnation++);
 }
 
-/* Somebody else who stands for the same; NULL: nobody does. */
+/* Returns a random other candidate that is campaigning in the same election, or NULL. */
 static const struct simulated_candidate *pick_successor(const struct simulated_candidate *candidate)
 {
     const struct simulation *simulation = candidate->simulation;
@@ -216,7 +220,7 @@ static void inject_fault(struct simulated_candidate *candidate, enum fault fault
         assign_name(candidate);
         go_down(candidate, simulation->term_ms);
         break;
-    case FAULT_PAUSE: /* until its validity is over it may do what leaders do */
+    case FAULT_PAUSE: /* a paused leader may still act until its lease deadline */
         stop_leading(candidate, false);
         go_down(candidate, 3 * (int64_t)simulation->term_ms);
         break;
@@ -231,7 +235,7 @@ static void inject_fault(struct simulated_candidate *candidate, enum fault fault
     }
 }
 
-/* --- steps --- */
+/* --- the candidate's timer --- */
 
 static void step(struct loop *loop, struct loop_timer *timer)
 {

@@ -2,12 +2,16 @@
 
 #include <stddef.h>
 
-/* Below 2 * FINE each microsecond has a bucket; each doubling above has FINE of them. */
+/*
+ * Values below 2 * HISTOGRAM_FINE have one bucket each. Above that, each power of two has HISTOGRAM_FINE
+ * buckets.
+ */
 static size_t bucket_of(uint64_t us)
 {
     unsigned shift = 0;
     if (us >= 2 * HISTOGRAM_FINE) {
-        shift = 56U - (unsigned)__builtin_clzll(us); /* us >> shift is in FINE .. 2 * FINE - 1 */
+        /* After this shift, the value is between HISTOGRAM_FINE and 2 * HISTOGRAM_FINE - 1. */
+        shift = 56U - (unsigned)__builtin_clzll(us);
     }
     size_t bucket = (size_t)shift * HISTOGRAM_FINE + (size_t)(us >> shift);
     return bucket < HISTOGRAM_BUCKETS ? bucket : HISTOGRAM_BUCKETS - 1;

@@ -33,13 +33,13 @@ struct load {
     struct load_conn *conns;
     unsigned n_conns;
     struct load_client *idle;
-    struct load_conn *dirty; /* have something to write, or must be made anew */
+    struct load_conn *dirty; /* connections that have output or must be reopened */
     unsigned in_flight;
-    unsigned n_finished; /* clients that have nothing to ask any more */
+    unsigned n_finished; /* clients that have no more requests */
     bool draining;
-    uint64_t due; /* requests that were due by now, at a given rate */
+    uint64_t due; /* requests sent so far, when the rate is fixed */
     int64_t began_ns;
-    struct error *error; /* of the call that runs */
+    struct error *error; /* receives the error of the load_*() call in progress */
     enum err err;
 };
 
@@ -110,7 +110,7 @@ static void send_next(struct load *load, struct load_client *client, int64_t due
     *conn->end = client;
     conn->end = &client->next;
     load->in_flight++;
-    if (!conn->is_closing) { /* else it waits for the next connection */
+    if (!conn->is_closing) { /* Otherwise open_conn() writes the request to the next connection. */
         write_request(conn, client);
     }
     mark_dirty(conn);
@@ -167,7 +167,10 @@ static void fail_tls(struct load_conn *conn)
     load_fail(conn, text);
 }
 
-/* The handshake and writes block. Later input goes through a memory BIO, so a partial record does not. */
+/*
+ * The handshake and writes block. Later input goes through a memory BIO, so that a partial TLS record cannot
+ * block a read.
+ */
 static void start_tls(struct load_conn *conn)
 {
     const struct load_options *options = &conn->load->options;
@@ -198,12 +201,12 @@ static bool send_output(struct load_conn *conn)
     return n == (ssize_t)conn->out.n;
 }
 
-/* What waits there is asked on the new one. */
+/* Opens or reopens a connection, and writes the requests that are queued on it. */
 static void open_conn(struct load_conn *conn)
 {
     struct load *load = conn->load;
     int yes = 1;
-    struct timeval timeout = {.tv_sec = CONNECT_S}; /* connect() heeds it, too */
+    struct timeval timeout = {.tv_sec = CONNECT_S}; /* SO_SNDTIMEO also limits connect() */
     close_conn(conn);
     conn->is_closing = false;
     conn->written = 0;
@@ -239,7 +242,10 @@ static void open_conn(struct load_conn *conn)
     mark_dirty(conn);
 }
 
-/* The server has closed it. What was under way is not asked again: it may have been done. */
+/*
+ * Fails the requests that were written to a closed connection. They are not retried, because the server may
+ * have executed them.
+ */
 static void fail_in_flight(struct load_conn *conn)
 {
     conn->is_closing = true;
@@ -255,7 +261,10 @@ static void flush(struct load *load)
         struct load_conn *conn = load->dirty;
         load->dirty = conn->next_dirty;
         conn->dirty = false;
-        /* Over HTTP/1.1 the answer that says so is the last one, over HTTP/2 all are given. */
+        /*
+         * Reopen a closing connection that has queued requests. An HTTP/2 server still responds to requests
+         * in flight, so wait for those. An HTTP/1.1 server does not.
+         */
         if (conn->is_closing && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
             open_conn(conn);
         }
@@ -296,9 +305,9 @@ static void read_input(struct load *load, struct load_conn *conn)
     }
 }
 
-/* --- the run --- */
+/* --- generating load --- */
 
-/* Writes what was asked, and reads what arrives until then. */
+/* Writes pending output, then waits until input arrives or `until_ns` is reached, and processes the input. */
 static void wait_until(struct load *load, int64_t until_ns)
 {
     struct epoll_event events[EVENTS];
@@ -317,7 +326,10 @@ static void wait_until(struct load *load, int64_t until_ns)
     }
 }
 
-/* Asks what is due; returns when something will be. */
+/*
+ * Sends the requests that are due at a fixed rate. Returns when the next one is due, or `until_ns` if that is
+ * earlier.
+ */
 static int64_t send_due(struct load *load, int64_t now_ns, int64_t until_ns)
 {
     int64_t rate = load->options.rate;
@@ -385,7 +397,7 @@ enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
     return load->err;
 }
 
-/* --- life --- */
+/* --- opening and closing --- */
 
 static enum err resolve_host(struct load *load, struct error *error)
 {
@@ -397,7 +409,10 @@ static enum err resolve_host(struct load *load, struct error *error)
     if (failed != 0) {
         return error_set(error, EA_IO, "%s: %s", load->options.host, gai_strerror(failed));
     }
-    /* The first that somebody listens at: "localhost" is two addresses. */
+    /*
+     * Use the first address that accepts a connection. A name such as "localhost" has both an IPv4 and an
+     * IPv6 address.
+     */
     const struct addrinfo *one = found;
     for (; one->ai_next != NULL; one = one->ai_next) {
         int fd = socket(one->ai_family, SOCK_STREAM | SOCK_CLOEXEC, 0);

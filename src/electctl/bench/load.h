@@ -3,6 +3,8 @@
  * of the protocols that it needs, because it often shares CPUs with the server that it measures.
  *
  * At a fixed rate, latency counts from the time a request was due, which avoids coordinated omission.
+ *
+ * Single-threaded. The caller owns the requests, and load_close() frees everything else.
  */
 #pragma once
 
@@ -13,24 +15,27 @@
 
 struct load;
 
-/* Made once, sent often. Freed by buf_fini(&request.bytes). */
+/* An encoded request that can be sent many times. Free it with buf_fini(&request.bytes). */
 struct load_request {
     struct buf bytes;
-    size_t data_at; /* gRPC: where its second frame begins */
+    size_t data_at; /* gRPC only: offset of the DATA frame in `bytes` */
 };
 
-/* `method` is "/package.Service/Method"; `message` is encoded. `bearer` may be NULL. */
+/*
+ * Encodes a request. `method` is "/package.Service/Method", and `message` is encoded protobuf. `bearer` may
+ * be NULL.
+ */
 void load_grpc(struct load_request *request, const char *method, struct str message, const char *bearer);
 void load_http(struct load_request *request, const char *host, const char *verb, struct str path,
                struct str json, const char *bearer);
 
-/* Adds a field to a message: nothing where the value is empty or 0. */
+/* Append a protobuf field to `message`. An empty or zero value is omitted. */
 void load_add_text(struct buf *message, unsigned field, const char *text);
 void load_add_number(struct buf *message, unsigned field, uint64_t value);
 
 struct load_answer {
-    bool good; /* status 200; a message */
-    bool yes;  /* that begins with true: elected, extended */
+    bool good; /* the response has HTTP status 200, or contains a gRPC message */
+    bool yes;  /* the response's first field, such as `elected`, is true */
     int64_t delay_ns;
 };
 
@@ -38,28 +43,34 @@ struct load_options {
     bool grpc;
     const char *host;
     uint16_t port;
-    struct tls_context *tls; /* NULL: plain text */
+    struct tls_context *tls; /* NULL disables TLS */
     unsigned clients;
-    unsigned shared; /* so many have a connection together: streams, or a pipeline; 0 counts as 1 */
-    int64_t rate;    /* requests per second of all clients; 0: as many as are answered */
-    /* The client's next request, which stays until it is answered; NULL: it is through. */
+    unsigned shared; /* clients per connection (streams or pipelining); 0 means 1 */
+    int64_t rate;    /* total requests per second; 0 is unlimited */
+    /*
+     * Returns the client's next request, or NULL if the client is finished. The request must remain valid
+     * until its response arrives.
+     */
     const struct load_request *(*next)(void *user, unsigned client);
     void (*answered)(void *user, unsigned client, const struct load_answer *response);
     void *user;
 };
 
-/* Connects all clients; EA_IO. */
+/* Connects all clients. Returns EA_IO if a connection fails. */
 enum err load_open(struct load **out, const struct load_options *options, struct error *error) EA_MUST_CHECK;
 void load_close(struct load *load);
 
-/* Runs until that time of load_now(), or until all clients are through. An error: the server has gone. */
+/*
+ * Runs until load_now() reaches `until_ns` or all clients are finished. Fails if the server is unreachable or
+ * violates the protocol.
+ */
 enum err load_run(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
-/* The same, and asks nothing more: until what is under way is answered. */
+/* Like load_run(), but sends no new requests and returns when none is in flight. */
 enum err load_drain(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
-/* Asks nothing, and answers what the server wants to know: connections stay open. */
+/* Keeps the connections open until `until_ns`, by responding to the server's pings. */
 enum err load_listen(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
 unsigned load_in_flight(const struct load *load);
-int64_t load_now(void); /* CLOCK_MONOTONIC in ns */
+int64_t load_now(void); /* Returns CLOCK_MONOTONIC in nanoseconds. */

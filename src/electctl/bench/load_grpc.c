@@ -7,7 +7,7 @@
 #define WINDOW_BYTES (UINT32_C(1) << 24)
 #define STREAM_LAST  (UINT32_C(1) << 30)
 #define STREAM_MAX   UINT32_C(0x7fffffff)
-#define FRAME_BYTES  16384 /* at most: we allow no more */
+#define FRAME_BYTES  16384 /* HTTP/2's default limit, which this client does not raise */
 
 enum { FRAME_DATA, FRAME_HEADERS, FRAME_RST = 3, FRAME_SETTINGS, FRAME_PING = 6, FRAME_GOAWAY, FRAME_WINDOW };
 enum { FLAG_END_STREAM = 1, FLAG_ACK = 1, FLAG_END_HEADERS = 4 };
@@ -59,7 +59,7 @@ void load_add_number(struct buf *message, unsigned field, uint64_t value)
     }
 }
 
-/* A text of HPACK without Huffman code: so short that its length is a byte. */
+/* Appends an HPACK string without Huffman coding. The text must be shorter than 127 bytes. */
 static void add_short(struct buf *out, const char *text)
 {
     add_byte(out, (unsigned)strlen(text) & 127);
@@ -69,7 +69,7 @@ static void add_short(struct buf *out, const char *text)
 void load_grpc(struct load_request *request, const char *method, struct str message, const char *bearer)
 {
     struct buf fields = BUF_EMPTY;
-    add_byte(&fields, 0x20); /* a table of 0 bytes, as the agent offers */
+    add_byte(&fields, 0x20); /* dynamic table size 0, the size that the agent advertises */
     add_byte(&fields, 0x83); /* :method POST */
     add_byte(&fields, 0x86); /* :scheme http */
     add_byte(&fields, 4);
@@ -139,20 +139,24 @@ static void open_window(struct load_conn *conn, uint32_t n)
     }
 }
 
-/* Whose answer a frame belongs to; NULL: one that is over. Most come in the order in which they were asked. */
+/*
+ * Returns the client whose stream the current frame belongs to, or NULL. The search is short, because
+ * responses mostly arrive in request order.
+ */
 static struct load_client *client_of(const struct load_conn *conn)
 {
     uint32_t number;
     memcpy(&number, conn->head + 5, sizeof number);
     uint32_t stream = ntohl(number) & STREAM_MAX;
-    struct load_client *client = stream != 0 ? conn->first : NULL; /* 0 have those that are not written */
+    /* clients whose request is not written yet also have stream 0 */
+    struct load_client *client = stream != 0 ? conn->first : NULL;
     while (client != NULL && client->stream != stream) {
         client = client->next;
     }
     return client;
 }
 
-/* It may come in several frames. */
+/* Collects the first bytes of the response message, which may be split over several DATA frames. */
 static void on_data(struct load_client *client, const uint8_t *piece, size_t n)
 {
     size_t available = MESSAGE_BYTES - client->message_n;
@@ -175,7 +179,7 @@ static void on_control_frame(struct load_conn *conn, uint8_t type, uint8_t flags
     }
 }
 
-/* A whole frame; of its payload only the first CONTROL_BYTES are in head. */
+/* Handles a frame. conn->head holds its header and at most CONTROL_BYTES of its payload. */
 static void on_frame(struct load_conn *conn, size_t length)
 {
     uint8_t type = conn->head[3];
@@ -205,7 +209,7 @@ static size_t frame_length(const struct load_conn *conn)
     return (size_t)conn->head[0] << 16 | (size_t)conn->head[1] << 8 | conn->head[2];
 }
 
-/* What the head says can be: a server begins with its settings, whatever it is asked. */
+/* Whether conn->head is a plausible HTTP/2 frame header. A server's first frame must be SETTINGS. */
 static bool is_frame(struct load_conn *conn)
 {
     bool is_valid =
@@ -245,7 +249,7 @@ void load_grpc_read(struct load_conn *conn, struct str input)
             return;
         }
         if (wanted == FRAME_HEAD_BYTES && frame_length(conn) != 0) {
-            continue; /* now the length is known */
+            continue; /* the header is complete; read the payload next */
         }
         conn->n = 0;
         conn->skip = length - (wanted - FRAME_HEAD_BYTES);

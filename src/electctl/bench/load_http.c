@@ -27,7 +27,7 @@ void load_http(struct load_request *request, const char *host, const char *verb,
 
 /* --- reading --- */
 
-/* The value of a field of the head, if the line is of that name. */
+/* If `line` is the header `name`, sets *value and returns true. */
 static bool read_field(struct str line, struct str name, struct str *value)
 {
     bool matches = line.n > name.n && line.p[name.n] == ':' && strncasecmp(line.p, name.p, name.n) == 0;
@@ -37,7 +37,7 @@ static bool read_field(struct str line, struct str name, struct str *value)
     return matches;
 }
 
-/* "close", or "upgrade, close" */
+/* Whether a Connection header contains "close", as in "upgrade, close". */
 static bool has_close_token(struct str value)
 {
     bool close = false;
@@ -48,8 +48,8 @@ static bool has_close_token(struct str value)
 }
 
 /*
- * Where the body begins; 0: the head is not complete, or the words are not that tell whether somebody is elected. The body's length
- * goes to conn->skip.
+ * Parses the response headers, sets conn->skip to the body's length, and returns the body's offset. Returns 0
+ * on an error, or if more input is needed for the headers or for the start of the body that shows the result.
  */
 static size_t read_head(struct load_conn *conn, struct load_client *client, struct str input)
 {
@@ -96,7 +96,10 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
     return head;
 }
 
-/* Answers come in the order of their questions. What comes behind the last one, or without a question, is none. */
+/*
+ * Matches responses to requests in order, and returns the unparsed rest of the input. Discards input that no
+ * request is waiting for.
+ */
 static struct str read_responses(struct load_conn *conn, struct str input)
 {
     while (input.n > 0 && !conn->is_closing) {

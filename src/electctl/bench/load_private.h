@@ -1,19 +1,22 @@
-/* Connection state shared by the load generator and its protocols. */
+/*
+ * Connection state shared by the load generator (load.c) and its protocols. The generator owns all of it and
+ * runs on one thread.
+ */
 #pragma once
 
 #include "electctl/bench/load.h"
 
 #define FRAME_HEAD_BYTES 9
-#define CONTROL_BYTES    64 /* of a frame that is looked into: PING, the head of DATA */
+#define CONTROL_BYTES    64 /* payload bytes kept per frame; enough for PING and the start of DATA */
 #define MESSAGE_BYTES \
-    7 /* of a message that is looked into: its head of 5, and whether its first field is true */
+    7 /* Bytes kept per gRPC response: the 5-byte prefix, and a first field that is a boolean. */
 
 struct load_client {
-    struct load_client *next; /* idle, or on its connection */
+    struct load_client *next; /* next in the idle list, or in the connection's queue */
     struct load_conn *conn;
-    const struct load_request *request; /* under way; NULL: none */
-    uint32_t stream;                    /* HTTP/2; 0 as long as it is not written */
-    uint8_t message[MESSAGE_BYTES];     /* HTTP/2; it may come in pieces */
+    const struct load_request *request; /* the request in flight, or NULL */
+    uint32_t stream;                    /* HTTP/2 stream ID; 0 until the request is written */
+    uint8_t message[MESSAGE_BYTES];     /* start of the gRPC response, collected across frames */
     size_t message_n;
     bool good;
     bool yes;
@@ -23,50 +26,53 @@ struct load_client {
 struct load_conn {
     struct load *load;
     int fd;
-    struct ssl_st *ssl;        /* NULL: plain text */
-    bool is_closing;           /* the server takes nothing more here */
-    struct load_client *first; /* under way, in the order in which they asked */
+    struct ssl_st *ssl;        /* NULL without TLS */
+    bool is_closing;           /* the server accepts no more requests on this connection */
+    struct load_client *first; /* queue of clients with a request, oldest first */
     struct load_client **end;
-    unsigned written; /* of them, from the first on */
-    struct buf out;   /* of this turn */
+    unsigned written; /* how many clients at the front of the queue have been written */
+    struct buf out;   /* output collected for the next flush */
     bool dirty;
     struct load_conn *next_dirty;
-    size_t skip; /* of a body or frame, still to come */
-    /* HTTP/1.1 */
-    struct buf partial; /* of a head that has not arrived whole */
-    bool last;          /* the answer that arrives says that the server closes behind it */
-    /* HTTP/2 */
-    bool has_settings;                              /* the server's first frame has come */
-    uint32_t stream;                                /* of the last request */
-    uint32_t unacked;                               /* bytes of DATA since the window was last opened */
-    uint8_t head[FRAME_HEAD_BYTES + CONTROL_BYTES]; /* of the frame that arrives */
-    size_t n;                                       /* of head */
+    size_t skip; /* bytes of the current body or frame still to discard */
+    /* Used only for HTTP/1.1. */
+    struct buf partial; /* the start of a response that could not be parsed yet */
+    bool last;          /* the current response has "Connection: close" */
+    /* Used only for HTTP/2. */
+    bool has_settings;                              /* the server's first frame has arrived */
+    uint32_t stream;                                /* stream ID of the last request */
+    uint32_t unacked;                               /* DATA bytes received since the last WINDOW_UPDATE */
+    uint8_t head[FRAME_HEAD_BYTES + CONTROL_BYTES]; /* start of the frame being read */
+    size_t n;                                       /* bytes used in `head` */
 };
 
-/* Whose answer is the next in order; NULL: nothing is under way. */
+/* Returns the client whose response is next in order, or NULL if no request has been written. */
 static inline struct load_client *load_first(const struct load_conn *conn)
 {
     return conn->written > 0 ? conn->first : NULL;
 }
 
-/* A client has its whole answer: takes it off the connection, and lets it ask the next. */
+/*
+ * Completes a client's request: removes the client from its connection's queue, reports the response, and
+ * sends its next request or marks it idle.
+ */
 void load_complete(struct load_client *client);
 
-/* What answers there can't be measured so: the run ends with these words. */
+/* Ends the run with a protocol error. */
 void load_fail(struct load_conn *conn, const char *reason);
 
-/* --- A load without a network, for who plays the server itself --- */
+/* --- the generator without sockets, also used by tests that act as the server --- */
 
-/* All but the connections: what is asked stands in their `out`. */
+/* Creates a generator without connecting. Requests accumulate in each connection's `out`. */
 struct load *load_new(const struct load_options *options, struct error *error);
 struct load_conn *load_conn_of(const struct load *load, unsigned index);
-void load_send_idle(struct load *load);                       /* every client that is idle */
-enum err load_read(struct load_conn *conn, struct str input); /* what has arrived there */
+void load_send_idle(struct load *load);                       /* sends a request for every idle client */
+enum err load_read(struct load_conn *conn, struct str input); /* processes bytes from the server */
 
-/* What a connection begins with. */
+/* Appends the HTTP/2 connection preface and the initial settings. */
 void load_grpc_preface(struct buf *out);
-/* The client's request goes out as this connection's next. */
+/* Appends the client's request to conn->out on a new stream. */
 void load_grpc_write(struct load_conn *conn, struct load_client *client);
-/* What has arrived. */
+/* Parse bytes from the server, and call load_complete() for each finished response. */
 void load_grpc_read(struct load_conn *conn, struct str input);
 void load_http_read(struct load_conn *conn, struct str input);

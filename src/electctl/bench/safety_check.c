@@ -9,7 +9,9 @@ static void extend_last_end(struct safety_check *checker, struct mono when)
     checker->last_end = mono_max(checker->last_end, when);
 }
 
-/* This token's belief, or room for it. */
+/*
+ * Returns the entry for `token`. If there is none, clears and returns the entry with the earliest deadline.
+ */
 static struct granted_lease *find_lease(struct safety_check *checker, uint64_t token)
 {
     struct granted_lease *oldest = &checker->leases[0];
@@ -65,7 +67,7 @@ void safety_check_grant(struct safety_check *checker, const char *candidate_name
     }
     checker->highest = token > checker->highest ? token : checker->highest;
     if (!mono_before(now, until)) {
-        return; /* told too late to believe in it */
+        return; /* the response arrived after its own lease deadline */
     }
     check_overlap(checker, candidate_name, token, now, report);
     if (is_new) {

@@ -1,6 +1,7 @@
 /*
  * Checks the responses of one election as they arrive: leases never overlap, fencing tokens increase, and a
- * released lease is never granted again. Pure logic; all clients share one clock.
+ * released lease is never granted again. Pure logic; all clients share one clock and one thread. The caller
+ * owns the struct, which starts zeroed.
  */
 #pragma once
 
@@ -14,31 +15,35 @@
 #define SAFETY_CHECK_NAME_BYTES 64
 
 struct safety_check {
-    /* Of the tenures that may still be believed in; those that end first are forgotten for new ones. */
+    /* The most recent leases. A new lease replaces the one with the earliest deadline. */
     struct granted_lease {
-        uint64_t token; /* 0: none */
+        uint64_t token; /* 0 if this entry is unused */
         char candidate_name[SAFETY_CHECK_NAME_BYTES];
         struct mono until;
-        bool is_released; /* by itself: never to be led again */
+        bool is_released; /* the leader gave it up, so it must not be granted again */
     } leases[SAFETY_CHECK_LEASES];
-    uint64_t highest;     /* token that anybody was told */
-    struct mono last_end; /* the last belief; 0: there was none */
+    uint64_t highest;     /* highest token granted so far */
+    struct mono last_end; /* latest end of any lease; 0 before the first one */
     uint64_t n_leases;
 };
 
-/* Before a question is sent: what its answer is held against. */
+/*
+ * Call this before sending a request, and pass the result to safety_check_grant(). A new lease must not have
+ * a lower token.
+ */
 static inline uint64_t safety_check_highest_token(const struct safety_check *checker)
 {
     return checker->highest;
 }
 
 /*
- * `candidate_name` was told at `now` that it leads with this token until then; `known` is from safety_check_highest_token(). Adds a line to `report` for each promise
- * that was broken. *gap_us: for how long nobody had led, or -1 if this is no new leader.
+ * Records that a candidate was granted the lease `token` at `now`, with the deadline `until`. `known` comes
+ * from safety_check_highest_token(). Appends one line to `report` per violation. *gap_us receives the time
+ * without a leader before this lease, or -1 for a renewal or the first lease.
  */
 void safety_check_grant(struct safety_check *checker, const char *candidate_name, uint64_t token,
                         uint64_t known, struct mono until, struct mono now, int64_t *gap_us,
                         struct buf *report);
 
-/* It takes itself for the leader no more, from now on. */
+/* Records that the holder of `token` stopped acting as the leader at `now`. */
 void safety_check_release(struct safety_check *checker, uint64_t token, struct mono now);

@@ -52,7 +52,7 @@ struct simulate_run {
     struct mono ends;
     struct loop_timer timer;
     uv_signal_t interrupt;
-    bool has_progress_line; /* a line that is written anew stands on the terminal */
+    bool has_progress_line; /* the terminal shows a progress line without a final newline */
 };
 
 static const struct {
@@ -64,7 +64,7 @@ static const struct {
 #undef FAULT
 };
 
-/* --- what is shown --- */
+/* --- output --- */
 
 static uint64_t count_leases(const struct simulation *simulation)
 {
@@ -150,7 +150,7 @@ static void print_summary(const struct simulation *simulation)
     }
 }
 
-/* --- the course of it --- */
+/* --- running the simulation --- */
 
 static void close_all(struct simulation *simulation)
 {
@@ -193,7 +193,7 @@ static void on_interrupt(uv_signal_t *signal, int number)
     loop_timer_start(run->simulation.loop, &run->timer, run->ends);
 }
 
-/* The client's agents: each client has another one first. */
+/* Rotates the comma-separated list `hosts` left by `by`, so that each client prefers a different agent. */
 static void rotate(const char *hosts, uint32_t by, struct buf *out)
 {
     struct str rest = str_of(hosts);
@@ -253,7 +253,7 @@ static void create_candidates(struct simulate_run *run)
             &simulation->elections[(uint64_t)i * options->elections / simulation->n_candidates];
         candidate->client = run->clients[i % options->clients];
         candidate->number = i;
-        candidate->uses_long_poll = i / 2 % 2 == 1; /* some of those for each election */
+        candidate->uses_long_poll = i / 2 % 2 == 1; /* alternate pairs, so that elections have both kinds */
         candidate_start(candidate);
     }
 }
@@ -306,7 +306,7 @@ int command_simulate(const struct invocation *invocation)
     run->simulation.term_ms = (int32_t)(options->term_us / 1000);
     run->simulation.interval_ms = options->interval_us / 1000;
     run->simulation.faults = options->faults;
-    log_set_level(LOG_ERROR); /* agents that fail are what it is about, and are counted */
+    log_set_level(LOG_ERROR); /* agent failures are expected and counted, so hide warnings */
     enum err err = loop_new(&run->simulation.loop, &(struct loop_options){0}, &error);
     int code;
     if (err == EA_OK) {

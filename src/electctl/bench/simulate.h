@@ -1,4 +1,7 @@
-/* State shared by the simulation driver (simulate.c) and its candidates (candidate.c). */
+/*
+ * State shared by the simulation driver (simulate.c) and its candidates (candidate.c). The driver owns all of
+ * it, and everything runs on one event loop.
+ */
 #pragma once
 
 #include "agent_client/agent_client.h"
@@ -6,7 +9,9 @@
 #include "electctl/bench/histogram.h"
 #include "electctl/bench/safety_check.h"
 
-/* What happens to a leader, one of them at a time. FAULT(NAME, word, key in JSON) */
+/*
+ * The faults that can be injected into a leader: FAULT(enum name, label in text output, key in JSON output).
+ */
 #define FAULTS(FAULT)                             \
     FAULT(CRASH, "crashes", "crashes")            \
     FAULT(PAUSE, "pauses", "pauses")              \
@@ -25,25 +30,25 @@ struct simulation {
     struct loop *loop;
     const char *kind;
     int32_t term_ms;
-    int64_t interval_ms; /* between two campaigns of a candidate that lost */
-    uint32_t faults;     /* of 100 steps of a leader */
+    int64_t interval_ms; /* retry interval of a candidate that lost */
+    uint32_t faults;     /* percentage of renewals that are replaced by a fault */
     struct simulated_election *elections;
     uint32_t n_elections;
     struct simulated_candidate *candidates;
     uint32_t n_candidates;
     bool closing;
     uint64_t n_requests;
-    uint64_t n_failed; /* no answer, or none that decides */
+    uint64_t n_failed; /* requests whose outcome is unknown */
     uint64_t injected[FAULT_COUNT];
-    struct histogram gaps; /* without a leader */
+    struct histogram gaps; /* durations for which an election had no leader */
     uint64_t violations;
-    struct buf report; /* the first of them, a line each */
+    struct buf report; /* descriptions of the first violations, one per line */
 };
 
 struct simulated_election {
     char name[SAFETY_CHECK_NAME_BYTES];
     struct safety_check checker;
-    struct simulated_candidate *leader; /* who believes so; NULL: nobody is known to */
+    struct simulated_candidate *leader; /* the candidate that is acting as leader, or NULL */
 };
 
 enum candidate_state { CANDIDATE_CAMPAIGNING, CANDIDATE_LEADING, CANDIDATE_DOWN };
@@ -55,21 +60,24 @@ struct simulated_candidate {
     char name[SAFETY_CHECK_NAME_BYTES];
     uint32_t number;
     uint32_t incarnation;
-    bool uses_long_poll; /* at the agent, instead of asking again and again */
+    bool uses_long_poll; /* campaigns wait at the agent instead of polling */
     enum candidate_state state;
     uint64_t token;
     uint64_t past;
-    struct mono until;        /* leading: its validity */
-    uint64_t highest_at_send; /* when it asked */
+    struct mono until;        /* the lease deadline while leading */
+    uint64_t highest_at_send; /* highest token granted when the request was sent */
     bool has_request;
     struct election_request request;
     struct agent_call call;
     struct loop_timer timer;
 };
 
-/* Begins to stand, a moment later. */
+/* Schedules the candidate's first campaign after a random delay. */
 void candidate_start(struct simulated_candidate *candidate);
 
-/* Asks nothing more; a leader resigns, which candidate_is_idle() waits for. */
+/*
+ * Cancels the candidate's request and timer. A leader also resigns; candidate_is_idle() returns true when
+ * that has completed.
+ */
 void candidate_stop(struct simulated_candidate *candidate);
 bool candidate_is_idle(const struct simulated_candidate *candidate);

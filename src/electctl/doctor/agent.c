@@ -11,11 +11,11 @@
 #include "store/store.h"
 
 #define REQUEST_TIMEOUT_MS INT64_C(5000)
-#define EVENT_MS           INT64_C(3000) /* an agent tells the present state at once */
+#define EVENT_MS           INT64_C(3000) /* an agent sends the current state immediately */
 #define SILENCE_MS         INT64_C(40000)
 #define FILES_USED_MAX     0.9
 #define ABOUT_BYTES        300
-#define TEST_NAME          "electctl-doctor" /* the election and its only candidate */
+#define TEST_NAME          "electctl-doctor" /* name of the test election and its candidate */
 #define TEST_TERM_MS       10000
 
 struct agent_check {
@@ -72,7 +72,10 @@ static void check_nodes(struct agent_check *check)
     }
 }
 
-/* True: the agent stands by. */
+/*
+ * Reports problems that /metrics shows, and copies the agent's version. Returns true if the agent is in
+ * standby.
+ */
 static bool check_metrics(struct agent_check *check, char version[SAMPLE_LABEL_BYTES])
 {
     struct str rest;
@@ -107,7 +110,7 @@ static bool check_metrics(struct agent_check *check, char version[SAMPLE_LABEL_B
     return standby;
 }
 
-/* --- a trial election, and what is told of it --- */
+/* --- event delivery, checked with a test election --- */
 
 struct event_test {
     struct http_request events;
@@ -120,7 +123,7 @@ struct event_test {
 
 static void wake_waiter(struct event_test *test)
 {
-    if (test->is_waiting) { /* else another question runs the loop */
+    if (test->is_waiting) { /* Otherwise the loop is running for another request, and must not be stopped. */
         loop_stop(test->loop);
     }
 }
@@ -144,7 +147,10 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
     loop_stop(loop);
 }
 
-/* Until so many events are heard, or nothing more will be. */
+/*
+ * Waits until `wanted` events have arrived in total, the stream ends, or EVENT_MS has passed. Returns whether
+ * they arrived.
+ */
 static bool wait_for_events(struct event_test *test, unsigned wanted)
 {
     struct mono until = mono_add_ms(loop_refresh(test->loop), EVENT_MS);
@@ -177,7 +183,10 @@ static bool submit(struct agent_check *check, enum election_op op)
     return check->response.result == EA_OK;
 }
 
-/* Causes a leader change and waits for its event. The first can be lost while a new agent subscribes to its store. */
+/*
+ * Causes a leader change and waits for its event. Tries twice, because a newly started agent can miss the
+ * first change while it subscribes to its store.
+ */
 static bool delivers_change(struct agent_check *check, struct event_test *test)
 {
     for (unsigned attempt = 0; attempt < 2; attempt++) {
@@ -210,7 +219,10 @@ static void check_event_delivery(struct agent_check *check)
     };
     http_send(check->agent.client, &test.events);
     buf_fini(&path);
-    /* The present state may come at once all the same: proxies pass on what arrives with the answer's head. */
+    /*
+     * The first event does not prove delivery, because even a buffering proxy forwards data that arrives with
+     * the response headers. So also cause a change.
+     */
     bool opened = wait_for_events(&test, 1);
     bool delivered = opened && delivers_change(check, &test);
     http_cancel(&test.events);
@@ -226,7 +238,7 @@ static void check_event_delivery(struct agent_check *check)
     }
 }
 
-/* --- an agent --- */
+/* --- checking and comparing agents --- */
 
 static void read_store_id(struct agent_check *check, char id[STORE_ID_BYTES])
 {
@@ -296,7 +308,10 @@ bool doctor_agent(struct doctor *doctor, struct str host)
     return check.can_elect;
 }
 
-/* On one store, campaigns under one name share a lease. The third campaign shows that the lease did not change meanwhile. */
+/*
+ * If both agents use one store, campaigns under the same name return the same token. A third campaign, again
+ * at the first agent, shows that the lease did not change in between.
+ */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second)
 {
     struct agent_check checks[2] = {{.doctor = doctor}, {.doctor = doctor}};

@@ -172,7 +172,10 @@ static void check_agents(struct doctor *doctor, const struct invocation *invocat
     }
 }
 
-/* Whether it has come as far as that; else what is wrong is said. */
+/*
+ * Runs all checks once. Returns false and sets `error` if they could not be run, as with an invalid store
+ * URL.
+ */
 static bool run_checks(struct doctor *doctor, const struct invocation *invocation, struct error *error)
 {
     const struct doctor_options *options = invocation->command_options;
@@ -185,7 +188,10 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     if (target_store(&config, invocation, error) != EA_OK) {
         return false;
     }
-    /* Programs that use the store directly need no agent, so the default address is not tried then. */
+    /*
+     * Programs that use the store directly need no agent. So with --store, check agents only if --host is
+     * also set.
+     */
     if (config.store == NULL ||
         option_source(&invocation->options[OPTIONS_GLOBAL], "host") != OPTION_DEFAULT) {
         check_agents(doctor, invocation);

@@ -1,4 +1,7 @@
-/* The findings of electctl doctor. */
+/*
+ * State shared by the checks of electctl doctor. command_doctor() owns it, and all checks run on the main
+ * thread.
+ */
 #pragma once
 
 #include <jansson.h>
@@ -9,14 +12,17 @@ enum grade { GRADE_GOOD, GRADE_NOTE, GRADE_WRONG };
 
 struct doctor {
     const struct global_options *global;
-    json_t *findings;        /* {"grade", "about", "text"} */
-    bool healthy;            /* nothing is wrong */
-    bool is_quorum_complete; /* every server of every agent's store is known to count */
-    json_t *versions;        /* of the agents: a set */
-    json_t *store_ids;       /* by the address of the agent; only those that report one */
+    json_t *findings;        /* array of {"grade", "about", "text"} objects */
+    bool healthy;            /* no finding has GRADE_WRONG */
+    bool is_quorum_complete; /* every agent reports all of its store nodes as up */
+    json_t *versions;        /* object whose keys are the agents' versions */
+    json_t *store_ids;       /* maps an agent's address to the store ID that it reports */
 };
 
-/* `about`: an address, or what it is about as a whole. Text that came from elsewhere is escaped when it is printed. */
+/*
+ * Adds a finding. `about` is an address, or a subject such as "agents". The strings are copied, and escaped
+ * when printed.
+ */
 void doctor_report(struct doctor *doctor, enum grade grade, const char *about, const char *text);
 
 /* Checks one agent and returns whether it can elect a leader. */

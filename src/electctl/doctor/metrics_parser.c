@@ -7,8 +7,8 @@
 #define NUMBER_BYTES 64
 
 /*
- * Takes `name="value"` and the comma behind it off *labels. The value is still escaped. False: there is no more, or it is no
- * label.
+ * Removes one `name="value"` pair and the following comma from *labels. The value is not unescaped. Returns
+ * false at the end of the labels or on a syntax error.
  */
 static bool next_label(struct str *labels, struct str *name, struct str *value)
 {
@@ -56,7 +56,10 @@ const char *metrics_parser_label(const struct sample *sample, const char *name, 
     return out;
 }
 
-/* `{labels} value`, or ` value`; perhaps with a time behind it. */
+/*
+ * Parses the part of a line after the metric's name: optional `{labels}`, the value, and an optional
+ * timestamp.
+ */
 static bool read_sample(struct str text, struct sample *out)
 {
     struct str name;

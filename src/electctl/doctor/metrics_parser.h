@@ -1,4 +1,4 @@
-/* Parses samples in the Prometheus text format. */
+/* Parses samples in the Prometheus text format. Stateless; a sample points into the parsed text. */
 #pragma once
 
 #include <stdbool.h>
@@ -8,12 +8,18 @@
 #define SAMPLE_LABEL_BYTES 256
 
 struct sample {
-    struct str labels; /* what stands between the braces */
+    struct str labels; /* the text between the braces */
     double value;
 };
 
-/* The next sample of this metric from *rest on. What is none is passed over. */
+/*
+ * Finds the next sample of the metric `name` in *rest, and advances *rest past it. Skips other and malformed
+ * lines.
+ */
 bool metrics_parser_next(struct str *rest, const char *name, struct sample *out);
 
-/* The value of a label; empty: it has none, or a longer one. Returns `out`. */
+/*
+ * Copies the value of a label to `out` and returns `out`. The result is empty if the label is missing or too
+ * long.
+ */
 const char *metrics_parser_label(const struct sample *sample, const char *name, char out[SAMPLE_LABEL_BYTES]);

@@ -12,7 +12,7 @@
 #define RECORD_RETRY_MS 200
 #define LABEL_BYTES     64
 
-/* Names a period in messages. UTC, because the hosts may disagree about the zone. */
+/* Describes a period for messages. Uses UTC, because the hosts may have different time zones. */
 static const char *period_label(const struct job_plan *plan, const struct plan_period *period,
                                 char out[LABEL_BYTES])
 {
@@ -91,7 +91,8 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
     if (attempt->is_in_progress && record->attempt.number == previous.number && record->attempt.number > 0 &&
         record->attempt.started.us / 1000 == previous.started.us / 1000) {
-        record->attempt.number--; /* this process recorded the start, but did not get to run the command */
+        /* This process recorded a start but never ran the command, so that attempt does not count. */
+        record->attempt.number--;
     }
     attempt->decision = plan_decide(&run->plan, record, attempt->has_run, clock_wall(&clock_system));
     report_warnings(attempt);
@@ -156,10 +157,10 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
         record_success(attempt);
         return;
     }
-    /* No process may be left to report the failure when the period ends. */
+    /* Log each failure now, because no process may be left to report it when the period ends. */
     run_log(run, RUN_ALWAYS, "attempt %u of job \"%s\" failed with status %d", last->number, run->election,
             status);
-    /* Without this write, the attempt appears as lost, which also counts as a failure. */
+    /* If this write fails, the attempt appears as lost, which also counts as a failure. */
     if (result != JOB_RESULT_LOST && write_record(attempt, reason) != EA_OK) {
         run_log(run, RUN_VERBOSE, "cannot record the failure: %s", reason);
     }

@@ -1,4 +1,7 @@
-/* Reads and writes the record of a --schedule or --once-per job around each attempt, and reports what it shows. */
+/*
+ * Reads and writes the stored record of a --schedule or --once-per job before and after each attempt, and
+ * logs skips, failures and warnings. The supervisor owns the struct and uses it on its main thread.
+ */
 #pragma once
 
 #include "electctl/run/leadership.h"
@@ -6,14 +9,17 @@
 struct run_attempt {
     struct leadership *leadership;
     struct job_record record;
-    struct plan_decision decision; /* of the last attempt_read() */
-    uint64_t token;                /* of the lease under which attempt_begin() was called */
-    bool is_in_progress;           /* between attempt_begin() and attempt_end() */
+    struct plan_decision decision; /* result of the last attempt_read() */
+    uint64_t token;                /* fencing token passed to attempt_begin() */
+    bool is_in_progress;           /* true between attempt_begin() and attempt_end() */
     bool has_run;
     bool has_warned;
 };
 
-/* Reads the record and sets the verdict. Reports a skip and, once, the warnings. Blocks for up to 3 seconds. */
+/*
+ * Reads the job's record and sets attempt->decision. Logs a skip, and logs warnings once. Blocks for up to 3
+ * seconds.
+ */
 enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
 /* Records the start before the command runs, so that the attempt counts even if this host dies. Blocks for up to 3 seconds. */
@@ -23,6 +29,6 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
 /* Records the result and reports a failure. Retries for up to one term to record a success. */
 void attempt_end(struct run_attempt *attempt, enum job_result result, int status, int64_t duration_ms);
 
-/* Reports that this invocation's period has no success. */
+/* Logs that the job has not succeeded in this invocation's period, with the formatted reason. */
 void attempt_report_missed(const struct run_attempt *attempt, const char *format, ...)
     __attribute__((format(printf, 2, 3)));

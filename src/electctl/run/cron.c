@@ -8,7 +8,7 @@
 #define MINUTE_S    INT64_C(60)
 #define DAY_MINUTES 1440
 #define DAY_S       (DAY_MINUTES * MINUTE_S)
-#define CYCLE_DAYS  (28 * 366)         /* every date falls on every day of the week */
+#define CYCLE_DAYS  (28 * 366)         /* in 28 years, every date falls on every day of the week */
 #define HORIZON_S   (DAY_S * 41 * 366) /* February 29 can take 40 years to fall on a given day of the week */
 #define SHOWN_BYTES 48
 #define SUNDAY      7
@@ -23,7 +23,7 @@ static const struct field {
     const char *name;
     unsigned low;
     unsigned high;
-    const char *const *names; /* of the values from `low` on */
+    const char *const *names; /* names of the values, starting at `low`; optional */
 } fields[CRON_FIELDS] = {
     {"minute", 0, 59, NULL},
     {"hour", 0, 23, NULL},
@@ -37,14 +37,17 @@ static const char *const macros[][2] = {
     {"@daily", "0 0 * * *"},  {"@midnight", "0 0 * * *"}, {"@hourly", "0 * * * *"},
 };
 
-/* --- the calendar --- */
+/* --- matching dates and times, without time zones --- */
 
 static bool has(const struct cron *cron, enum cron_field field, int64_t value)
 {
     return (cron->values[field] >> value & 1) != 0;
 }
 
-/* `midnight` is a wall clock reading, in seconds since 1970. */
+/*
+ * Whether the expression matches the day that starts at `midnight`, which is local time in seconds since
+ * 1970.
+ */
 static bool matches_day(const struct cron *cron, time_t midnight)
 {
     struct tm date = {0};
@@ -55,7 +58,7 @@ static bool matches_day(const struct cron *cron, time_t midnight)
     return has(cron, CRON_MONTH, date.tm_mon + 1) && (needs_both ? day && weekday : day || weekday);
 }
 
-/* The first matching minute of a day from `minute` on, or DAY_MINUTES. */
+/* Returns the first matching minute of a day at or after `minute`, or DAY_MINUTES if there is none. */
 static int64_t first_minute(const struct cron *cron, int64_t minute)
 {
     while (minute < DAY_MINUTES &&
@@ -65,7 +68,10 @@ static int64_t first_minute(const struct cron *cron, int64_t minute)
     return minute;
 }
 
-/* Advances a wall clock reading to the first match on the same day, or returns false and advances it to midnight. */
+/*
+ * Advances the local time *local to the first match on the same day. If there is none, advances it to the
+ * next midnight and returns false.
+ */
 static bool seek_in_day(const struct cron *cron, int64_t *local)
 {
     int64_t second = (*local % DAY_S + DAY_S) % DAY_S;
@@ -76,7 +82,7 @@ static bool seek_in_day(const struct cron *cron, int64_t *local)
     return minute < DAY_MINUTES;
 }
 
-/* True if a wall clock reading from `local` up to, but not including, `end` matches. */
+/* Whether any local time from `local` up to, but not including, `end` matches. */
 static bool matches_between(const struct cron *cron, int64_t local, int64_t end)
 {
     while (local < end && !seek_in_day(cron, &local)) {
@@ -106,7 +112,7 @@ int64_t cron_shortest_interval_s(const struct cron *cron)
     return (overnight < shortest && matches_days(cron, 2) ? overnight : shortest) * MINUTE_S;
 }
 
-/* --- the time zone --- */
+/* --- time zones and clock changes --- */
 
 static int64_t utc_offset(time_t t)
 {
@@ -125,14 +131,17 @@ static time_t find_change(time_t low, time_t high, int64_t offset)
     return high;
 }
 
-/* True if the wall clock showed the same time before it was set back. */
+/* Whether the local time at `t` is occurring for the second time, because the clock was set back. */
 static bool is_repeated(time_t t, int64_t offset)
 {
     int64_t earlier = utc_offset(t - DAY_S);
     return earlier > offset && utc_offset(t - (earlier - offset)) == earlier;
 }
 
-/* The first scheduled time from `from` to `until`. Each step ends at a match, at midnight or at a clock change. */
+/*
+ * Finds the first scheduled time between `from` and `until`, inclusive. Each iteration advances to a match,
+ * to midnight or to a clock change.
+ */
 static bool find_first(const struct cron *cron, time_t from, time_t until, time_t *out)
 {
     bool fixed = !cron->wildcard[CRON_MINUTE] && !cron->wildcard[CRON_HOUR];
@@ -186,7 +195,7 @@ bool cron_previous(const struct cron *cron, time_t t, time_t *out)
 
 /* --- parsing --- */
 
-/* Removes the next word from *rest. It is empty at the end of the text. */
+/* Removes the next word from *rest and returns it. Returns an empty string at the end of the text. */
 static struct str take_word(struct str *rest)
 {
     *rest = str_trim(*rest);
@@ -254,13 +263,17 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
         return error_set(error, EA_CONFIG, "%s \"%s\": expected values from %u to %u%s", field->name, shown,
                          field->low, field->high, field->names != NULL ? ", or names" : "");
     }
-    high = field->names == weekdays && high == 0 && low > 0 ? SUNDAY : high; /* fri-sun */
+    /* in a range such as fri-sun, Sunday means 7 */
+    high = field->names == weekdays && high == 0 && low > 0 ? SUNDAY : high;
     if (low > high) {
         return error_set(error, EA_CONFIG,
                          "%s \"%s\": the range ends before it starts; use a list of two ranges", field->name,
                          shown);
     }
-    if (random) { /* each host's cron picks its own value, and the middle is the nearest to all of them */
+    /*
+     * With A~B, each host's cron picks its own random value. Use the middle, which is closest to all of them.
+     */
+    if (random) {
         low = high = (low + high + 1) / 2;
     }
     for (unsigned value = low; value <= high; value++) {

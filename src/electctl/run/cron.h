@@ -1,4 +1,7 @@
-/* Cron expressions as in crontab(5), and the times that they select in the process's time zone. */
+/*
+ * Parses cron expressions as in crontab(5), and computes their times in the process's time zone. The caller
+ * owns struct cron. The time zone must not change during a call.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -14,12 +17,17 @@
 enum cron_field { CRON_MINUTE, CRON_HOUR, CRON_DAY, CRON_MONTH, CRON_WEEKDAY, CRON_FIELDS };
 
 struct cron {
-    uint64_t values[CRON_FIELDS]; /* bit n: the value n matches; Sunday is 0 */
-    bool wildcard[CRON_FIELDS];   /* the field starts with '*', which affects days and clock changes */
-    char zone[CRON_ZONE_BYTES];   /* of the CRON_TZ prefix, or empty; the caller selects it (zone.h) */
+    uint64_t values[CRON_FIELDS]; /* bit n is set if the value n matches; Sunday is 0 */
+    /*
+     * The field starts with '*'. This affects how the two day fields combine, and how clock changes are
+     * handled.
+     */
+    bool wildcard[CRON_FIELDS];
+    /* The zone in a CRON_TZ= prefix, or empty. The caller must apply it with zone_call(). */
+    char zone[CRON_ZONE_BYTES];
 };
 
-/* EA_CONFIG if the expression is invalid or matches no date. */
+/* Returns EA_CONFIG if the expression is invalid or matches no date. */
 enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_MUST_CHECK;
 
 /*

@@ -1,9 +1,10 @@
 /*
- * Derives from the term when the command must be stopped. Pure logic.
+ * Computes when `electctl run` must stop its command, so that the command is dead before the lease expires.
+ * Pure logic; the caller owns the struct.
  *
  *   renewal              stop signal              SIGKILL                  lease expires
  *      |---------------------|-----------------------|--------|-------------|
- *             proof                 kill_after         margin   clock drift
+ *            max_drift              kill_after         margin   clock drift
  */
 #pragma once
 
@@ -14,22 +15,27 @@
 
 struct deadlines {
     int64_t term_ms;
-    int64_t kill_after_ms; /* from TERM to KILL */
-    int64_t margin_ms;     /* from KILL until the proof ends: so long processes may take to die */
-    int64_t max_drift_ms;  /* without a renewal the leadership is given up after that */
-    int64_t tick_ms;       /* between renewals */
+    int64_t kill_after_ms; /* from the stop signal to SIGKILL */
+    int64_t margin_ms;     /* from SIGKILL to the lease deadline, for processes to die */
+    int64_t max_drift_ms;  /* the leader steps down after this long without a renewal */
+    int64_t tick_ms;       /* interval between renewals */
 };
 
-/* `kill_after_ms` 0: what fits. EA_CONFIG: it doesn't fit the term, and what would. */
+/*
+ * Divides the term into the intervals above. A `kill_after_ms` of 0 selects the default. Returns EA_CONFIG if
+ * it is too long for the term.
+ */
 enum err deadlines_plan(struct deadlines *deadlines, int64_t term_ms, int64_t kill_after_ms,
                         struct error *error) EA_MUST_CHECK;
 
-/* When everything must be dead, if so much of a leadership is proven at `now`. */
+/* Returns when to send SIGKILL, given that the lease deadline is `left_ms` after `now`. */
 struct mono deadlines_kill_at(const struct deadlines *deadlines, struct mono now, int64_t left_ms);
 
-/* When the command is asked to end, if it is not renewed until then. */
+/* Returns when to send the stop signal, unless a renewal moves `kill_at` first. */
 struct mono deadlines_stop_at(const struct deadlines *deadlines, struct mono kill_at);
 
-/* When to look again at processes that must be dead by `due`. Long after it seldom, since one that waits for a broken disk
- * may live for hours. */
+/*
+ * Returns when to check again on processes that must be dead by `due`. Checks become less frequent after
+ * `due`, because a process that waits for a broken disk can survive SIGKILL for hours.
+ */
 struct mono deadlines_next_check(struct mono due, struct mono now);

@@ -1,4 +1,7 @@
-/* The process that the user started: forwards signals, manages the terminal and backs up the supervisor. */
+/*
+ * The frontend, which is the process that the user started (see run.h). It forwards signals, manages the
+ * terminal, and kills the command at the deadline if the supervisor does not.
+ */
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
@@ -19,19 +22,19 @@
 
 struct frontend {
     struct run_state *run;
-    pid_t supervisor; /* 0: it has ended */
-    int code;         /* then: its exit code */
+    pid_t supervisor; /* 0 after the supervisor has exited */
+    int code;         /* exit status, valid after the supervisor has exited */
     int socket_fd;
     int signal_fd;
-    bool has_notified_ready; /* the service manager, that it is ready: before anybody leads */
-    int timer_fd;            /* when the command must be dead */
-    int terminal;            /* -1: none */
-    bool has_lent_terminal;  /* the terminal's foreground is the command's */
-    bool has_sent_stop;      /* the keeper has died, and the command was asked to end */
-    struct mono kill_at;     /* then: when it is killed */
+    bool has_notified_ready; /* READY=1 has been sent to systemd */
+    int timer_fd;            /* expires when the command must be killed */
+    int terminal;            /* the controlling terminal, or -1 */
+    bool has_lent_terminal;  /* the command is the terminal's foreground process group */
+    bool has_sent_stop;      /* the supervisor died, and this process sent the stop signal */
+    struct mono kill_at;     /* when SIGKILL follows that stop signal */
 };
 
-/* --- the terminal --- */
+/* --- terminal and job control --- */
 
 static bool in_foreground(const struct frontend *f)
 {
@@ -50,8 +53,10 @@ static bool is_pipe(int fd)
     return fstat(fd, &file) == 0 && (S_ISFIFO(file.st_mode) || S_ISSOCK(file.st_mode));
 }
 
-/* Wrappers such as runuser and timeout hide that their child needs the terminal, so an interactive command gets it up front.
- * In a pipeline, another member may need it. */
+/*
+ * Gives the terminal to an interactive command immediately, because wrappers such as runuser and timeout hide
+ * that their child needs it. A command in a pipeline does not get it, because another member may need it.
+ */
 static void on_started(struct frontend *f)
 {
     if (isatty(STDIN_FILENO) == 1 && !is_pipe(STDOUT_FILENO) && !is_pipe(STDERR_FILENO) && in_foreground(f)) {
@@ -63,13 +68,15 @@ static void on_started(struct frontend *f)
 static void take_terminal(struct frontend *f)
 {
     if (f->has_lent_terminal) {
-        (void)tcsetpgrp(f->terminal, getpgrp()); /* SIGTTOU is blocked */
+        (void)tcsetpgrp(f->terminal, getpgrp()); /* works from the background because SIGTTOU is blocked */
         f->has_lent_terminal = false;
     }
 }
 
-/* Stops our job as the terminal's key would; returns when it goes on. False: nobody could let it go on (no shell with job
- * control is there), so the kernel does not stop it. */
+/*
+ * Suspends this process group, as Ctrl-Z would, and returns when it is continued. Returns false if the kernel
+ * ignored the signal, which it does when no shell with job control could continue the group.
+ */
 static bool stop_job(int signal)
 {
     sigset_t only;
@@ -77,25 +84,26 @@ static bool stop_job(int signal)
     sigset_t pending;
     (void)sigemptyset(&only);
     (void)sigaddset(&only, signal);
-    (void)kill(0, signal); /* with us the rest of our pipeline */
+    (void)kill(0, signal); /* includes the other members of a pipeline */
     (void)sigprocmask(SIG_UNBLOCK, &only, &before);
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
     return sigpending(&pending) == 0 && sigismember(&pending, SIGCONT) == 1;
 }
 
 /*
- * The command was stopped: by Ctrl-Z, or because it wants the terminal, of which it is in the background. It gets the
- * foreground if that is ours to lend; else we stop as it did, so that the shell sees it and `fg` brings all back.
+ * Handles a command that was suspended by Ctrl-Z, or by using the terminal from the background. If it needs
+ * the terminal and this process is in the foreground, the command gets the terminal. Otherwise this process
+ * suspends itself too, so that the shell reports the job as stopped and `fg` resumes everything.
  */
 static void on_stopped(struct frontend *f, int signal)
 {
     bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
     bool had_terminal = f->has_lent_terminal;
     if (!wants_terminal && signal != SIGTSTP) {
-        return; /* somebody stopped it on purpose, and lets it go on */
+        return; /* the sender of SIGSTOP is responsible for SIGCONT */
     }
     if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->shared->group)) {
-        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL); /* it stopped just before it got the terminal */
+        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL); /* it was suspended just before it got the terminal */
         return;
     }
     if (!wants_terminal || !in_foreground(f)) {
@@ -113,7 +121,7 @@ static void on_stopped(struct frontend *f, int signal)
     run_send(f->socket_fd, RUN_CONTINUE, 0, NULL);
 }
 
-/* --- children --- */
+/* --- child processes --- */
 
 static void on_child(struct frontend *f)
 {
@@ -128,13 +136,14 @@ static void on_child(struct frontend *f)
                         info.si_status);
             }
         } else if (info.si_pid == f->supervisor) {
-            (void)kill(f->supervisor, SIGCONT); /* its clock must not stand still */
+            /* A suspended supervisor could not renew the lease or enforce the deadline. */
+            (void)kill(f->supervisor, SIGCONT);
         }
-        info.si_pid = 0; /* others were orphans: as process 1 we inherit all */
+        info.si_pid = 0; /* Other children are inherited orphans, which only need to be reaped. */
     }
 }
 
-/* --- what others say --- */
+/* --- signals, and messages from the supervisor --- */
 
 static void on_signal(struct frontend *f, int signal)
 {
@@ -147,7 +156,8 @@ static void on_signal(struct frontend *f, int signal)
             (void)stop_job(SIGTSTP);
             break;
         }
-        run_send(f->socket_fd, RUN_SIGNAL, signal, NULL); /* we stop when the command has */
+        /* Forward the signal. This process suspends itself once the command is suspended. */
+        run_send(f->socket_fd, RUN_SIGNAL, signal, NULL);
         break;
     case SIGTTIN:
     case SIGTTOU:
@@ -194,7 +204,7 @@ static void on_message(struct frontend *f, const struct run_message *message)
     }
 }
 
-/* --- the other guard of the command's time --- */
+/* --- enforcing the deadline if the supervisor fails --- */
 
 static unsigned signal_command(const struct frontend *f, int signal)
 {
@@ -203,16 +213,20 @@ static unsigned signal_command(const struct frontend *f, int signal)
     return process_tree_signal(tree, signal);
 }
 
-/* The keeper has not done it: it hangs, or somebody stopped it. */
+/*
+ * Kills the command if it is still running at the deadline, which means that the supervisor hangs or is
+ * suspended.
+ */
 static void on_timer(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
     struct mono kill_at = {atomic_load(&f->run->shared->kill_at_us)};
     pid_t group = atomic_load(&f->run->shared->group);
     if (mono_before(now, kill_at)) {
-        run_set_timer(f->timer_fd, kill_at); /* renewed meanwhile */
+        run_set_timer(f->timer_fd, kill_at); /* a renewal has moved the deadline */
     } else if (group == 0) {
-        run_set_timer(f->timer_fd, MONO_NEVER); /* armed again by the next RUN_ARM_TIMER */
+        /* No command is running. The next RUN_ARM_TIMER sets the timer again. */
+        run_set_timer(f->timer_fd, MONO_NEVER);
     } else if (group == SPAWN_STARTING) {
         run_set_timer(f->timer_fd, deadlines_next_check(kill_at, now));
     } else {
@@ -221,7 +235,7 @@ static void on_timer(struct frontend *f)
     }
 }
 
-/* The keeper was killed while the command ran. True: all of it has ended. */
+/* Stops the command after the supervisor has died. Returns true once all of its processes have exited. */
 static bool stop_orphaned_command(struct frontend *f)
 {
     struct mono now = clock_mono(&clock_system);
@@ -245,9 +259,12 @@ static bool stop_orphaned_command(struct frontend *f)
     return false;
 }
 
-/* --- all together --- */
+/* --- main loop --- */
 
-/* What this process was told to ignore (nohup, a shell's background) goes on being ignored. */
+/*
+ * Opens a signalfd for all signals except those that were ignored at startup, as under nohup. Those stay
+ * ignored.
+ */
 static int open_signals(void)
 {
     sigset_t handled;
@@ -276,7 +293,7 @@ static void poll_events(struct frontend *f, int timeout_ms)
     while (f->socket_fd >= 0 && run_receive(f->socket_fd, &message, &is_closed)) {
         on_message(f, &message);
     }
-    if (is_closed) { /* it ends: SIGCHLD says so, too */
+    if (is_closed) { /* the supervisor is exiting; SIGCHLD will follow */
         (void)close(f->socket_fd);
         f->socket_fd = -1;
     }

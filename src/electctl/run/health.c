@@ -15,7 +15,7 @@ static void kill_check(struct health_check *health)
 {
     if (health->pid != 0) {
         (void)kill(-health->pid, SIGKILL);
-        health->pid = 0; /* whoever waits for children hears of it, and we don't mind */
+        health->pid = 0; /* the supervisor reaps it, and health_on_exit() ignores it */
     }
 }
 
@@ -34,7 +34,7 @@ bool health_poll(struct health_check *health, struct mono now)
         char shell[] = "/bin/sh";
         char flag[] = "-c";
         char *argv[] = {shell, flag, health->command, NULL};
-        health->failures += health->pid != 0; /* no answer is one, too */
+        health->failures += health->pid != 0; /* a check that is still running has timed out */
         kill_check(health);
         pid_t pid = spawn_start(&(struct spawn){
             .argv = argv, .env = health->env, .mask = health->mask, .nice = health->nice, .quiet = true});

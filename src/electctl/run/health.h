@@ -1,4 +1,7 @@
-/* Runs --health-cmd periodically. A check fails if it exits nonzero or outlasts the interval. */
+/*
+ * Runs --health-cmd periodically. A check fails if it exits nonzero or outlasts the interval. The supervisor
+ * owns the struct and uses it on its main thread.
+ */
 #pragma once
 
 #include <signal.h>
@@ -9,27 +12,27 @@
 #include "base/clock.h"
 
 struct health_check {
-    char *command; /* for /bin/sh; NULL: it is always well */
+    char *command; /* run by /bin/sh; NULL disables health checks */
     int64_t interval_us;
     uint32_t failures_max;
 
-    const sigset_t *mask; /* of signals, in the command */
-    int nice;             /* the same */
-    char *const *env;     /* NULL: nobody is looked after now */
-    struct mono at;       /* it is asked, or has not answered in time */
-    pid_t pid;            /* 0: it does not run */
-    uint32_t failures;    /* in a row */
+    const sigset_t *mask; /* signal mask for the check's process */
+    int nice;             /* nice value for the check's process */
+    char *const *env;     /* its environment; NULL while checks are stopped */
+    struct mono at;       /* when the next check starts and the current one times out */
+    pid_t pid;            /* the running check, or 0 */
+    uint32_t failures;    /* consecutive failures so far */
 };
 
-/* Begins to ask, after the first interval. `env` stays until health_stop(). */
+/* Schedules the first check for one interval from now. `env` must remain valid until health_stop(). */
 void health_start(struct health_check *health, char *const *env, struct mono now);
 void health_stop(struct health_check *health);
 
-/* Asks if it is time. False: it has failed too often. */
+/* Starts a check if one is due. Returns false if too many consecutive checks have failed. */
 bool health_poll(struct health_check *health, struct mono now);
 
-/* When health_poll() should be called again. */
+/* Returns when to call health_poll() again. */
 struct mono health_next_wakeup(const struct health_check *health);
 
-/* A process has ended. */
+/* Records the result of a check. Ignores a `pid` that is not the running check. */
 void health_on_exit(struct health_check *health, pid_t pid, bool succeeded);

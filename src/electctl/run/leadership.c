@@ -12,7 +12,7 @@
 #include "electctl/command.h"
 #include "electctl/target.h"
 
-/* --- on libelection's threads --- */
+/* --- callbacks, called on libelection's threads --- */
 
 static void wake_supervisor(struct leadership *l)
 {
@@ -55,11 +55,13 @@ static void on_log(void *user, enum election_level level, const char *message,
                                fields[i].value);
     }
     target_translate(l->run->invocation, text, sizeof text, line);
-    /* wait.c and the supervisor report the consequences of all other warnings. */
+    /*
+     * Only split brain is always logged. For other warnings, wait.c and the supervisor log the consequences.
+     */
     run_log(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
 
-/* --- on the main thread --- */
+/* --- called on the supervisor's main thread --- */
 
 struct election_context *leadership_context(struct leadership *l)
 {
@@ -98,7 +100,10 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
     config.project = run->election;
     config.node_id = run->candidate;
     config.metadata = options->metadata;
-    /* It could give up before the command that it preempts has stopped. */
+    /*
+     * With a short --wait, this invocation must not preempt a leader: it could give up before that leader's
+     * command has stopped.
+     */
     bool has_short_wait =
         mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->deadlines.kill_after_ms));
     /* Preempting a job that is meant to run once would only repeat its work. */

@@ -1,4 +1,7 @@
-/* Adapts libelection's threads and callbacks to the supervisor's single-threaded poll loop. */
+/*
+ * Adapts libelection's threads and callbacks to the supervisor's single-threaded poll loop. The supervisor
+ * owns the struct and calls these functions on its main thread.
+ */
 #pragma once
 
 #include <pthread.h>
@@ -10,30 +13,37 @@
 struct leadership {
     const struct run_state *run;
     struct election *election;
-    int wakeup_fd; /* a descriptor: readable when something has changed; read it before you look */
+    /* An eventfd that becomes readable when the state below changes. Drain it before reading the state. */
+    int wakeup_fd;
 
-    pthread_mutex_t lock; /* guards what follows */
+    pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
-    struct election_context *context; /* on_start waits; NULL: it does not */
-    int result;                       /* of on_start */
-    bool is_retired;                  /* on_start has nothing to wait for any more */
-    char leader[ELECTION_NAME_BYTES]; /* as known; empty: nobody */
+    struct election_context *context; /* set while on_start is blocked, otherwise NULL */
+    int result;                       /* the value that on_start returns */
+    bool is_retired;                  /* on_start must return immediately from now on */
+    char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
 };
 
-/* Begins to stand for election. 0, or the exit code after it has said what is wrong. */
+/* Starts campaigning. Returns 0, or logs the error and returns an exit status. */
 int leadership_begin(struct leadership *l, const struct run_state *run);
 
 /* Resigns and stops campaigning. The store stays open until leadership_end(). */
 void leadership_retire(struct leadership *l);
 
-/* Call it after leadership_retire(). */
+/* Closes the election and the store. Call it after leadership_retire(). */
 void leadership_end(struct leadership *l);
 
-/* While this node leads; NULL: it does not. Valid until leadership_release(). */
+/*
+ * Returns the context of the current leadership, or NULL if this node has not been elected. Valid until
+ * leadership_release().
+ */
 struct election_context *leadership_context(struct leadership *l);
 
-/* The work is over. `keeps_lease`: until leadership_end(); else another may lead, and this node stands again after a tick. */
+/*
+ * Lets on_start return. With `keeps_lease`, the node remains the leader. Otherwise it resigns and campaigns
+ * again after one renewal interval.
+ */
 void leadership_release(struct leadership *l, bool keeps_lease);
 
-/* Copies who leads. */
+/* Copies the name of the last known leader. */
 void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES]);

@@ -2,9 +2,9 @@
 
 #define HOUR_S   INT64_C(3600)
 #define DAY_S    (24 * HOUR_S)
-#define MONDAY_S (-3 * DAY_S) /* 1969-12-29 */
+#define MONDAY_S (-3 * DAY_S) /* Monday, 1969-12-29, in Unix time */
 
-/* The local wall clock at `t`, in seconds since MONDAY_S. */
+/* Returns the local time at `t`, in seconds since MONDAY_S. */
 static int64_t local_s(time_t t)
 {
     struct tm parts = {0};
@@ -12,7 +12,10 @@ static int64_t local_s(time_t t)
     return t + parts.tm_gmtoff - MONDAY_S;
 }
 
-/* The first instant at which the wall clock shows at least `local`. That reading may occur twice, or not at all. */
+/*
+ * Returns the first instant at which the local time is at least `local`. Around a clock change, `local`
+ * itself may occur twice or not at all.
+ */
 static time_t first_instant(int64_t local)
 {
     time_t day_before = local + MONDAY_S - DAY_S;
@@ -20,7 +23,10 @@ static time_t first_instant(int64_t local)
     if (local_s(unchanged) == local) {
         return unchanged;
     }
-    /* The UTC offset changed before the clock reached `local`, so the clock passes that value only once. */
+    /*
+     * The UTC offset changed during the previous day. After that change, the local time passes `local` only
+     * once, so a binary search finds it.
+     */
     time_t low = day_before;
     time_t high = day_before + 2 * DAY_S;
     while (high - low > 1) {
@@ -38,7 +44,10 @@ struct period once_per_period(time_t now, int64_t length_s)
 {
     int64_t local = local_s(now);
     if (length_s <= HOUR_S) {
-        /* Only the fraction of an hour in the UTC offset counts, so a change by whole hours moves no boundary. */
+        /*
+         * Align to UTC plus only the sub-hour part of the UTC offset, so that a clock change by whole hours
+         * moves no boundary.
+         */
         int64_t utc = now - MONDAY_S;
         time_t start = now - (utc + (local - utc + DAY_S) % HOUR_S) % length_s;
         return (struct period){start, start + length_s};

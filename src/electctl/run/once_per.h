@@ -1,4 +1,6 @@
-/* The periods of --once-per. */
+/*
+ * Computes the clock-aligned periods of --once-per. Stateless, except that it uses the process's time zone.
+ */
 #pragma once
 
 #include <stdint.h>

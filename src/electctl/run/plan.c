@@ -11,8 +11,12 @@
 #define SKEW_MAX_MS    INT64_C(300000)
 #define BACKOFF_MIN_MS INT64_C(1000)
 #define BACKOFF_MAX_MS INT64_C(600000)
-#define FIRST_MAX_MS   INT64_C(10000) /* or invocations that cron starts every minute would pile up */
-#define TEXT_CUT_BYTES 40             /* a longer schedule may have been shortened to fit the record */
+/*
+ * Limits the wait before an invocation's first attempt. Otherwise invocations that cron starts every minute
+ * would pile up.
+ */
+#define FIRST_MAX_MS   INT64_C(10000)
+#define TEXT_CUT_BYTES 40 /* a longer stored schedule may have been truncated */
 
 static int64_t min(int64_t a, int64_t b)
 {
@@ -52,7 +56,10 @@ static time_t halfway(time_t a, time_t b)
     return a + (b - a) / 2;
 }
 
-/* The period of times[1]. */
+/*
+ * Returns the period of the scheduled time times[1]. It reaches halfway to the previous and the next
+ * scheduled time.
+ */
 static struct plan_period scheduled_period(const time_t times[3])
 {
     return (struct plan_period){.at = times[1],
@@ -61,7 +68,9 @@ static struct plan_period scheduled_period(const time_t times[3])
                                 .grace_ms = min((times[2] - times[1]) * 500, GRACE_MAX_MS)};
 }
 
-/* Hosts compare this text, so the spacing must not matter. */
+/*
+ * Stores the expression with normalized white space, because hosts compare it to detect different schedules.
+ */
 static void set_text(struct job_plan *plan, struct str expression)
 {
     char text[CRON_BYTES_MAX + 1];
@@ -81,7 +90,7 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
                    const char *expression)
 {
     time_t now = invoked.us / SECOND_US;
-    time_t times[6]; /* three up to now, and three after it */
+    time_t times[6]; /* three scheduled times up to now, and the next three */
     for (int i = 0; i < 3; i++) {
         if (!cron_next(cron, i == 0 ? now : times[2 + i], &times[3 + i]) ||
             !cron_previous(cron, times[3 - i], &times[2 - i])) {
@@ -106,7 +115,10 @@ static bool contains(const struct plan_period *period, struct wall invoked)
 
 /* --- decisions --- */
 
-/* A host whose clock is slightly ahead can be in a later period. A record further ahead must not block the job. */
+/*
+ * Whether a recorded time is too far ahead to trust. A host whose clock is slightly ahead can be in a later
+ * period, but a badly wrong clock must not block the job.
+ */
 static bool is_future(const struct job_plan *plan, struct wall invoked, struct wall now)
 {
     return invoked.us >= plan->current.span.end * SECOND_US &&
@@ -130,7 +142,10 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
            (!has_same_text(plan, record) || (ours != NULL && attempt->period.us != ours->at * SECOND_US));
 }
 
-/* The end of a lost attempt is unknown, so its backoff counts from its start. */
+/*
+ * Returns the wait before the next attempt. The end of an attempt whose host died is unknown, so its backoff
+ * counts from its start.
+ */
 static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
                                     bool has_run, struct wall now)
 {
@@ -164,14 +179,16 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
     } else if (contains(&plan->previous, succeeded)) {
         decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
     } else {
-        /* A --grace that reaches past this period declares the gap to be normal. */
+        /*
+         * Warn that the previous period was missed, unless --grace extends the due time beyond this period.
+         */
         decision.missed = record->due.us != 0 && record->due.us < kill_at_us && !record->forgotten &&
                           !decision.future && !decision.mismatch;
     }
     return decision;
 }
 
-/* --- updates of the record --- */
+/* --- updating the job's record --- */
 
 static struct wall due_time(const struct job_plan *plan, const struct plan_period *period,
                             int64_t duration_ms)
@@ -188,9 +205,15 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
     if (is_future(plan, record->success.invoked, now)) {
         record->success = (struct job_success){.host = ""};
     }
-    /* Otherwise only a success moves the due time, so that a job that keeps failing becomes overdue. */
+    /*
+     * Set the due time only for a new, changed or reset job. After that, only a success moves it, so that a
+     * job that keeps failing becomes overdue.
+     */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
-        /* The duration is not known yet. Allow as much as --once-per would for an invocation at the start of its period. */
+        /*
+         * The job's duration is not known yet. With --once-per, add the time by which this invocation came
+         * after the start of its period.
+         */
         int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
         record->due = due_time(plan, &plan->current, late_ms);
     }

@@ -1,16 +1,19 @@
-/* Assigns an invocation of a job to its period, and decides from the job's record what the invocation has to do. No I/O. */
+/*
+ * Assigns an invocation of a scheduled job to its period, and decides from the job's stored record whether
+ * the invocation runs the command. Pure logic; the caller owns all structs.
+ */
 #pragma once
 
 #include "electctl/run/cron.h"
 #include "electctl/run/once_per.h"
 #include "jobs/record.h"
 
-/* One run of a job. The invocations within `span` belong to it. */
+/* One scheduled run of a job. All invocations that start within `span` belong to this run. */
 struct plan_period {
     time_t at; /* the scheduled time, or the start of a --once-per period */
     struct period span;
-    time_t expected;  /* the grace time counts from here */
-    int64_t grace_ms; /* the default, without the job's duration */
+    time_t expected;  /* the job is overdue one grace time after this */
+    int64_t grace_ms; /* default grace time, before adding the job's duration */
 };
 
 struct job_plan {
@@ -18,38 +21,44 @@ struct job_plan {
     struct plan_period previous;
     struct plan_period current;
     struct plan_period next;
-    int64_t length_ms; /* from this period to the next */
-    bool is_once_per;  /* --once-per */
+    int64_t length_ms; /* time from this period to the next */
+    bool is_once_per;
     char text[JOB_SCHEDULE_BYTES];
-    /* The caller sets these afterward. */
-    int64_t grace_ms;      /* negative: the default */
-    uint32_t attempts_max; /* 0: no limit */
+    /* The caller sets these two after plan_once_per() or plan_schedule(). */
+    int64_t grace_ms;      /* --grace; negative selects the default */
+    uint32_t attempts_max; /* --attempts; 0 if there is no limit */
 };
 
-/* Both use the process's time zone. False if the expression has no times near `invoked`. */
+/*
+ * Initialize a plan for an invocation at `invoked`, in the process's time zone. plan_schedule() returns false
+ * if the expression has too few times near `invoked`.
+ */
 void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s);
 bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
                    const char *expression) EA_MUST_CHECK;
 
 enum plan_action {
     PLAN_RUN,
-    PLAN_SKIP,       /* the job has succeeded */
+    PLAN_SKIP,       /* the job has already succeeded in this period */
     PLAN_EXHAUSTED,  /* --attempts is used up */
     PLAN_SUPERSEDED, /* the job has been started for a later period */
 };
 
 struct plan_decision {
     enum plan_action action;
-    uint32_t attempts;  /* so far in this period */
+    uint32_t attempts;  /* attempts made so far in this period */
     int64_t backoff_ms; /* the remaining wait before the next attempt */
-    /* Warnings. */
+    /* Conditions that the caller reports as warnings. */
     bool future;   /* the record comes from a clock that is ahead, and is ignored */
     bool mismatch; /* the last attempt used another schedule or time zone */
     bool doubled;  /* the job succeeded just before the start of this period */
     bool missed;   /* the previous period had no success */
 };
 
-/* A job without a record has a zeroed one. `has_run`: this invocation has made an attempt already. */
+/*
+ * Decides what this invocation does. Pass a zeroed record if none is stored. `has_run` is true if this
+ * invocation has already made an attempt.
+ */
 struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
                                  struct wall now);
 
@@ -57,6 +66,9 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now);
 
-/* Completes that attempt. The caller has set its result, status and duration. */
+/*
+ * Updates the record for the end of an attempt. The caller must first set the attempt's result, status and
+ * duration.
+ */
 void plan_finish(const struct job_plan *plan, struct job_record *record, const char *candidate,
                  struct wall now);

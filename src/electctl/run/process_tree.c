@@ -20,8 +20,8 @@ struct process {
     pid_t parent;
     pid_t group;
     pid_t session;
-    bool dead;          /* a zombie */
-    bool is_descendant; /* this process */
+    bool dead; /* the process is a zombie */
+    bool is_descendant;
 };
 
 struct processes {
@@ -30,7 +30,10 @@ struct processes {
     size_t cap;
 };
 
-/* proc(5): pid (name) state ppid pgrp session. The name may hold anything, also parentheses. */
+/*
+ * Parses /proc/NAME/stat, which starts with "pid (comm) state ppid pgrp session". `comm` can itself contain
+ * parentheses.
+ */
 static bool read_process(int proc, const char *name, struct process *out)
 {
     char path[64];
@@ -43,7 +46,7 @@ static bool read_process(int proc, const char *name, struct process *out)
         (void)close(fd);
     }
     if (got <= 0) {
-        return false; /* it has just ended */
+        return false; /* the process has just exited */
     }
     text[got] = '\0';
     const char *rest = strrchr(text, ')');
@@ -79,7 +82,10 @@ static int by_pid(const void *a, const void *b)
     return (x->pid > y->pid) - (x->pid < y->pid);
 }
 
-/* Parents have mostly lesser numbers than their children, so that one or two rounds find all. */
+/*
+ * Marks all descendants of `root`. Parents usually have lower PIDs than their children, so one or two passes
+ * in PID order are enough.
+ */
 static void mark_descendants(struct processes *processes, pid_t root)
 {
     if (processes->n == 0) {
@@ -105,7 +111,7 @@ static void mark_descendants(struct processes *processes, pid_t root)
     }
 }
 
-/* Of the living ones that stay: of several in a group the first stands for it. */
+/* Whether this is the first live descendant in its process group. Used to signal each group only once. */
 static bool is_first_in_group(const struct processes *processes, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
@@ -127,7 +133,8 @@ bool process_tree_boost(pid_t process)
 void process_tree_end_boost(void)
 {
     const struct sched_param none = {.sched_priority = 0};
-    (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none); /* only root may drop the flag */
+    /* Keep SCHED_RESET_ON_FORK, because only a privileged process may clear it. */
+    (void)sched_setscheduler(0, SCHED_OTHER | SCHED_RESET_ON_FORK, &none);
 }
 
 unsigned process_tree_signal(struct process_tree tree, int signal)
@@ -141,7 +148,8 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
     unsigned living = 0;
     pid_t session = getsid(0);
     if (group > 0 && signal != 0) {
-        (void)kill(-group, signal); /* first: to look for the others takes a while on a busy machine */
+        /* Signal the command's group first, because scanning /proc is slow on a busy host. */
+        (void)kill(-group, signal);
     }
     read_all(&processes);
     mark_descendants(&processes, getpid());
@@ -163,7 +171,7 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
         }
     }
     mem_free(processes.all);
-    bool has_no_proc = processes.n == 0; /* without /proc only the group is known */
+    bool has_no_proc = processes.n == 0; /* without /proc, only the command's group can be checked */
     return has_no_proc && group > 0 && kill(-group, 0) == 0 ? 1 : living;
 }
 

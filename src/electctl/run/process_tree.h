@@ -1,6 +1,7 @@
 /*
- * Finds and signals all descendants of this process, including those in other process groups or sessions (`su -c`,
- * `setsid`). The caller is a subreaper (PR_SET_CHILD_SUBREAPER), so orphans remain its descendants.
+ * Finds and signals all descendants of this process, including those in other process groups or sessions (`su
+ * -c`, `setsid`). The caller must be a subreaper (PR_SET_CHILD_SUBREAPER), so that orphans remain its
+ * descendants. The functions keep no state.
  */
 #pragma once
 
@@ -10,20 +11,28 @@
 enum process_scope { PROCESS_ALL, PROCESS_SAME_SESSION, PROCESS_OTHER_SESSIONS };
 
 struct process_tree {
-    pid_t group;       /* the command's; 0: unknown */
-    pid_t excluded[2]; /* not part of the tree, although their descendants are */
+    pid_t group;       /* the command's process group, or 0 if unknown */
+    pid_t excluded[2]; /* processes to skip; their descendants are still included */
     enum process_scope scope;
 };
 
-/* Sends SIGKILL to each process, or another signal to each process group; 0 only counts. Returns the number alive. */
+/*
+ * Sends SIGKILL to each process, or another signal to each process group. A signal of 0 sends nothing.
+ * Returns the number of live processes.
+ */
 unsigned process_tree_signal(struct process_tree tree, int signal);
 
-/* Lets a process (0: this thread) have the processor before others, where that is allowed: who has to end something in time, and
- * whoever was killed, which takes a processor, too. What it starts is as urgent as before. False: nothing has changed. */
+/*
+ * Gives a process (0 for this thread) real-time priority, if permitted, and returns whether it did. On a busy
+ * host, this lets the supervisor meet its deadline and lets a killed process get the CPU time to exit.
+ * Children do not inherit the priority.
+ */
 bool process_tree_boost(pid_t process);
 
-/* This thread takes its turn with others again. It must before exit(): a handler that spins for a helper of ordinary priority, as
- * LeakSanitizer's does, would keep the processor from that helper, and from everybody else. */
+/*
+ * Returns this thread to normal priority. Call it before exit(): an exit handler that spins while waiting for
+ * a normal-priority helper, as LeakSanitizer's does, would otherwise starve that helper.
+ */
 void process_tree_end_boost(void);
 
 /* Whether the process is running the program `name`, or was when it exited and has not been reaped. */

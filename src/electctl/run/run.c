@@ -34,7 +34,7 @@
 #define HEALTH_FAILURES_MAX 1000
 #define ATTEMPTS_MAX        1000000
 #define GRACE_MAX_US        (720 * CONFIG_HOUR_US)
-#define SCHEDULE_TERM_MS    INT64_C(120000) /* outlasts a database failover */
+#define SCHEDULE_TERM_MS    INT64_C(120000) /* default term with --schedule; outlasts a database failover */
 
 static const struct config_word signal_choices[] = {{"TERM", SIGTERM, false},
                                                     {"INT", SIGINT, false},
@@ -109,7 +109,7 @@ const struct option options_run[] = {
            "Report leader changes, skipped runs and store warnings"),
     OPTION_END(struct run_options)};
 
-/* --- what both processes use --- */
+/* --- helpers for the frontend and the supervisor --- */
 
 void run_log(const struct run_state *run, enum run_log_level level, const char *format, ...)
 {
@@ -143,8 +143,8 @@ void run_send(int fd, enum run_message_type type, int value, const char *text)
 {
     struct run_message message = {.type = type, .value = value};
     (void)snprintf(message.text, sizeof message.text, "%s", text != NULL ? text : "");
-    (void)send(fd, &message, sizeof message,
-               MSG_DONTWAIT | MSG_NOSIGNAL); /* a full socket belongs to one that is stopped */
+    /* The socket is full only if the receiver is suspended. Drop the message in that case. */
+    (void)send(fd, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
 bool run_receive(int fd, struct run_message *out, bool *is_closed)
@@ -154,7 +154,7 @@ bool run_receive(int fd, struct run_message *out, bool *is_closed)
     return got == sizeof *out;
 }
 
-/* --- the command line --- */
+/* --- validating the options --- */
 
 static enum err name_candidate(struct run_state *run, struct error *error)
 {
@@ -214,7 +214,7 @@ static void plan_in_zone(void *arg)
     s->planned = plan_schedule(&s->run->plan, s->now, &s->cron, s->run->options->schedule);
 }
 
-/* Also sets the default term. */
+/* Plans a --schedule job. Also sets *term_ms from the schedule, unless --term was specified. */
 static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, struct error *error)
 {
     struct scheduling s = {.run = run, .now = clock_wall(&clock_system)};
@@ -237,7 +237,10 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
     return EA_OK;
 }
 
-/* A zone that cannot be loaded is only a warning here, because rejecting it would stop jobs that earlier versions ran. */
+/*
+ * Plans a --once-per job. A time zone that cannot be loaded is only a warning, because rejecting it would
+ * stop jobs that earlier versions ran.
+ */
 static void plan_periodic_job(struct run_state *run)
 {
     struct error error;
@@ -275,7 +278,7 @@ static void plan_wait(struct run_state *run)
     run->period_end = run->is_job ? mono_add_ms(now, run->plan.length_ms) : MONO_NEVER;
 }
 
-/* Copies: the keeper writes its own name over the command line. */
+/* Copies the arguments, because rename_process() overwrites the original command line. */
 static char **copy_command(char *const *args, int n)
 {
     char **copy = mem_zalloc(((size_t)n + 1) * sizeof(char *));
@@ -293,9 +296,12 @@ static void free_command(char **command)
     mem_free(command);
 }
 
-/* --- the processes --- */
+/* --- starting the processes --- */
 
-/* `pkill electctl`, also with -f and -9, ends the front alone: the keeper then ends the command in order. */
+/*
+ * Changes this process's name and command line, so that killing electctl by name hits only the frontend. The
+ * supervisor then survives and stops the command gracefully.
+ */
 static void rename_process(const char *name)
 {
     char *begin = program_invocation_name;
@@ -307,7 +313,10 @@ static void rename_process(const char *name)
     }
 }
 
-/* Waits until nobody can write to `alive` any more. If a command still runs then, both that guard it were killed. */
+/*
+ * Blocks until the frontend and the supervisor have both exited, which closes the pipe `alive`. If the
+ * command is still running then, kills its process group.
+ */
 static _Noreturn void run_witness(const struct run_state *run, int alive)
 {
     char none;
@@ -324,7 +333,10 @@ static _Noreturn void run_witness(const struct run_state *run, int alive)
     _exit(0);
 }
 
-/* Front and keeper hold the other end, and nobody else. Without a witness they guard each other all the same. */
+/*
+ * Forks the witness. Only the frontend and the supervisor keep the pipe's write end open. A failed fork is
+ * tolerated, because those two still enforce the deadline.
+ */
 static void start_witness(struct run_state *run, const int alive[2])
 {
     run->witness = fork();
@@ -337,13 +349,16 @@ static void start_witness(struct run_state *run, const int alive[2])
 
 static int become_supervisor(struct run_state *run, int socket_fd)
 {
-    (void)setpgid(0, 0); /* the terminal's signals are the front's */
+    (void)setpgid(0, 0); /* only the frontend should receive the terminal's signals */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     rename_process("leader-keeper");
     return supervisor_run(run, socket_fd);
 }
 
-/* A calling shell ends its script only if it received SIGINT too and its child died of that signal. */
+/*
+ * Ends this process with SIGINT. After Ctrl-C, a calling shell aborts its script only if it received SIGINT
+ * too and its child died of that signal.
+ */
 static void die_of_interrupt(const struct run_state *run)
 {
     sigset_t interrupt;
@@ -358,7 +373,7 @@ static int run_processes(struct run_state *run)
     int sockets[2];
     int alive[2];
     sigset_t all;
-    (void)signal(SIGCHLD, SIG_DFL); /* ignored, children would leave no exit code */
+    (void)signal(SIGCHLD, SIG_DFL); /* if SIGCHLD were ignored, exit statuses would be lost */
     (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
     (void)sigfillset(&all);
     (void)sigprocmask(SIG_SETMASK, &all, &run->mask);

@@ -7,8 +7,11 @@
  *                  └── command    in its own process group
  *
  * The frontend and the supervisor each enforce the lease deadline, so the command stops even if one of them
- * is killed or suspended. They share the deadline in memory (struct shared_state) and exchange notes over a socket.
- * If both are killed, the kernel kills the command, and a third process, the witness, kills its group.
+ * is killed or suspended. They share the deadline in memory (struct shared_state) and exchange messages over
+ * a socket. If both are killed, the kernel kills the command, and a third process, the witness, kills its
+ * group.
+ *
+ * command_run() owns struct run_state. Each process has its own copy and uses it on its main thread.
  */
 #pragma once
 
@@ -23,9 +26,12 @@
 #include "electctl/run/plan.h"
 #include "election.h"
 
-#define RUN_CANDIDATE_BYTES 240 /* of what people choose: more is added to it */
+#define RUN_CANDIDATE_BYTES 240 /* limit of --candidate; leaves space for RUN_DONE */
 
-/* Behind the name of a leader: its command has done the work of --once, and nobody is to begin it again. */
+/*
+ * With --once, a leader whose command has succeeded hands the lease to its own name plus this suffix. Other
+ * invocations that see such a leader skip the command.
+ */
 #define RUN_DONE "/done"
 
 /* Exit statuses of `run` itself, from sysexits.h and timeout(1). */
@@ -39,22 +45,22 @@ enum run_exit {
     RUN_EXIT_TIMEOUT = 124,
 };
 
-/* As the command line has them. */
+/* The parsed options of `electctl run`. */
 struct run_options {
     char *agent;
     char *metadata;
     char *candidate;
     int64_t term_us;
-    int64_t kill_after_us; /* 0: not given */
-    uint32_t priority;     /* 0: none */
+    int64_t kill_after_us; /* 0 if not specified */
+    uint32_t priority;     /* 0 if not specified */
     int64_t fail_back_delay_us;
     int64_t min_tenure_us;
-    int64_t once_per_us; /* 0: not given */
+    int64_t once_per_us; /* 0 if not specified */
     char *schedule;
-    uint32_t attempts; /* 0: no limit */
+    uint32_t attempts; /* 0 if there is no limit */
     int64_t grace_us;
     int64_t wait_us;
-    int64_t timeout_us; /* 0: none */
+    int64_t timeout_us; /* 0 if there is no limit */
     int stop_signal;
     bool once;
     bool restart;
@@ -64,12 +70,15 @@ struct run_options {
     bool verbose;
 };
 
-/* Both processes read it. Of the bond, `group` is the keeper's; 0: nothing runs; else see spawn.h. */
+/*
+ * Memory that the frontend, the supervisor and the witness share. The supervisor writes it. `group` is the
+ * command's process group, 0 if no command is running, or SPAWN_STARTING.
+ */
 struct shared_state {
-    _Atomic int64_t kill_at_us; /* clock_mono(): when everything must be dead */
+    _Atomic int64_t kill_at_us; /* when the command must be killed, by clock_mono() */
     _Atomic int32_t group;
     _Atomic bool interrupted; /* SIGINT ended the run */
-    _Atomic bool keyboard;    /* it came from the terminal and reached only the command's group */
+    _Atomic bool keyboard;    /* that SIGINT came from the terminal and reached only the command */
 };
 
 struct run_state {
@@ -78,7 +87,7 @@ struct run_state {
     const struct invocation *invocation;
     struct election_config config; /* selects the agents or the store */
     bool is_job;                   /* --schedule or --once-per */
-    struct job_plan plan;          /* of a job */
+    struct job_plan plan;          /* valid only if is_job */
     struct mono period_end;        /* one period after the invocation; MONO_NEVER unless it is a job */
     struct mono wait_end;          /* MONO_NEVER without --wait */
     pid_t witness;
@@ -86,24 +95,24 @@ struct run_state {
     char **command;
     struct deadlines deadlines;
     struct shared_state *shared;
-    sigset_t mask; /* of signals, as this process was started with */
-    int nice;      /* the same */
+    sigset_t mask; /* signal mask at startup, restored in the command */
+    int nice;      /* nice value at startup, restored in the command */
 };
 
-/* --- notes between the two --- */
+/* --- messages between the frontend and the supervisor --- */
 
 enum run_message_type {
-    /* to the front */
-    RUN_STATUS,    /* text: for the service manager, and whoever looks on */
-    RUN_ARM_TIMER, /* may the command start? `value` is said again in the answer */
+    /* From the supervisor to the frontend: */
+    RUN_STATUS,    /* `text` is a status line for systemd */
+    RUN_ARM_TIMER, /* set the kill timer, then respond with the same `value` */
     RUN_STARTED,   /* the command is running */
-    RUN_STOPPED,   /* the command was stopped by the signal `value` */
-    RUN_ENDED,     /* the command is no more */
-    /* to the keeper */
+    RUN_STOPPED,   /* the command was suspended by the signal `value` */
+    RUN_ENDED,     /* all of the command's processes have exited */
+    /* From the frontend to the supervisor: */
     RUN_TIMER_ARMED,
-    RUN_SIGNAL,     /* somebody sent it to the front */
-    RUN_CONTINUE,   /* the stopped command may go on */
-    RUN_NO_TERMINAL /* the stopped command will never have what it waits for */
+    RUN_SIGNAL,     /* the frontend received the signal `value` */
+    RUN_CONTINUE,   /* resume the suspended command */
+    RUN_NO_TERMINAL /* the suspended command needs a terminal but cannot get one */
 };
 
 struct run_message {
@@ -113,26 +122,32 @@ struct run_message {
 };
 
 void run_send(int fd, enum run_message_type type, int value, const char *text);
-/* False: there is none now; *gone: nor will there be. */
+/*
+ * Receives a message without blocking, and returns false if there is none. Sets *is_closed if the other
+ * process has closed the socket.
+ */
 bool run_receive(int fd, struct run_message *out, bool *is_closed);
 
-/* --- the processes: their exit code is electctl's --- */
+/* --- main functions of the two processes; each returns electctl's exit status --- */
 
 int frontend_run(struct run_state *run, pid_t supervisor, int socket_fd);
 int supervisor_run(struct run_state *run, int socket_fd);
 
-/* --- run.c --- */
+/* --- helpers in run.c --- */
 
-/* Who hears a line: cron sends everything by mail, so that what goes as it should is said only to those who look on. */
+/*
+ * When a message is logged. cron mails all output, so routine messages appear only on a terminal or with
+ * --verbose.
+ */
 enum run_log_level {
     RUN_ALWAYS,
-    RUN_ON_TERMINAL, /* or with --verbose */
+    RUN_ON_TERMINAL, /* if standard error is a terminal, or with --verbose */
     RUN_VERBOSE
 };
 
-/* A line on standard error. It waits for no reader. */
+/* Writes a line to standard error. Drops the line if the write would block for long. */
 void run_log(const struct run_state *run, enum run_log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* A timer of CLOCK_BOOTTIME, readable from `at` on; MONO_NEVER: never. */
+/* Sets a CLOCK_BOOTTIME timerfd to expire at `at`. MONO_NEVER disarms it. */
 void run_set_timer(int fd, struct mono at);

@@ -25,7 +25,7 @@ static bool is_program(const char *path)
 int spawn_check(const char *program)
 {
     const char *path = getenv("PATH");
-    struct str rest = str_of(path != NULL ? path : "/bin:/usr/bin"); /* as execvp() */
+    struct str rest = str_of(path != NULL ? path : "/bin:/usr/bin"); /* the default of execvp() */
     struct str directory;
     if (strchr(program, '/') != NULL) {
         return is_program(program) ? 0 : access(program, F_OK) == 0 ? SPAWN_NOT_EXECUTABLE : SPAWN_NOT_FOUND;
@@ -76,7 +76,9 @@ static void redirect_to_null(void)
     }
 }
 
-/* Between fork and exec in a process that had threads: only what is safe in a signal's handler. */
+/*
+ * Runs between fork and exec. The parent has threads, so only async-signal-safe functions are allowed here.
+ */
 static _Noreturn void exec_child(const struct spawn *spawn, pid_t parent, int error_pipe)
 {
     (void)setpgid(0, 0);
@@ -85,7 +87,7 @@ static _Noreturn void exec_child(const struct spawn *spawn, pid_t parent, int er
     }
     (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != parent) {
-        _exit(SPAWN_NOT_EXECUTABLE); /* it died before it could be heard */
+        _exit(SPAWN_NOT_EXECUTABLE); /* the parent died before PR_SET_PDEATHSIG took effect */
     }
     (void)setpriority(PRIO_PROCESS, 0, spawn->nice);
     if (spawn->quiet) {

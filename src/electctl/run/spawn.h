@@ -1,5 +1,6 @@
 /*
- * Starts a program in a process group of its own, which dies with the thread that started it.
+ * Starts a program in its own process group. The kernel kills the program if the calling thread exits, so
+ * call these functions on the main thread. Arguments are only borrowed.
  */
 #pragma once
 
@@ -9,32 +10,39 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* As shells have them, for a command that can't be started. */
+/* The exit statuses that shells use for a command that cannot be started. */
 enum { SPAWN_NOT_EXECUTABLE = 126, SPAWN_NOT_FOUND = 127 };
 
 struct spawn {
     char *const *argv; /* the program is looked up in PATH */
     char *const *env;
-    const sigset_t *mask;              /* of signals, in the program */
-    int nice;                          /* of the program: a parent in a hurry leaves it 0 */
-    bool quiet;                        /* reads nothing, and its standard output is nowhere */
-    _Atomic int32_t *group;            /* SPAWN_STARTING, then told before the program begins; may be NULL */
-    const _Atomic int64_t *kill_at_us; /* clock_mono(): it does not begin later; may be NULL */
+    const sigset_t *mask; /* the program's signal mask */
+    int nice;             /* the program's nice value, which a boosted parent would reset */
+    bool quiet;           /* redirect standard input and output to /dev/null */
+    /* Optional. Receives SPAWN_STARTING before the fork, and the new process group before the exec. */
+    _Atomic int32_t *group;
+    /* Optional. The program is not executed after this time, by clock_mono(). */
+    const _Atomic int64_t *kill_at_us;
 };
 
-/* A group, while nobody knows yet which. */
+/* The value of *group between the fork and the moment when the child stores its process group. */
 #define SPAWN_STARTING (-1)
 
-/* Its process id, or -errno: nothing runs. -ETIME: its time had ended. */
+/*
+ * Returns the process ID, or a negative errno if the program did not start. -ETIME means that *kill_at_us had
+ * passed.
+ */
 pid_t spawn_start(const struct spawn *spawn);
 
 /* Adds an idle process to a group. It dies of SIGINT, which reveals a Ctrl-C that the command handles itself. Returns 0 on
  * failure. The caller must have all signals blocked. */
 pid_t spawn_interrupt_probe(pid_t group);
 
-/* 0, or the exit code that it would have now. */
+/* Returns 0 if `program` can be executed, otherwise SPAWN_NOT_FOUND or SPAWN_NOT_EXECUTABLE. */
 int spawn_check(const char *program);
 
-/* A copy of `env` without the variables in `without` (names, ending with NULL), and with those in `with` ("NAME=value").
- * One block: mem_free(). */
+/*
+ * Returns a copy of `env` without the variables named in `without`, and with the "NAME=value" entries of
+ * `with`. Both lists end with NULL. The strings are not copied. Free the result with mem_free().
+ */
 char **spawn_env(char *const *env, const char *const *without, char *const *with);

@@ -1,9 +1,12 @@
 /*
- * The process that holds the lease and supervises the command. Only its main thread starts and stops processes.
+ * The supervisor, which is the process that holds the lease and runs the command (see run.h). Only its main
+ * thread starts and stops processes. It moves through these stages:
  *
- *   WAITING ──elected──► ARMING ──frontend is armed──► RUNNING ──exit or abort──► STOPPING ──all dead──► FINISHED
- *      ▲                   │                                                                              │
- *      └───────────────────┴───────────────────────────── --restart ──────────────────────────────────────┘
+ *   WAITING   campaigning for the lease
+ *   ARMING    elected; waiting for the frontend to set its kill timer
+ *   RUNNING   the command is running
+ *   STOPPING  the command has exited or is being stopped; waiting for all of its processes to exit
+ *   FINISHED  the supervisor exits or, with --restart, releases the lease and returns to WAITING
  */
 #include <errno.h>
 #include <poll.h>
@@ -23,9 +26,10 @@
 #include "electctl/run/spawn.h"
 #include "electctl/run/wait.h"
 
-#define ARM_TIMEOUT_MS      1000 /* a front that is stopped does not answer: then another should lead */
-#define LEFTOVER_GRACE_MS   1000 /* so long what a command has left running may end by itself */
-#define RESTART_INTERVAL_MS 1000 /* with --restart: at most one start in that time */
+/* Release the lease if the frontend does not respond within this time, as when it is suspended. */
+#define ARM_TIMEOUT_MS      1000
+#define LEFTOVER_GRACE_MS   1000 /* time for the command's leftover processes to exit by themselves */
+#define RESTART_INTERVAL_MS 1000 /* with --restart, the minimum time between starts */
 #define BACKOFF_MIN_MS      INT64_C(30000)
 #define BACKOFF_MAX_MS      INT64_C(3600000)
 #define STABLE_MS           600000 /* a run of this length resets the backoff */
@@ -39,37 +43,41 @@ enum stage { WAITING, ARMING, RUNNING, STOPPING, FINISHED };
 struct supervisor {
     struct run_state *run;
     struct leadership leadership;
-    char leader[ELECTION_NAME_BYTES]; /* who was said to lead */
-    int socket_fd;                    /* to the front; -1: it has died */
+    char leader[ELECTION_NAME_BYTES]; /* the last leader that was reported */
+    int socket_fd;                    /* to the frontend; -1 after the frontend has died */
     int signal_fd;
     int timer_fd;
 
     enum stage stage;
     struct wait wait;
     struct run_attempt attempt;
-    int arm_sequence; /* number of the question to the front */
+    int arm_sequence; /* identifies the last RUN_ARM_TIMER message */
     struct mono arm_sent_at;
     bool is_armed;
     struct mono started_at;
-    struct mono kill_at;        /* when the command must be dead, by what is proven */
-    struct mono stopping_since; /* STOPPING: since then */
-    struct mono grace_end;      /* and this is when it is killed; MONO_NEVER: it was not yet asked to end */
-    pid_t command;              /* 0: it has ended */
-    int code;                   /* then: its exit code */
-    const char *abort_reason;   /* the leadership ended before the command; NULL: it did not */
-    int exit_signal;            /* the signal that asked for the end of everything; 0: none did */
-    int abort_code;             /* exit status that goes with `abort_reason` */
-    bool has_command_failed;    /* the command, not the lease, caused the last run to end badly */
-    bool is_setsid;   /* the command was setsid(1), which exits at once and leaves the job to its child */
-    bool is_detached; /* RUNNING: the command has exited, but its processes in other sessions have not */
+    struct mono kill_at; /* when to send SIGKILL so that the lease is not outlived */
+    struct mono stopping_since;
+    /* While STOPPING: the end of --kill-after, or MONO_NEVER if no stop signal has been sent yet. */
+    struct mono grace_end;
+    pid_t command;            /* 0 if the command is not running */
+    int code;                 /* the command's exit status, valid after it has exited */
+    const char *abort_reason; /* why the supervisor stopped the command, or NULL */
+    int exit_signal;          /* the signal that ends `electctl run`, or 0 */
+    int abort_code;           /* electctl's exit status if abort_reason is set */
+    bool has_command_failed;  /* the last run failed, timed out or was unhealthy */
+    bool is_setsid;           /* the command was setsid(1), which forks the job and exits */
+    bool is_detached;         /* setsid has exited, but the job that it forked is running */
     int64_t backoff_ms;
-    pid_t probe; /* see spawn_interrupt_probe(); 0: none */
+    pid_t probe; /* process from spawn_interrupt_probe(), or 0 */
     struct health_check health;
-    char variables[3][ELECTION_NAME_BYTES + 32]; /* referenced by `env` */
-    char **env;                                  /* of the command */
+    char variables[3][ELECTION_NAME_BYTES + 32]; /* storage for the ELECTION_* entries of `env` */
+    char **env;                                  /* the command's environment */
 };
 
-/* Takes note of renewals. False: the leadership is over. */
+/*
+ * Moves the kill time to match the last renewal, and shares it with the frontend. Returns false if the
+ * leadership has ended or it is time to send the stop signal.
+ */
 static bool refresh_deadline(struct supervisor *s, struct mono now)
 {
     struct election_context *context = leadership_context(&s->leadership);
@@ -82,7 +90,7 @@ static bool refresh_deadline(struct supervisor *s, struct mono now)
     return mono_before(now, deadlines_stop_at(&s->run->deadlines, s->kill_at));
 }
 
-/* --- the command --- */
+/* --- starting and stopping the command --- */
 
 static void report_status(struct supervisor *s, const char *format, const char *what)
 {
@@ -114,7 +122,10 @@ static void send_stop_signal(struct supervisor *s, struct mono now)
     (void)signal_command(s, SIGCONT); /* a suspended process cannot handle the signal */
 }
 
-/* `abort_reason` unless the command has ended by itself: then what it left may still be writing its last lines. */
+/*
+ * Enters STOPPING. With a `reason`, sends the stop signal now. NULL means that the command exited by itself,
+ * so its leftover processes get time to finish their output.
+ */
 static void begin_stopping(struct supervisor *s, struct mono now, const char *reason)
 {
     s->stage = STOPPING;
@@ -152,7 +163,7 @@ static void start_command(struct supervisor *s, struct mono now, uint64_t token)
                           .group = &s->run->shared->group,
                           .kill_at_us = &s->run->shared->kill_at_us};
     pid_t pid = spawn_start(&spawn);
-    if (pid == -ETIME) { /* a busy machine took all of it to make a process */
+    if (pid == -ETIME) { /* the fork was so slow that the lease ran out */
         leadership_release(&s->leadership, false);
         s->stage = WAITING;
         return;
@@ -177,7 +188,7 @@ static void start_command(struct supervisor *s, struct mono now, uint64_t token)
     }
 }
 
-/* --- what others say --- */
+/* --- signals, messages and child processes --- */
 
 static void on_signal(struct supervisor *s, int signal)
 {
@@ -187,10 +198,10 @@ static void on_signal(struct supervisor *s, int signal)
         s->exit_signal = ends || signal == SIGHUP ? signal : s->exit_signal;
     } else if (ends || signal == SIGTSTP || signal == SIGCONT) {
         s->exit_signal = ends ? signal : s->exit_signal;
-        (void)kill(-group,
-                   signal == SIGTERM ? s->run->options->stop_signal : signal); /* as a terminal does */
+        /* Signal the whole process group, as a terminal would. */
+        (void)kill(-group, signal == SIGTERM ? s->run->options->stop_signal : signal);
     } else {
-        /* What a program means by it only it knows: its children may die of it. */
+        /* Send other signals to the command only. It may handle them, but they could kill its children. */
         (void)kill(s->command, signal);
     }
 }
@@ -226,7 +237,10 @@ static void receive_messages(struct supervisor *s)
     }
 }
 
-/* SIGINT that electctl did not send came from the keyboard. */
+/*
+ * Handles the exit of the interrupt probe. If it died of a SIGINT that electctl did not send, the user
+ * pressed Ctrl-C.
+ */
 static void on_probe_exit(struct supervisor *s, int signal)
 {
     bool sent = s->exit_signal != 0 || (s->abort_reason != NULL && s->run->options->stop_signal == SIGINT);
@@ -243,7 +257,7 @@ static void on_command_exit(struct supervisor *s, bool exited, int status)
     s->code = exited ? status : 128 + status;
     if (s->probe != 0) {
         siginfo_t info = {.si_pid = 0};
-        (void)kill(s->probe, SIGKILL); /* an earlier SIGINT remains the cause of death */
+        (void)kill(s->probe, SIGKILL); /* if SIGINT came first, it remains the reported cause of death */
         (void)waitid(P_PID, (id_t)s->probe, &info, WEXITED);
         on_probe_exit(s, info.si_status);
     }
@@ -262,7 +276,7 @@ static void on_children(struct supervisor *s)
         s->is_setsid = pid == s->command ? process_has_name(pid, "setsid") : s->is_setsid;
         info.si_pid = 0;
         if (waitid(P_PID, (id_t)pid, &info, WEXITED | WSTOPPED | WNOHANG) != 0 || info.si_pid == 0) {
-            continue; /* it was stopped, and has been continued since */
+            continue; /* the child was suspended and has been continued since */
         }
         bool exited = info.si_code == CLD_EXITED;
         if (info.si_code == CLD_STOPPED) {
@@ -283,7 +297,7 @@ static void on_children(struct supervisor *s)
     }
 }
 
-/* --- the stages --- */
+/* --- one step function per stage --- */
 
 static void report_leader(struct supervisor *s)
 {
@@ -297,7 +311,7 @@ static void report_leader(struct supervisor *s)
     }
 }
 
-/* True: all is over, with this exit code. */
+/* Returns true if the supervisor must exit with the status *code. */
 static bool step_waiting(struct supervisor *s, struct mono now, int *code)
 {
     *code = s->exit_signal != 0 ? 128 + s->exit_signal : 0;
@@ -307,14 +321,18 @@ static bool step_waiting(struct supervisor *s, struct mono now, int *code)
     int status = wait_check(&s->wait, now);
     if (status >= 0) {
         *code = status != 0 && s->code != 0 ? s->code
-                                            : status; /* the failure of an earlier attempt matters more */
+                                            /*
+                                             * If an earlier attempt failed, exit with its status instead of
+                                             * the reason for not retrying.
+                                             */
+                                            : status;
         return true;
     }
     now = clock_mono(&clock_system);
     if (status == WAIT_CONTINUE) {
         report_leader(s);
     } else if (!refresh_deadline(s, now)) {
-        leadership_release(&s->leadership, false); /* elected so late that nothing can begin */
+        leadership_release(&s->leadership, false); /* too little of the lease is left to start the command */
     } else {
         s->stage = ARMING;
         s->is_armed = false;
@@ -344,7 +362,10 @@ static struct mono timeout_at(const struct supervisor *s)
 static void step_running(struct supervisor *s, struct mono now)
 {
     bool leads = refresh_deadline(s, now);
-    /* Past the deadline, the frontend may have killed the processes before this one noticed the loss. */
+    /*
+     * After the kill time, a dead command may have been killed by the frontend. That counts as a lost lease,
+     * not as the command's own exit.
+     */
     bool killed = !mono_before(now, s->kill_at) && (s->is_detached || s->code == 128 + SIGKILL);
     if (s->command == 0 && !killed && !(s->is_detached && has_detached_work(s))) {
         s->has_command_failed = s->code != 0;
@@ -376,7 +397,10 @@ static enum job_result job_result(const struct supervisor *s)
                                                : JOB_RESULT_ABORTED;
 }
 
-/* Settles and records the exit status of a run, and keeps a failing host from preempting a healthy one. */
+/*
+ * Determines and records the exit status of a run. After a failure, keeps this host from preempting a healthy
+ * one for a while.
+ */
 static void finish_run(struct supervisor *s, struct mono now)
 {
     const struct run_options *options = s->run->options;
@@ -408,7 +432,7 @@ static void step_stopping(struct supervisor *s, struct mono now)
         return;
     }
     if (signal_command(s, late ? SIGKILL : 0) == 0 && s->command == 0) {
-        on_children(s); /* a job under setsid may have exited during the scan, and its status counts */
+        on_children(s); /* A job under setsid may have exited during the scan. Collect its exit status. */
         atomic_store(&s->run->shared->group, 0);
         run_send(s->socket_fd, RUN_ENDED, 0, NULL);
         s->stage = FINISHED;
@@ -427,11 +451,11 @@ static void step_stopping(struct supervisor *s, struct mono now)
     }
 }
 
-/* True: all is over, with this exit code. */
+/* Returns true if the supervisor must exit with the status *code. */
 static bool step_finished(struct supervisor *s, struct mono now, int *code)
 {
     const struct run_options *options = s->run->options;
-    /* Who was asked to end, and did so in order, has not done its work. */
+    /* A command that exits with 0 because it was told to stop has not completed its work. */
     bool done =
         (options->once || s->run->is_job) && s->code == 0 && s->abort_reason == NULL && s->exit_signal == 0;
     bool leads = refresh_deadline(s, now);
@@ -446,13 +470,16 @@ static bool step_finished(struct supervisor *s, struct mono now, int *code)
         return true;
     }
     if (!leads || mono_sub(now, s->started_at) >= RESTART_INTERVAL_MS * INT64_C(1000)) {
-        leadership_release(&s->leadership, false); /* whoever waits comes first */
+        leadership_release(&s->leadership, false); /* lets waiting hosts run before this one restarts */
         s->stage = WAITING;
     }
     return false;
 }
 
-/* Until nothing changes any more. True: all is over, with this exit code. */
+/*
+ * Runs the step functions until the stage stops changing. Returns true if the supervisor must exit with the
+ * status *code.
+ */
 static bool advance(struct supervisor *s, int *code)
 {
     enum stage before;
@@ -486,7 +513,8 @@ static bool advance(struct supervisor *s, int *code)
 
 static struct mono next_wakeup(const struct supervisor *s, struct mono now)
 {
-    struct mono half = {now.us + (s->kill_at.us - now.us) / 2}; /* until then it was renewed, mostly */
+    /* Wake up halfway to the kill time, to pass any renewal on to the frontend. */
+    struct mono half = {now.us + (s->kill_at.us - now.us) / 2};
     struct mono stop_at = deadlines_stop_at(&s->run->deadlines, s->kill_at);
     switch (s->stage) {
     case WAITING:
@@ -520,15 +548,19 @@ static void wait_for_events(struct supervisor *s)
     }
     (void)!read(s->leadership.wakeup_fd, &ignored, sizeof ignored);
     if (fds[4].revents != 0 && !election_context_is_over(context)) {
-        (void)poll(NULL, 0, 1); /* for a deadline that a renewal is just moving */
+        /* The context's timer fired while a renewal was moving it. Sleep briefly instead of spinning. */
+        (void)poll(NULL, 0, 1);
     }
     on_children(s);
     receive_messages(s);
 }
 
-/* --- life --- */
+/* --- startup and shutdown --- */
 
-/* Readmitting a restarted Redis node takes seconds. If only short jobs use the store, no other process would complete it. */
+/*
+ * Delays the exit while a restarted Redis node is rejoining the quorum. That takes seconds, so it would never
+ * complete if only short jobs used the store.
+ */
 static void finish_readmission(struct supervisor *s)
 {
     struct mono deadline = mono_add_ms(clock_mono(&clock_system), READMIT_MS);

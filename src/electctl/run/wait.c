@@ -46,7 +46,7 @@ static void report(const struct run_state *run, const char *what, const char *re
     run_log(run, RUN_ALWAYS, "%s: %s", what, text);
 }
 
-/* --- a job, after the lease has been acquired --- */
+/* --- with the lease: checking a scheduled job's record --- */
 
 static int on_record_error(struct wait *wait, enum err err, const char *what, const char *reason,
                            struct mono now)
@@ -69,7 +69,7 @@ static int on_record_error(struct wait *wait, enum err err, const char *what, co
                                                       : WAIT_CONTINUE;
 }
 
-/* The exit status if the record leaves nothing to do, or else WAIT_CONTINUE. */
+/* Returns an exit status if the job's record leaves nothing to do, otherwise WAIT_CONTINUE. */
 static int apply_decision(const struct wait *wait)
 {
     const struct run_attempt *attempt = wait->attempt;
@@ -98,7 +98,8 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
         leadership_release(wait->leadership, false);
         return WAIT_CONTINUE;
     }
-    if (err != EA_OK && run->plan.attempts_max > 0) { /* the limit would not hold */
+    /* An unrecorded attempt could exceed --attempts, so do not start. */
+    if (err != EA_OK && run->plan.attempts_max > 0) {
         return on_record_error(wait, err, "cannot record the attempt", reason, now);
     }
     if (err != EA_OK) {
@@ -107,7 +108,10 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
     return WAIT_START;
 }
 
-/* The lease is kept during a backoff. Otherwise the waiting hosts would pass it around until the backoff ends. */
+/*
+ * Decides whether to start the job, now that this host holds the lease. The lease is kept during the backoff
+ * after a failed attempt. Otherwise the waiting hosts would pass it around until the backoff ends.
+ */
 static int check_job(struct wait *wait, struct election_context *context, struct mono now)
 {
     const struct run_state *run = wait->leadership->run;
@@ -144,7 +148,7 @@ static int check_job(struct wait *wait, struct election_context *context, struct
     return begin_attempt(wait, token, now);
 }
 
-/* --- without the lease --- */
+/* --- without the lease: waiting or giving up --- */
 
 static const char *block_text(enum election_block blocked)
 {
@@ -216,8 +220,9 @@ static void report_status(struct wait *wait, const struct job_status *status, st
 }
 
 /*
- * A hold-off stops the clock of --wait. Afterward, the invocation again has CONNECT_MS for its first campaign.
- * That time starts at the first check after the hold-off, because the previous check may be long ago.
+ * Time spent in a hold-off does not count toward --wait. Afterward, the invocation again has CONNECT_MS for
+ * its first campaign. That time starts at the first check after the hold-off, because the previous check may
+ * be long ago.
  */
 static void discount_hold_off(struct wait *wait, const struct job_status *status, struct mono now)
 {

@@ -1,4 +1,7 @@
-/* Decides whether `electctl run` keeps waiting for the lease, starts the command, or exits without running it. */
+/*
+ * Decides whether `electctl run` keeps waiting for the lease, starts the command, or exits without running
+ * it. The supervisor owns the struct and uses it on its main thread.
+ */
 #pragma once
 
 #include "client/job.h"
@@ -7,18 +10,18 @@
 struct wait {
     struct leadership *leadership;
     struct run_attempt *attempt;
-    struct mono began;      /* or when a hold-off last blocked the election */
-    struct mono wait_end;   /* of --wait */
-    struct mono checked_at; /* the last call of wait_check() */
-    struct mono check_at;   /* when to call it again */
+    struct mono began;      /* start of the wait, or the end of the last hold-off */
+    struct mono wait_end;   /* when --wait expires */
+    struct mono checked_at; /* time of the last wait_check() */
+    struct mono check_at;   /* when to call wait_check() again */
     struct mono healthy_at; /* when the store last worked */
-    struct mono retry_at;   /* the end of the backoff */
-    uint64_t read_token;    /* of the lease under which the job's record was read */
+    struct mono retry_at;   /* end of the backoff after a failed attempt */
+    uint64_t read_token;    /* the lease under which the job's record was read */
     bool contended;         /* this invocation has had to wait, or has already run */
     bool outage;            /* an outage has been reported */
     bool record_failed;     /* a failure to read or write the job's record has been reported */
     bool store_reported;
-    enum election_block blocked; /* as last reported */
+    enum election_block blocked; /* the blocking reason at the last check */
 };
 
 /* Results of wait_check() other than an exit status. */
@@ -27,8 +30,11 @@ enum { WAIT_CONTINUE = -1, WAIT_START = -2 };
 void wait_init(struct wait *wait, struct leadership *leadership, struct run_attempt *attempt,
                struct mono now);
 
-/* Reports the reason for any exit status that it returns. May block for a few seconds to access a job's record. */
+/*
+ * Returns WAIT_CONTINUE, WAIT_START, or an exit status after logging its reason. May block for a few seconds
+ * to access a job's record.
+ */
 int wait_check(struct wait *wait, struct mono now);
 
-/* Call it when the command starts. --wait limits only the first start. */
+/* Call this when the command starts. It cancels --wait, which limits only the first start. */
 void wait_started(struct wait *wait);

@@ -72,7 +72,10 @@ void zone_call(const char *name, void (*function)(void *arg), void *arg)
     char directory[PATH_MAX];
     char *replacement[] = {zone, directory, NULL};
     char **original = environ;
-    /* setenv() would move the variables, and rename_process() depends on their address. */
+    /*
+     * Swap the whole environment temporarily. setenv() would move the variables, and rename_process() depends
+     * on their address.
+     */
     if (name != NULL) {
         (void)snprintf(zone, sizeof zone, "TZ=%s", name);
         (void)snprintf(directory, sizeof directory, "TZDIR=%s", zone_directory());
