@@ -1,6 +1,6 @@
 /*
- * Builds one page of OP_LIST_CHECKPOINTS from rows that arrive in any order. Memory use depends on the page size, not on the number
- * of rows. Pure logic.
+ * Builds one page of OP_LIST_CHECKPOINTS from rows that arrive in any order. Memory use depends on the page
+ * size, not on the number of rows. The caller owns the struct and uses it on one thread.
  */
 #pragma once
 
@@ -9,9 +9,9 @@
 struct checkpoint_page {
     struct election_request *request;
     struct election_leader after;
-    struct election_leader *rows; /* room for two pages */
+    struct election_leader *rows; /* Has capacity for two pages, and is cut back to one when it fills. */
     size_t n;
-    bool truncated; /* rows were discarded; the first page_size rows are sorted */
+    bool truncated; /* Rows were discarded. The first page_size rows are then sorted. */
 };
 
 void checkpoint_page_init(struct checkpoint_page *page, struct election_request *request);
@@ -22,5 +22,5 @@ void checkpoint_page_add(struct checkpoint_page *page, const struct election_lea
 /* Sets request->list, with copies in the request's arena, and releases the page. */
 void checkpoint_page_finish(struct checkpoint_page *page);
 
-/* The value of `after` that continues behind this row. */
+/* Returns the value of request->after that selects the rows following `row`. */
 struct str checkpoint_page_cursor(const struct election_leader *row, struct arena *arena);

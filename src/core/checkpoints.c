@@ -5,7 +5,10 @@
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
 
-/* More than a write adds, so the table shrinks, and few enough not to delay the write. */
+/*
+ * The most checkpoints that one call deletes. Each write adds at most one, so the table shrinks without
+ * delaying any write for long.
+ */
 #define EXPIRE_MAX 8
 
 struct checkpoint_entry {

@@ -1,6 +1,9 @@
 /*
- * An in-memory table of checkpoints (request.h). It is separate from the elections, because those are forgotten soon after they
- * become vacant. Pure logic, single-threaded.
+ * An in-memory table of checkpoints, the short texts that leaders store for their successors. It is separate
+ * from the table of elections, because a checkpoint must last long after its vacant election has been
+ * evicted.
+ *
+ * The caller owns the struct, and the table owns copies of all strings. It is not thread-safe.
  */
 #pragma once
 
@@ -20,17 +23,23 @@ struct checkpoints {
 void checkpoints_init(struct checkpoints *table, uint64_t seed);
 void checkpoints_fini(struct checkpoints *table);
 
-/* Stores a copy, regardless of CHECKPOINTS_MAX. */
+/* Stores a copy of `text`, even if the table already has CHECKPOINTS_MAX entries. */
 void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
                      struct wall now);
 
-/* Drops a few checkpoints older than CHECKPOINT_KEPT_MS, and reports each to `dropped`, which may be NULL. */
+/*
+ * Deletes a few checkpoints that are older than CHECKPOINT_KEPT_MS. The optional callback `dropped` is called
+ * for each.
+ */
 void checkpoints_expire(struct checkpoints *table, struct wall now,
                         void (*dropped)(void *arg, struct str kind, struct str election), void *arg);
 
-/* OP_SET_CHECKPOINT, after the caller has checked the leader, and OP_GET_CHECKPOINT. Both return the request's `err`. */
+/*
+ * Executes OP_SET_CHECKPOINT and returns its result. The caller must have checked that the candidate leads.
+ */
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now);
+/* Executes OP_GET_CHECKPOINT and returns its result. */
 enum err checkpoints_get(const struct checkpoints *table, struct election_request *request);
 
-/* OP_LIST_CHECKPOINTS, without the leaders. */
+/* Executes OP_LIST_CHECKPOINTS, but leaves the `leader` of each row empty. */
 void checkpoints_list(const struct checkpoints *table, struct election_request *request);

@@ -1,4 +1,3 @@
-/* The words of events: see event.h. */
 #include "core/event.h"
 
 #include <assert.h>

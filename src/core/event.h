@@ -1,4 +1,7 @@
-/* What happens to elections: every change of leader is an event (DESIGN.md, "Events"). */
+/*
+ * Events. A store emits one for every change of leader (DESIGN.md, "Events, candidates and options"). An
+ * event borrows its strings, so they are valid only during the callback that receives it.
+ */
 #pragma once
 
 #include <stdint.h>
@@ -6,7 +9,7 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-/* EVENT(name, word): the words are the API's and the metric label `reason`. */
+/* Each action and its public name, which appears in the API and in the metric label `reason`. */
 #define ELECTION_ACTIONS(EVENT)       \
     EVENT(ELECTED, "elected")         \
     EVENT(RESIGNED, "resigned")       \
@@ -21,7 +24,7 @@ enum election_action {
         ACTION_COUNT
 };
 
-/* As events and metrics show it: "handed_over". */
+/* Returns the public name of an action, such as "handed_over". */
 const char *election_action_name(enum election_action action);
 
 #define ELECTION_EVENTS_KEPT 100
@@ -31,9 +34,9 @@ struct election_event {
     enum election_action action;
     struct str kind;
     struct str election;
-    struct str
-        leader; /* elected, handed_over: the new one; resigned, expired, stepped_down: the one that was */
-    struct str previous; /* handed_over: the old one; elected: the last one known, empty if none */
-    uint64_t token;      /* of `leader`'s tenure */
-    struct str metadata; /* elected, handed_over: the new leader's; not kept in an election's history */
+    struct str leader; /* The leader whose lease began (elected, handed_over) or ended (all other actions). */
+    struct str previous; /* For elected and handed_over, the previous leader. Empty if none is known. */
+    uint64_t token;      /* The fencing token of the lease that began or ended. */
+    /* The new leader's metadata, for elected and handed_over. An election's history omits it. */
+    struct str metadata;
 };

@@ -73,7 +73,10 @@ static struct heartbeat_election *add_election(struct heartbeats *heartbeats,
     return election;
 }
 
-/* The silent ones, and the speaker, who says anew what it is. */
+/*
+ * Removes the candidates whose heartbeat has expired. Also removes the sender, because its new heartbeat
+ * replaces the old one.
+ */
 static void drop_stale_candidates(struct heartbeat_election *election, struct str sender, struct mono now)
 {
     for (size_t i = election->n; i > 0; i--) {

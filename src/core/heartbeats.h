@@ -1,8 +1,9 @@
 /*
- * Who stands for elections and lives, as each says of itself from time to time: for stores that keep no candidates of their
- * own (store_heartbeat()). Deciding code; one thread at a time.
+ * An in-memory table of the candidates that have recently sent a heartbeat. store_heartbeat() uses it for
+ * stores that do not keep heartbeats themselves. When a limit is reached, the entry with the oldest heartbeat
+ * is evicted.
  *
- * Bounded: silent ones are forgotten, and where too many speak those that were silent the longest.
+ * The caller owns the struct and must serialize all calls.
  */
 #pragma once
 
@@ -11,19 +12,22 @@
 #include "base/map.h"
 #include "core/request.h"
 
-#define HEARTBEAT_CANDIDATES_MAX 100 /* of an election */
+#define HEARTBEAT_CANDIDATES_MAX 100 /* per election */
 #define HEARTBEAT_ELECTIONS_MAX  10000
-#define HEARTBEAT_KEPT_US        INT64_C(60000000) /* silent for longer: forgotten */
+#define HEARTBEAT_KEPT_US        INT64_C(60000000) /* how long a heartbeat is kept */
 
 struct heartbeats {
     struct map elections;
-    struct list by_age; /* the one that was heard of last is the last */
-    uint64_t seed;      /* of hashes */
+    struct list by_age; /* the elections, ordered by their last heartbeat, oldest first */
+    uint64_t seed;      /* hash seed */
 };
 
 void heartbeats_init(struct heartbeats *heartbeats, uint64_t seed);
 void heartbeats_fini(struct heartbeats *heartbeats);
 
-/* As a server of store_heartbeat(): takes the sign, and tells of all who gave one lately, the candidate among them. */
+/*
+ * Records a heartbeat, and calls heartbeat->seen for each live candidate of its election, including the
+ * sender. Does not call heartbeat->done.
+ */
 void heartbeats_record(struct heartbeats *heartbeats, const struct election_heartbeat *heartbeat,
                        struct mono now);

@@ -1,11 +1,10 @@
-/* The arithmetic of leases: see lease.h. */
 #include "core/lease.h"
 
 #include <assert.h>
 
 #define US_PER_MS       1000
-#define DRIFT_TIMER_US  2000 /* the resolution of timers */
-#define DRIFT_US_PER_MS 10   /* 1 % */
+#define DRIFT_TIMER_US  2000 /* allowance for timer resolution */
+#define DRIFT_US_PER_MS 10   /* allowance for clock rates that differ by 1% */
 
 int64_t lease_drift_us(int64_t term_ms)
 {
@@ -14,8 +13,10 @@ int64_t lease_drift_us(int64_t term_ms)
 
 struct mono lease_valid_until(struct mono start, int64_t term_ms)
 {
-    /* L2: the holder stops before the tenure ends, on a clock that is 1 % slow too: (0.99 term - 2 ms) / 0.99
-     * is less than the term. */
+    /*
+     * The leader stops before the store expires its lease, even if the leader's clock runs 1% slow, because
+     * (0.99 * term - 2 ms) / 0.99 is less than the term (L2).
+     */
     struct mono until = mono_add_us(start, term_ms * US_PER_MS - lease_drift_us(term_ms));
     assert(mono_before(until, mono_add_ms(start, term_ms)));
     return until;
@@ -34,5 +35,5 @@ int64_t lease_left_ms(struct mono valid_until, struct mono now)
 struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono current)
 {
     assert(term_ms > 0);
-    return mono_max(mono_add_ms(now, term_ms), current); /* L3 */
+    return mono_max(mono_add_ms(now, term_ms), current);
 }

@@ -1,24 +1,30 @@
-/*
- * The arithmetic of leases: what a term is worth. Deciding code.
- */
+/* Computes lease deadlines. These are pure functions, so any thread can call them. */
 #pragma once
 
 #include <stdint.h>
 
 #include "base/clock.h"
 
-/* Clocks run within 1 % of each other's speed; 2 ms covers the resolution of timers (L2). */
+/*
+ * Returns the safety margin that a leader subtracts from its term: 1% for clocks that run at different rates,
+ * plus 2 ms for timer resolution (L2).
+ */
 int64_t lease_drift_us(int64_t term_ms);
 
-/* When the holder must stop believing: start + term - drift. */
+/*
+ * Returns the lease deadline, at which the leader must stop acting: start + term - margin. `start` is when it
+ * sent the request.
+ */
 struct mono lease_valid_until(struct mono start, int64_t term_ms);
 
-/* The same of what others may rely on ending at `end`. */
+/* Like lease_valid_until(), for a lease that the store holds from `start` until `end`. */
 struct mono lease_valid_before(struct mono start, struct mono end);
 
-/* What is left of a validity in whole milliseconds, rounded down; never negative. */
+/* Returns the time until the lease deadline in milliseconds, rounded down, or 0 if it has passed. */
 int64_t lease_left_ms(struct mono valid_until, struct mono now);
 
-/* An operation never shortens what was promised: the later of now + term and the present expiry (invariant
- * L3). */
+/*
+ * Returns the new expiry of a lease: now + term, or the current expiry if that is later. A renewal never
+ * shortens a lease, because the leader may rely on the earlier deadline (L3).
+ */
 struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono current);

@@ -1,4 +1,3 @@
-/* What clients may send: see names.h. The rules are invariant N1. */
 #include "core/names.h"
 
 #include <inttypes.h>
@@ -39,7 +38,7 @@ static enum err check_bounds(const char *field, int64_t v, int64_t min, int64_t 
                              struct error *error)
 {
     if (v < min || v > max) {
-        const char *missing = v == 0 ? " or missing" : ""; /* protobuf does not tell the two apart */
+        const char *missing = v == 0 ? " or missing" : ""; /* protobuf decodes a missing number as 0 */
         return error_set(error, EA_INVALID,
                          "%s: must be between %" PRId64 " and %" PRId64 "%s, got %" PRId64 "%s", field, min,
                          max, unit, v, missing);

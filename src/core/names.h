@@ -1,6 +1,7 @@
 /*
- * What clients may send (N1): each check names the field and the rule in its
- * message. Deciding code; no allocation.
+ * Validates the names and numbers that clients send, before they reach a store (N1). A failed check returns
+ * EA_INVALID, with a message that states the field and its rule. The functions allocate nothing, and any
+ * thread can call them.
  */
 #pragma once
 
@@ -16,18 +17,22 @@
 #define PRIORITY_DEFAULT   1
 #define KIND_DEFAULT       "default"
 
-/* Kind: 1 to 63 characters of A-Z a-z 0-9 . _ -. An empty kind must have been replaced by KIND_DEFAULT
- * before. EA_INVALID. */
+/*
+ * Checks that a kind has 1 to 63 characters from A-Z a-z 0-9 . _ -. The caller must replace an empty kind
+ * with KIND_DEFAULT first.
+ */
 enum err name_check_kind(struct str kind, struct error *error) EA_MUST_CHECK;
 
-/* Election or candidate (`field` is what the message calls it): 1 to 253 bytes of UTF-8 without control
- * characters. EA_INVALID. */
+/*
+ * Checks that an election or candidate name is 1 to 253 bytes of UTF-8 without control characters. `field`
+ * names it in the error message.
+ */
 enum err name_check(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
 
-/* min <= v <= max, else EA_INVALID with a message that names the field, the value and the bounds. */
+/* Checks that min <= v <= max. The error message states the field, the value and the bounds. */
 enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
                      struct error *error) EA_MUST_CHECK;
 
-/* The same for a duration; the message includes the unit. */
+/* Like range_check(), for a duration. The error message includes the unit. */
 enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max,
                         struct error *error) EA_MUST_CHECK;

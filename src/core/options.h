@@ -1,6 +1,7 @@
 /*
- * The strategy `priority`: when a leader makes place for a candidate that is preferred to it. A lower number is
- * preferred; equal ones never move anything. Deciding code.
+ * Election options, and the rule for when a preferred candidate preempts the leader. A lower priority number
+ * is preferred, and equal priorities cause no preemption. These are pure functions, so any thread can call
+ * them.
  */
 #pragma once
 
@@ -10,11 +11,12 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-/* The options of an election: what keeps its leadership from flapping, and the work of a lost leader from meeting another's. */
+/* Options that apply to all candidates of an election. An option with the value 0 is disabled. */
 struct election_options {
-    int32_t fail_back_delay_ms; /* the preferred candidate has been alive for so long, without a break */
-    int32_t min_tenure_ms;      /* the leader has led for so long */
-    int32_t lock_delay_ms;      /* after an expiry nobody else is elected for so long */
+    /* A preferred candidate must wait continuously for this long before it preempts the leader. */
+    int32_t fail_back_delay_ms;
+    int32_t min_tenure_ms; /* A leader is not preempted until it has led for this long. */
+    int32_t lock_delay_ms; /* After a lease expires, no other candidate is elected for this long. */
 };
 
 static inline bool election_options_are_set(const struct election_options *options)
@@ -22,22 +24,31 @@ static inline bool election_options_are_set(const struct election_options *optio
     return options->fail_back_delay_ms > 0 || options->min_tenure_ms > 0 || options->lock_delay_ms > 0;
 }
 
-#define ELECTION_OPTION_MS_MAX 3600000 /* of each */
+#define ELECTION_OPTION_MS_MAX 3600000 /* the maximum of each option */
 
-/* As shared stores keep them: "2000 5000 0", in the order of the struct. Returns the length, without the terminator. */
+/*
+ * Formats the options for storage, as three numbers in the order of the struct: "2000 5000 0". Returns the
+ * length without the terminator.
+ */
 #define ELECTION_OPTIONS_TEXT_BYTES 36
 size_t election_options_format(const struct election_options *options, char out[ELECTION_OPTIONS_TEXT_BYTES]);
 
-/* False, and *out untouched, if that is not what stands there, or none of them is set. */
+/*
+ * Parses the output of election_options_format(). Returns false, and leaves *out unchanged, if the text is
+ * malformed or all options are 0.
+ */
 bool election_options_parse(struct str text, struct election_options *out)
     __attribute__((warn_unused_result));
 
-/* Who leads or stands, and since when. */
+/* A candidate's priority, and the time since which it has been leading or waiting. */
 struct seniority {
     int32_t priority;
     struct mono since;
 };
 
-/* When `leader` is to be asked to make place for `challenger`, if both are still there then; MONO_NEVER: it is not. */
+/*
+ * Returns the earliest time at which `challenger` may preempt `leader`, or MONO_NEVER if its priority is not
+ * better.
+ */
 struct mono preemption_time(const struct election_options *options, const struct seniority *leader,
                             const struct seniority *challenger);

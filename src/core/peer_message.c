@@ -20,7 +20,11 @@ void peer_message_format(const struct peer_message *message, struct buf *out)
                type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
                STR_ARG(message->candidate), message->priority, message->named, message->alive_ms,
                message->drain_ms);
-    if (message->version.by != 0) { /* who does not know of it takes nothing */
+    /*
+     * An older agent rejects a message with these two extra fields, so it never takes over a lease without
+     * checking the version.
+     */
+    if (message->version.by != 0) {
         buf_format(out, "\t%" PRIu64 "\t%" PRIu64, message->version.at, message->version.by);
     }
 }
@@ -46,7 +50,7 @@ static bool parse_type(struct str text, enum peer_message_type *out)
     return false;
 }
 
-/* What is left of the text: nothing, or both numbers. */
+/* Parses the optional version at the end of a message. `text` must be exhausted or hold both numbers. */
 static bool parse_version(struct str text, struct lease_version *out)
 {
     struct str at;

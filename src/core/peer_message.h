@@ -1,6 +1,9 @@
 /*
- * What agents that share a store tell each other about a tenure, since its leader's stream may be at any of them. Nothing is
- * decided by it: it may be lost, come late, or twice. Deciding code.
+ * The messages that processes on a shared store exchange for preemption and handover. They are needed because
+ * the leader and its successor may be connected to different agents. A message can be lost, delayed or
+ * duplicated, so safety never depends on one.
+ *
+ * The functions are pure, and a parsed message points into the caller's text.
  */
 #pragma once
 
@@ -12,33 +15,52 @@
 #include "core/request.h"
 
 enum peer_message_type {
-    PEER_STEP_DOWN, /* `candidate` stands, or is named by a handover: the leader is to make place if it should. Who has just handed
-                * that tenure to the candidate leaves it to it. */
-    PEER_LEADER_PRIORITY, /* the leader has this priority: who should lead instead says so */
-    PEER_TAKE_OVER,       /* the leader has stopped: where `candidate` stands, it takes the tenure */
-    PEER_TRANSFER,        /* it stands nowhere: whoever hands over takes it for the candidate */
-    PEER_STREAM_MOVED, /* the leader goes on with another stream, whose number is `priority`: an older one is over */
-    PEER_HANDOVER_DONE, /* the handover to `candidate` has come to its end */
-    PEER_WAITING,       /* `candidate` waits with this priority, but does not ask the leader to step down */
-    PEER_WITHDRAWN,     /* `candidate` no longer waits */
+    /*
+     * Asks the leader to step down for `candidate`, which is preferred or is the target of a handover. An
+     * agent that has just handed this lease to the candidate replies with PEER_TAKE_OVER.
+     */
+    PEER_STEP_DOWN,
+    /* Announces the leader's priority. A candidate with a better one replies with PEER_STEP_DOWN. */
+    PEER_LEADER_PRIORITY,
+    /* The leader has stopped. The agent at which `candidate` waits should take over the lease for it. */
+    PEER_TAKE_OVER,
+    /*
+     * The leader has stopped, but `candidate` is not waiting at any agent. The process that requested the
+     * handover should transfer the lease itself.
+     */
+    PEER_TRANSFER,
+    /*
+     * The leader has reconnected on a new Hold stream, whose number is in `priority`. Its older stream should
+     * end.
+     */
+    PEER_STREAM_MOVED,
+    PEER_HANDOVER_DONE, /* The handover to `candidate` has finished, successfully or not. */
+    PEER_WAITING,   /* `candidate` is waiting with this priority, but does not ask the leader to step down. */
+    PEER_WITHDRAWN, /* `candidate` is no longer waiting. */
 };
 
 struct peer_message {
     enum peer_message_type what;
     struct str kind;
     struct str election;
-    uint64_t token;       /* of the leader's tenure */
-    struct str candidate; /* empty for PEER_LEADER_PRIORITY */
-    int32_t priority;     /* PEER_STREAM_MOVED: of the stream, any */
-    bool named;           /* PEER_STEP_DOWN: by a handover, which has no priority */
-    int32_t alive_ms;     /* the same: it has stood for so long */
-    int32_t drain_ms;     /* the same: how long the leader may take to stop */
-    struct lease_version
-        version; /* PEER_TAKE_OVER, PEER_TRANSFER: only if nothing was promised since; none: whatever was */
+    uint64_t token;       /* The fencing token of the current lease. */
+    struct str candidate; /* Empty for PEER_LEADER_PRIORITY. */
+    int32_t priority;     /* For PEER_STREAM_MOVED, this carries the stream's number instead of a priority. */
+    bool named;           /* The candidate is the target of a handover, so priorities do not apply. */
+    int32_t alive_ms;     /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
+    int32_t drain_ms;     /* For PEER_STEP_DOWN, how long the leader may take to stop. */
+    /*
+     * For PEER_TAKE_OVER and PEER_TRANSFER: the handover must fail if the lease was renewed after this
+     * version. Zero means no condition.
+     */
+    struct lease_version version;
 };
 
-/* One line of text that no notice of a change looks like. */
+/*
+ * Appends the message as one line of text. Its prefix distinguishes it from the events that share the same
+ * channel.
+ */
 void peer_message_format(const struct peer_message *message, struct buf *out);
 
-/* Slices of `text`. False: that is none. */
+/* Returns false if `text` is not a valid peer message. The strings in *out point into `text`. */
 bool peer_message_parse(struct str text, struct peer_message *out) EA_MUST_CHECK;

@@ -1,4 +1,3 @@
-/* What all operations have in common: see request.h. */
 #include "core/request.h"
 
 #include <assert.h>

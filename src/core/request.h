@@ -1,7 +1,12 @@
 /*
- * A request to the elections, and its answer: the one struct that travels from a service through the store to
- * the rules (store/embedded/table/lease_table.h) and back. The caller's memory from submission until its `done` is called, exactly
- * once. Slices in the answer belong to who decided and are valid only during `done`.
+ * A request to a store, and its result. One struct election_request describes every operation. The caller
+ * fills in the input fields and passes it to store_submit() (store/store.h). The store fills in the result
+ * fields and calls `done` exactly once, on the thread that submitted the request.
+ *
+ * The caller owns the request and its input strings, and must keep them valid until `done` is called. Strings
+ * in the result may belong to the store, so they are valid only during `done`.
+ *
+ * DESIGN.md specifies each operation, and the invariants that comments cite by number, such as (E5).
  */
 #pragma once
 
@@ -20,44 +25,55 @@ enum election_op {
     OP_RENEW,
     OP_RESIGN,
     OP_HANDOVER,
-    OP_GET,   /* who leads: leader, token, expires */
-    OP_INFO,  /* everything known about one election */
-    OP_LIST,  /* the led elections of one kind, in byte order of their names */
-    OP_KINDS, /* like OP_LIST, with a kind in each row's `election`; may include kinds that have no leader */
+    OP_GET,  /* returns the current lease */
+    OP_INFO, /* returns the lease, options, recent candidates and recent events */
+    OP_LIST, /* lists the elections of one kind that have a leader, in byte order of their names */
+    /*
+     * Lists kinds, with paging as in OP_LIST. Each row has a kind in its `election` field. Kinds without any
+     * leader may be included.
+     */
+    OP_KINDS,
     OP_SET_OPTIONS, /* replaces the election's options with `options`, whether or not it has a leader */
-    OP_SET_CHECKPOINT, /* stores `checkpoint` durably; fails like OP_RENEW unless `candidate` (and `token`) leads */
+    /* Stores `checkpoint` durably. Fails like OP_RENEW unless `candidate` holds the lease. */
+    OP_SET_CHECKPOINT,
     OP_GET_CHECKPOINT, /* returns the last checkpoint in info.checkpoint, or EA_NOT_FOUND */
-    /* Like OP_LIST, for the elections of all kinds that have a checkpoint. Sorted by kind and name; `after` is "KIND/ELECTION". */
+    /*
+     * Lists the elections of all kinds that have a checkpoint, sorted by kind and name. Paging is as in
+     * OP_LIST, but `after` is "KIND/ELECTION".
+     */
     OP_LIST_CHECKPOINTS,
     OP_COUNT
 };
 
-const char *election_op_name(enum election_op op); /* "campaign" */
+/* Returns the operation's name for logs and metrics, such as "campaign". */
+const char *election_op_name(enum election_op op);
 
 static inline bool election_op_is_paged(enum election_op op)
 {
     return op == OP_LIST || op == OP_KINDS || op == OP_LIST_CHECKPOINTS;
 }
 
-/* Why no leader can be elected at the moment. */
+/* The reason why no leader can be elected at the moment. */
 enum election_block {
     BLOCK_NONE,
-    BLOCK_HOLD_OFF,   /* the store may have lost leases, and waits until they have expired */
-    BLOCK_LOCK_DELAY, /* E10 */
-    BLOCK_STANDBY,    /* reported by an agent, never by a store */
+    BLOCK_HOLD_OFF,   /* The store may have lost leases, and waits until they would have expired. */
+    BLOCK_LOCK_DELAY, /* A lease has expired, and the election's lock_delay is still running (E10). */
+    BLOCK_STANDBY,    /* The agent is in standby. Only an agent reports this, never a store. */
     BLOCK_COUNT
 };
 
-const char *election_block_name(enum election_block block); /* "hold_off"; empty for BLOCK_NONE */
-enum election_block election_block_parse(struct str name);  /* BLOCK_NONE if it is not a name */
+/* Returns the public name, such as "hold_off", or "" for BLOCK_NONE. */
+const char *election_block_name(enum election_block block);
+enum election_block election_block_parse(struct str name); /* Returns BLOCK_NONE if the name is unknown. */
 
 /* A checkpoint is a short text that a leader leaves for its successors. It outlives the lease. */
 #define CHECKPOINT_BYTES_MAX 1024
-#define CHECKPOINT_KEPT_MS   (INT64_C(35) * 24 * 3600 * 1000) /* at least this long after it was written */
+/* A checkpoint is kept for at least this long after it was written. */
+#define CHECKPOINT_KEPT_MS (INT64_C(35) * 24 * 3600 * 1000)
 
 /*
- * A tenure as one answer promised it: its grant has one, and each campaign and extension of its leader since another. Said by the
- * answers to those, and to handovers; only the store that made it can read it. All 0: none.
+ * Identifies one grant or renewal of a lease. Every successful campaign, renewal and handover returns a new
+ * version. Only the store that issued a version can interpret its members. `by` is 0 if there is no version.
  */
 struct lease_version {
     uint64_t at;
@@ -69,18 +85,19 @@ static inline bool lease_version_is(struct lease_version a, struct lease_version
     return a.at == b.at && a.by == b.by;
 }
 
-/* A running tenure, as the store sees it. */
+/* An active lease, as the store reports it. */
 struct election_lease {
     struct str leader;
     uint64_t token;
     struct lease_version version;
-    struct lease_version replaced; /* extend: the version that this renewal overwrote */
-    struct mono expires;           /* by our clock; 0: the store does not know */
-    int32_t term_ms;               /* of the last campaign or extension */
+    struct lease_version replaced; /* After a renewal, the version that the renewal replaced. */
+    /* When the lease expires on this process's clock, or 0 if the store does not know. */
+    struct mono expires;
+    int32_t term_ms; /* The term of the last campaign or renewal. */
     struct wall elected_at;
     struct wall renewed_at;
-    struct election_options options; /* of the election */
-    struct str metadata;             /* the leader's; returned by get, info and a lost campaign */
+    struct election_options options; /* The options in force for the election. */
+    struct str metadata; /* The leader's metadata. Returned by OP_GET, OP_INFO and a lost campaign. */
 };
 
 struct election_candidate {
@@ -90,107 +107,140 @@ struct election_candidate {
     bool leading;
 };
 
-/* OP_INFO's answer; arrays in the request's arena. */
+/* The result of OP_INFO. The arrays are in the request's arena. */
 struct election_info {
     struct election_candidate *candidates; /* most recently seen first */
     size_t n_candidates;
     struct election_event *events; /* oldest first, at most ELECTION_EVENTS_KEPT */
     size_t n_events;
     struct election_options options;
-    struct str checkpoint; /* OP_GET_CHECKPOINT only */
+    struct str checkpoint; /* set only by OP_GET_CHECKPOINT */
 };
 
-/* A sign of life: see store_heartbeat() in store/store.h. */
+/* A candidate's heartbeat, and the callbacks that receive the live candidates. See store_heartbeat(). */
 struct election_heartbeat {
     struct str kind;
     struct str election;
     struct str candidate;
     int32_t priority;
-    bool stands;     /* false: it is no candidate for now, and only asks */
-    int64_t live_us; /* who was silent for longer is not told of */
-    /* `age_us`: since its last sign of life, by the clock of the server that tells. */
+    bool stands;     /* If false, the sender is not recorded as a candidate and only reads the list. */
+    int64_t live_us; /* Candidates whose last heartbeat is older than this are omitted. */
+    /*
+     * Called for each live candidate. `age_us` is the age of its last heartbeat, measured by the server that
+     * reports it.
+     */
     void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us);
-    void (*done)(void *user); /* all have told, or will not; also inside the call. NULL: not wanted */
+    /*
+     * Optional. Called when every server has responded or failed, possibly before store_heartbeat() returns.
+     */
+    void (*done)(void *user);
     void *user;
 };
 
+/* One row of a list. */
 struct election_leader {
     struct str election;
     struct str leader;
     uint64_t token;
     struct str metadata;
-    /* OP_LIST_CHECKPOINTS only. It does not set `token` and `metadata`. `leader` is empty if the election is vacant. */
+    /*
+     * Only OP_LIST_CHECKPOINTS sets the next two fields. It does not set `token` and `metadata`, and leaves
+     * `leader` empty if the election is vacant.
+     */
     struct str kind;
     struct str checkpoint;
 };
 
-/* OP_LIST's answer; everything in the request's arena. */
+/* One page of a list. The rows and their strings are in the request's arena. */
 struct election_list {
     struct election_leader *leaders;
     size_t n;
-    bool more; /* there are names behind the last one */
+    bool more; /* more rows follow this page */
 };
 
 struct election_request {
-    /* --- the question: set by the caller, unchanged until done --- */
+    /* --- Input. The caller sets these fields and must not change them until `done`. --- */
     enum election_op op;
     struct str kind;
-    struct str election;  /* not for OP_LIST */
-    struct str candidate; /* campaign: who stands; extend, resign: the leader; handover: the new one */
-    struct str from;      /* handover: must be the present holder; empty: no condition (an override) */
-    uint64_t token;       /* extend, resign, handover: only this tenure of the present holder; 0: any */
-    /* resign, handover: only if nothing was promised to the leader since; none: whatever was. What a candidate was not told of
-     * is given back so, and what one leaves that cannot say whether it has stopped: it may have asked elsewhere meanwhile, and
-     * been told there that it leads. */
+    struct str election; /* Unused by the list operations. */
+    /* The candidate that campaigns, renews or resigns. In a handover, the new leader. */
+    struct str candidate;
+    struct str from; /* A handover fails unless this candidate holds the lease. Empty means no condition. */
+    /*
+     * A renewal, resignation or handover fails unless the lease has this fencing token. 0 means no condition.
+     */
+    uint64_t token;
+    /*
+     * A resignation or handover fails if the lease was renewed after this version (E5). Zero means no
+     * condition. An agent sets it when it releases a lease without its client's consent, for example a grant
+     * that it could not deliver. The client may have renewed that lease through another agent in the
+     * meantime.
+     */
     struct lease_version version;
-    uint64_t past; /* campaign: the highest token the candidate has given up; never led again */
+    /*
+     * The highest fencing token that the candidate has resigned or handed over. A campaign never resumes a
+     * lease with this token or a lower one (T4).
+     */
+    uint64_t past;
     int32_t term_ms;
-    int32_t priority;                /* campaign */
-    bool named;                      /* campaign: by a handover, which no lock_delay holds back (E10) */
-    struct election_options options; /* campaign: the election's from now on, if it has none; all 0: none */
-    /* campaign, extend, handover: stored with the lease that `candidate` wins or renews. Empty: a renewal keeps what is stored. */
+    int32_t priority; /* Used by a campaign. A lower number is preferred. */
+    bool named;       /* The campaign is for the target of a handover, so lock_delay does not apply (E10). */
+    /* A campaign sets these options if the election has none yet. OP_SET_OPTIONS always sets them. */
+    struct election_options options;
+    /*
+     * Stored with the lease that `candidate` wins, renews or receives by handover. If it is empty, a renewal
+     * keeps the stored metadata.
+     */
     struct str metadata;
-    struct str checkpoint; /* OP_SET_CHECKPOINT: 1 to CHECKPOINT_BYTES_MAX bytes */
-    struct str after;      /* OP_LIST: names greater than this one */
-    uint32_t page_size;    /* OP_LIST: at most so many; > 0 */
-    struct mono start;     /* when the request arrived: validity counts from here */
-    struct mono deadline;  /* the answer comes by then, EA_UNAVAILABLE if need be */
-    struct arena *arena;   /* for answers with arrays, and for `reason` */
+    struct str checkpoint; /* For OP_SET_CHECKPOINT, 1 to CHECKPOINT_BYTES_MAX bytes. */
+    struct str after;      /* A list returns only names that sort after this one. */
+    uint32_t page_size;    /* The maximum number of rows in a list. Must be positive. */
+    struct mono start;     /* When the request arrived. The lease deadline counts from this time. */
+    /* The store completes the request by this time, with EA_UNAVAILABLE if necessary. */
+    struct mono deadline;
+    struct arena *arena; /* Holds the arrays and copied strings of the result. */
     void (*done)(struct election_request *request);
     void *user;
 
     /*
-     * --- the answer ---
+     * --- Result. The store sets these fields before it calls `done`. ---
      *
-     * EA_OK           campaign: see `elected`; `lease` is who leads, in both cases; with no leader, and not elected:
-     *                 nobody may be until tenure.expires (lock_delay). extend, handover, get,
-     *                 info: tenure. info: tenure.leader is empty if nobody leads and something is remembered.
-     * EA_HELD         extend: by another, in `lease`; or, with a token, another tenure of the same name.
-     *                 handover: a condition (`from`, `token`, `version`) does not hold.
-     * EA_NOT_FOUND    extend, get: nobody holds it; resign: not the holder, another tenure, or another version of it;
-     *                 info: nothing is known.
-     * EA_UNAVAILABLE  the store could not decide; nothing is known about the outcome. `reason` in words.
-     * EA_FULL         the store is at its limit.
+     * `err` is one of:
+     *
+     *   EA_OK           The operation succeeded, and `lease` is the current lease, if there is one. A lost
+     *                   campaign also returns EA_OK, with `elected` false. If it lost to a lock delay,
+     *                   lease.leader is empty and lease.expires is the end of the delay.
+     *   EA_HELD         A renewal found another leader or another token, or the `from`, `token` or `version`
+     *                   of a handover did not match. `lease` is the current lease, if there is one.
+     *   EA_NOT_FOUND    A renewal or OP_GET found no leader, a resignation did not match the current lease,
+     *                   or OP_INFO found no trace of the election.
+     *   EA_UNAVAILABLE  The store is unavailable, and the request may or may not have taken effect.
+     *   EA_FULL         The store has reached a size limit.
+     *
+     * `reason` explains the last two.
      */
     enum err err;
     struct str reason;
     bool elected;
-    bool renewed; /* with `elected`: the tenure ran before, and goes on */
-    /* Set by a campaign, by OP_INFO, and by any request that a hold-off fails with EA_UNAVAILABLE, whatever `err` is. */
+    bool renewed; /* The campaign was won by renewing a lease that the candidate already held. */
+    /*
+     * Why no leader can be elected. A campaign and OP_INFO set it, whatever `err` is. Any other request sets
+     * it when it fails because of a hold-off.
+     */
     enum election_block blocked;
-    struct mono blocked_until; /* 0: no end is known */
+    struct mono blocked_until; /* 0 if the end of the block is unknown. */
     struct election_lease lease;
     struct election_info info;
     struct election_list list;
 
-    /* --- the store's, from submit to done --- */
+    /* --- Bookkeeping. The store uses these fields between submission and `done`. --- */
     struct election_request *next;
-    struct mono decided; /* when the outcome was decided */
+    struct mono decided; /* When the store decided the outcome. */
     unsigned worker;
     uint64_t scratch[6];
 };
 
-/* The answer is `err` and `reason` (empty: no words), and nothing else yet. */
+/* Sets `err` and `reason`, which may be empty, and clears the rest of the result. */
 void election_request_clear(struct election_request *request, enum err err, struct str reason);
 
 static inline void election_request_block(struct election_request *request, enum election_block block,
@@ -200,6 +250,9 @@ static inline void election_request_block(struct election_request *request, enum
     request->blocked_until = until;
 }
 
-/* N1, L4: what reaches a store has been checked by the service; only a bug ends here. Any thread. */
+/*
+ * Asserts that the request's names and term are valid (N1, L4). Stores call this on entry. Client input has
+ * been validated earlier, so a failure here is a bug in the caller.
+ */
 void election_request_assert_checked(const struct election_request *request, unsigned n_workers,
                                      int64_t max_term_ms);

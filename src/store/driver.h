@@ -1,9 +1,15 @@
-/* The interface that a store implements. Each hook backs the store_*() function of the same name in store.h. */
+/*
+ * The interface that a store implements. Each hook backs the store_*() function of the same name, and store.h
+ * states which thread calls it. The driver allocates its struct in open() and frees it in close().
+ */
 #pragma once
 
 #include "store/store.h"
 
-/* Selects the safety rules of Hold and handover. There is no default: a driver that declares neither fails an assertion. */
+/*
+ * Whether other processes can grant and renew the same leases. Hold and handover need stricter safety rules
+ * if they can. There is deliberately no default: store_init() asserts that the driver has chosen.
+ */
 enum store_sharing { STORE_EXCLUSIVE = 1, STORE_SHARED };
 
 /* Communication between the processes on a shared store. */
@@ -11,48 +17,57 @@ struct store_peer_ops {
     /* Required for a shared store that the agent uses. */
     void (*publish)(struct store *store, unsigned worker, struct str kind, struct str election,
                     struct str text);
-    /* NULL: messages and events are always delivered. */
+    /* Optional. Without it, the driver must always deliver messages and events. */
     void (*subscribe)(struct store *store, unsigned mask);
-    /* NULL: each process keeps the heartbeats that it receives. */
+    /* Optional. Without it, each process keeps the heartbeats that it receives in memory. */
     void (*heartbeat)(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
-    /* NULL: other processes do not list the candidate. */
+    /* Optional. Without it, a waiting candidate is not listed by other processes. */
     void (*note_candidate)(struct store *store, unsigned worker, const struct election_request *campaign);
 };
 
 struct store_ops {
     const char *name;
     enum store_sharing sharing;
-    /* count() covers only part of the elections, so submit() handles OP_KINDS. Otherwise store.c derives it from count(). */
+    /*
+     * Set if count() sees only some of the elections. The driver's submit() must then handle OP_KINDS.
+     * Otherwise store.c computes OP_KINDS from count().
+     */
     bool partial_count;
 
-    /* Required. */
+    /* --- Required hooks --- */
 
-    /* On the main thread, before the loops run. Requests may fail with EA_UNAVAILABLE until the store is up. */
+    /*
+     * Called on the main thread, before the loops run. Requests may fail with EA_UNAVAILABLE until the store
+     * is up.
+     */
     enum err (*open)(struct store **out, const struct store_options *options, struct error *error);
     void (*close)(struct store *store);
     void (*submit)(struct store *store, unsigned worker, struct election_request *request);
     void (*status)(struct store *store, struct store_status *out);
-    /* May report a kind several times, in any order, and while holding a lock. */
+    /*
+     * Calls `row` with the number of active leases of each kind. It may report a kind several times, in any
+     * order, and while holding a lock.
+     */
     void (*count)(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections),
                   void *arg);
 
-    /* Optional. */
+    /* --- Optional hooks --- */
 
     void *(*settings)(const struct config *config, struct arena *arena);
-    /* Validates the options for one lane, without connecting or writing. */
+    /* Validates the options without connecting or writing. The options describe a single worker. */
     enum err (*check)(const struct store_options *options, struct error *error);
-    /* NULL: the store has no shards. */
+    /* NULL if the store has no shards. */
     bool (*shard_is_up)(struct store *store, unsigned worker, struct str kind, struct str election);
-    /* NULL: the store is reported as one node. */
+    /* Without this hook, the store is reported as a single node. */
     void (*metrics)(struct store *store, const struct store_metrics *out);
-    /* NULL: the memo completes unchanged and is not stored. */
+    /* Without this hook, the request completes unchanged and nothing is stored. */
     void (*standby_state)(struct store *store, struct standby_state_request *standby_state);
     void (*reload)(struct store *store);
 
     struct store_peer_ops peers;
 };
 
-/* A driver embeds this in its own struct. */
+/* The part that all stores have in common. A driver embeds it in its own struct. */
 struct store {
     const struct store_ops *ops;
     int64_t operation_timeout_ms; /* set by the driver if it has such a setting */
@@ -60,7 +75,7 @@ struct store {
     struct local_heartbeats *local_heartbeats; /* private to store.c */
 };
 
-/* Set up and release the common part. store_open() and store_close() call them. */
+/* These set up and release the common part. store_open() and store_close() call them. */
 void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock);
 void store_fini(struct store *store);
 

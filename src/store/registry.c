@@ -16,7 +16,10 @@ static const struct {
 #undef STORE
 };
 
-/* NULL, and EA_CONFIG with the names there are. */
+/*
+ * Returns the driver with this name. If there is none, returns NULL and sets an error that lists the valid
+ * names.
+ */
 static const struct store_ops *find_driver(const char *driver, struct error *error)
 {
     for (size_t i = 0; i < ARRAY_LENGTH(stores); i++) {

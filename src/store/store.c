@@ -96,7 +96,8 @@ void store_submit(struct store *store, unsigned worker, struct election_request 
     }
     struct store_status status;
     store_status(store, &status);
-    if (store_is_shared(store) && status.state != STORE_UP) { /* the counts may be stale */
+    /* A shared store that is not up may have stale counts. */
+    if (store_is_shared(store) && status.state != STORE_UP) {
         election_request_clear(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(status.reason)));
     } else {
         election_request_clear(request, EA_OK, STR(""));
@@ -208,7 +209,7 @@ bool store_id_parse(struct str text, char out[STORE_ID_BYTES])
     return true;
 }
 
-/* --- elections led, per kind --- */
+/* --- active leases per kind --- */
 
 struct store_kind_count {
     uint64_t elections;

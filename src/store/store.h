@@ -1,18 +1,21 @@
 /*
- * The interface for callers of a store, where elections are kept and decided. Stores implement driver.h.
+ * The interface for callers of a store. A store holds the leases and applies the election rules
+ * (core/DESIGN.md). Each implementation provides the hooks in driver.h.
  *
- * A request is the caller's memory, from store_submit() until its `done` is called, exactly once; it may be
- * called before submit returns. Slices in the result are the store's and valid only during `done`. A request
- * is submitted and answered on the same lane. A lane is one event loop: what a store keeps per loop
- * (connections, batches, the leases a loop owns) it keeps per lane; an election may belong to another lane,
- * which is the store's own affair.
+ * Threads: a worker is a thread that runs one event loop. A function with a `worker` parameter must be called
+ * on that worker's thread. A request completes on the worker that submitted it, even if the store forwards it
+ * to another worker internally.
  *
- * What was promised to a candidate is taken back only by a resignation that names it (request.version): every answer by which a
- * candidate leads is another version of its tenure, and a resignation that names an older one ends nothing, wherever the later one
- * was answered. So an agent can give back what nobody has heard of, however late that arrives.
+ * Memory: the caller owns a request, and must keep it valid from store_submit() until its `done` callback.
+ * The store calls `done` exactly once, possibly before store_submit() returns. Strings in the result are
+ * valid only during `done`.
  *
- * Deciding is the store's, checking of what clients sent is not: names, terms and numbers have been checked
- * (core/names.h) before a request gets here, and stores assert it.
+ * Validation: callers must check names, terms and numbers first (core/names.h). Stores only assert that they
+ * are valid.
+ *
+ * Versions: every response that confirms a leader carries a new version of its lease. A resignation with an
+ * older version has no effect, whichever agent issued the newer one. An agent can therefore safely release a
+ * grant that it could not deliver, however late the resignation arrives.
  */
 #pragma once
 
@@ -32,116 +35,169 @@ struct store_ops;
 
 enum store_state { STORE_STARTING, STORE_UP, STORE_DOWN, STORE_CLOSING };
 
-#define STORE_REASON_BYTES 1000 /* a reason and its cure for each of some nodes */
+#define STORE_REASON_BYTES 1000 /* enough for the cause and the fix of several failed nodes */
 
 #define STORE_ID_BYTES 17
 
 struct store_status {
     enum store_state state;
-    char reason[STORE_REASON_BYTES]; /* printable; when up, empty or a remark for a read_only caller */
-    bool permanent;   /* not up, and retrying cannot help: credentials, permissions or configuration */
-    bool readmitting; /* a connected node rejoins the quorum only if a process keeps running */
-    /* Equal in all processes that share the same elections: 16 hexadecimal digits. Empty until it is known. */
+    /*
+     * Printable text that explains the state. When the store is up, it is empty or a remark for a read_only
+     * caller.
+     */
+    char reason[STORE_REASON_BYTES];
+    /*
+     * The store is not up and retrying cannot help, because the credentials, permissions or configuration are
+     * invalid.
+     */
+    bool permanent;
+    /* A recovering node is connected, and will rejoin the quorum only if some process keeps running. */
+    bool readmitting;
+    /*
+     * The store ID: 16 hexadecimal digits, equal in all processes that share the same elections. Empty until
+     * it is known.
+     */
     char id[STORE_ID_BYTES];
 };
 
 struct store_options {
-    const char *driver;    /* a row of stores.def */
-    struct loop **workers; /* the loops, an array that outlives the store */
+    const char *driver;    /* A name from stores.def. */
+    struct loop **workers; /* The event loop of each worker. The array must outlive the store. */
     unsigned n_workers;
     const struct clock *clock;
-    uint64_t seed;       /* 0: from the kernel */
-    int64_t max_term_ms; /* lease.max_term */
-    bool read_only;      /* the caller only reads, so a store that does not exist yet is not created */
-    /* Every change of leader, in order per election, called on the lane of its owner; of a store that others
-     * share: what was decided here, until STORE_EVENTS is subscribed. `kind` etc. valid during the call. NULL: not wanted.
+    uint64_t seed;       /* If 0, the store chooses a random seed. */
+    int64_t max_term_ms; /* The longest term that a request may specify (the setting lease.max_term). */
+    bool read_only;      /* The caller only reads, so a store that does not exist yet is not created. */
+    /*
+     * Optional. Called for each change of leader, in order for each election, on the worker that owns the
+     * election. A shared store may report only this process's changes until STORE_EVENTS is subscribed. The
+     * event is valid only during the call.
      */
     void (*on_event)(void *user, unsigned worker, const struct election_event *event);
-    /* The events of this election no longer describe its state: some were missed, or a lease that seemed over continues. Observers
-     * must read it again. An empty kind means all elections. Called on lane 0. NULL: not wanted. */
+    /*
+     * Optional. Called on worker 0 when the events of an election no longer describe its state, because some
+     * were missed or a lease that seemed to have ended continues. Observers must then read the election
+     * again. An empty kind means all elections.
+     */
     void (*on_lagged)(void *user, struct str kind, struct str election);
-    /* A message from store_publish(), also this process's own, or any other text on the channel. Called on lane 0 after
-     * store_subscribe(). NULL: not wanted. */
+    /*
+     * Optional. Called on worker 0, after store_subscribe(), for each message that any process publishes,
+     * including this one. Other programs can write to the same channel, so the text must be validated.
+     */
     void (*on_message)(void *user, struct str text);
-    /* The status changed; called on lane 0. NULL: not wanted. */
+    /* Optional. Called on worker 0 when the result of store_status() has changed. */
     void (*on_status)(void *user);
     void *user;
-    /* What is the driver's own: the struct of its options.h. Needed during open only. NULL: it has none. */
+    /*
+     * The driver's options: the struct from its options.h, or NULL if it has none. Needed only while the
+     * store is being opened.
+     */
     const void *own;
-    /* A node answered a command: how long it took. `node` and `operation` live as long as the store. On the
-     * lane's thread. NULL: not wanted. */
+    /*
+     * Optional. Called on the worker's thread with the latency of each command that a store node completes.
+     * `node` and `operation` stay valid as long as the store.
+     */
     void (*on_operation)(void *user, unsigned worker, const char *node, const char *operation, bool success,
                          int64_t duration_us);
 };
 
 /*
- * A short text besides the elections, which all agents of one name share. It stays until another is written. The caller's
- * memory until `done`, which may be called at once; one at a time, on lane 0.
+ * A request to read or write the standby state, a short text that all agents with the same name share. The
+ * text is kept until it is overwritten. The caller owns the request until `done`, which may be called
+ * immediately. Only one request may be pending, and only on worker 0.
  */
 #define STORE_STANDBY_STATE_BYTES 32
 struct standby_state_request {
-    const char *name; /* the agents' (EA_NAME) */
+    const char *name; /* The name of the agents (EA_NAME). */
     bool write;
-    char text[STORE_STANDBY_STATE_BYTES]; /* to write: printable; as it is kept now: empty if nothing is */
-    int64_t again_ms;                     /* others may write it: when to look again; 0: nobody does */
-    enum err err;                         /* EA_OK, EA_UNAVAILABLE: whether it was written is not known */
+    /*
+     * The printable text to write. On completion, the stored text, which is empty if none was ever written.
+     */
+    char text[STORE_STANDBY_STATE_BYTES];
+    /*
+     * Set by the store: how soon to read again, because other agents can change the text. 0 if they cannot.
+     */
+    int64_t again_ms;
+    /* EA_OK or EA_UNAVAILABLE. After EA_UNAVAILABLE, a write may or may not have taken effect. */
+    enum err err;
     char reason[STORE_REASON_BYTES];
     void (*done)(struct standby_state_request *standby_state);
     void *user;
 };
 
-/* What the agent's settings say to this driver alone, as store_options.own wants it. Lives in the arena; its texts are
- * the configuration's. NULL if the driver has nothing of its own, or does not exist. */
+/*
+ * Builds the driver's options from the agent's configuration. The result is in the arena, and its strings
+ * point into `config`. Returns NULL if the driver has no options or does not exist.
+ */
 void *store_settings(const char *driver, const struct config *config, struct arena *arena);
 
-/* Looks the driver up in stores.def. EA_CONFIG with the list of drivers if there is none of that name. */
+/*
+ * Opens the store that options->driver names. If there is no such driver, fails with EA_CONFIG and lists the
+ * valid names.
+ */
 enum err store_open(struct store **out, const struct store_options *options,
                     struct error *error) EA_MUST_CHECK;
 
-/* Whether store_open() would take these options, as far as can be said without touching the store. EA_CONFIG. */
+/*
+ * Validates the options as far as possible without connecting to the store or writing to it. Fails with
+ * EA_CONFIG.
+ */
 enum err store_check(const struct store_options *options, struct error *error) EA_MUST_CHECK;
 
 /* Like store_open(), for a program that links only some drivers. options->driver is ignored. */
 enum err store_open_driver(struct store **out, const struct store_ops *ops,
                            const struct store_options *options, struct error *error) EA_MUST_CHECK;
 
-/* On the main thread, after the loops have stopped. Pending requests complete with EA_UNAVAILABLE first. */
+/*
+ * Must be called on the main thread, after the loops have stopped. Pending requests complete with
+ * EA_UNAVAILABLE first.
+ */
 void store_close(struct store *store);
 
 const char *store_name(const struct store *store);
 
-/* True if other processes can grant and renew the same leases, so this one may not know every lease deadline. */
+/*
+ * Returns true if other processes can grant and renew the same leases. This process may then not know every
+ * lease deadline.
+ */
 bool store_is_shared(const struct store *store);
 
-/* The request timeout in the store's own settings; 0 if it has none. */
+/* Returns the request timeout from the store's own settings, or 0 if it has none. */
 int64_t store_operation_timeout_ms(const struct store *store);
 
+/* Starts a request. See core/request.h for its fields and results. */
 void store_submit(struct store *store, unsigned worker, struct election_request *request);
 
-/* Any thread. */
+/* Copies the current status. Any thread can call this. */
 void store_status(struct store *store, struct store_status *out);
 
-/* A sharded store is down if any shard is. True if this election's shard still works; false without shards, or if `election` is
- * empty. On the lane's thread. */
+/*
+ * A sharded store reports STORE_DOWN if any shard is down. This returns true if the shard of the given
+ * election still works. It returns false if the store has no shards or `election` is empty.
+ */
 bool store_shard_is_up(struct store *store, unsigned worker, struct str kind, struct str election);
 
-/* Reports, in byte order of the kinds, how many elections have a leader as far as this process knows. Any thread. */
+/*
+ * Reports how many elections of each kind have a leader, as far as this process knows. The kinds are in byte
+ * order. Any thread can call this.
+ */
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
-/* Where store_metrics() reports. Members that are NULL are skipped. */
+/* The destinations of store_metrics(). Members that are NULL are skipped. */
 struct store_metrics {
-    void (*node)(void *arg, const char *name, int state); /* state: 0 up, 1 recovering, 2 down */
+    /* Called for each node. `state` is 0 for up, 1 for recovering and 2 for down. */
+    void (*node)(void *arg, const char *name, int state);
     void *arg;
     uint64_t *numbers; /* indexed by enum metrics_id */
 };
 
-/* Reports the state of each node and the store's own counters. Any thread. */
+/* Reports the state of each node and the store's own counters. Any thread can call this. */
 void store_metrics(struct store *store, const struct store_metrics *out);
 
-/* Reads or writes a memo; see struct standby_state_request. */
+/* Reads or writes the standby state. See struct standby_state_request. */
 void store_sync_standby_state(struct store *store, struct standby_state_request *standby_state);
 
-/* Rereads the store's certificate files and logs the result. Any thread. */
+/* Rereads the store's certificate files and logs the result. Any thread can call this. */
 void store_reload(struct store *store);
 
 enum store_subscription {
@@ -149,7 +205,10 @@ enum store_subscription {
     STORE_EVENTS = 2,   /* on_event receives every leader change and expiry, whichever process caused it */
 };
 
-/* Takes effect shortly after the call and cannot be undone. A store may deliver more than `mask` requests. Any thread. */
+/*
+ * Subscribes to the enum store_subscription flags in `mask`. The subscription takes effect shortly after the
+ * call and cannot be undone. A store may deliver more than was requested. Any thread can call this.
+ */
 void store_subscribe(struct store *store, unsigned mask);
 
 /* Sends one line of text to all processes on a shared store, including this one. It can be lost, delayed or duplicated, so
@@ -165,8 +224,9 @@ void store_publish(struct store *store, unsigned worker, struct str kind, struct
 void store_note_candidate(struct store *store, unsigned worker, const struct election_request *campaign);
 
 /*
- * Records a candidate's heartbeat and reports the live candidates. The struct is copied, and its strings are needed only during
- * the call. `seen` is called on the lane's thread for each candidate in each server's response. `done` follows, at the latest
- * in store_close(). If the store keeps no heartbeats, only those sent through this process are reported.
+ * Records a candidate's heartbeat and reports the live candidates. The struct is copied, and its strings are
+ * needed only during the call. `seen` is called on the worker's thread for each candidate in each server's
+ * response. `done` follows, at the latest in store_close(). If the store keeps no heartbeats, only those sent
+ * through this process are reported.
  */
 void store_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);

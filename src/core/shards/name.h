@@ -15,8 +15,8 @@
 struct shard_name {
     struct str group;
     bool is_slot;
-    int index;  /* of the shard or slot, from 0 */
-    int shards; /* the count in a shard's name; 0 for a slot */
+    int index;  /* the number of the shard or slot, starting at 0 */
+    int shards; /* N in the name of a shard, or 0 for a slot */
 };
 
 /* Returns false if the election is neither a shard nor a slot. Each has exactly one valid spelling. */
@@ -31,8 +31,9 @@ int shard_count_parse(struct str text);
 enum err shard_group_check(struct str group, struct error *error) EA_MUST_CHECK;
 
 /*
- * Paging through a group with OP_LIST or ListLeaders. Returns the `after` of the next page, given the last
- * name of the previous one (empty for the first page). It skips ranges that can only hold other elections,
- * and is empty when the group is complete. The result is in the arena, or is `last`.
+ * Helps to list a group page by page with OP_LIST or ListLeaders. Given the last name of the previous page
+ * (empty for the first page), returns the `after` of the next one. It skips ranges of names that cannot
+ * belong to the group, and returns an empty string when the group is complete. The result is `last` or is in
+ * the arena.
  */
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena);

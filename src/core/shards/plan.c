@@ -5,7 +5,10 @@ static bool parse_row(const struct election_leader *row, struct str group, struc
     return shard_name_parse(row->election, name) && str_eq(name->group, group);
 }
 
-/* Fills in the slots, and determines the count in force (A6). */
+/*
+ * Fills in the slots, and determines the group's shard count: that of the lowest slot, or else that of the
+ * first shard (A6).
+ */
 static void read_slots(struct shard_plan *plan, struct str group, const struct election_leader *rows,
                        size_t n)
 {
@@ -55,7 +58,10 @@ static void find_members(struct shard_plan *plan)
     }
 }
 
-/* The libraries add a random suffix to the member's name for each candidacy, unless `exact_name` is set. */
+/*
+ * Returns the member that a shard's leader belongs to. The client libraries append ".SUFFIX" to the member's
+ * name unless `exact_name` is set, so the name is also tried without its suffix.
+ */
 static int find_owner(const struct shard_plan *plan, struct str leader)
 {
     int owner = find_member(plan, leader);
@@ -81,7 +87,10 @@ static void read_shards(struct shard_plan *plan, struct str group, const struct 
     }
 }
 
-/* The remainder goes first to members that already hold more than the base quota, which saves a move each. */
+/*
+ * Computes how many shards each member gets. The remainder of the division goes first to members that already
+ * hold more than the base quota, which avoids moving those shards.
+ */
 static void compute_quotas(const struct shard_plan *plan, int quotas[SLOTS_MAX])
 {
     int held[SLOTS_MAX] = {0};

@@ -14,8 +14,8 @@
 struct plan_slot {
     struct str leader; /* empty if the slot is vacant */
     uint64_t token;
-    int shards; /* the count in its metadata; 0 if that is malformed */
-    int member; /* NO_MEMBER unless `shards` is the count in force */
+    int shards; /* the shard count in the slot's metadata, or 0 if that is malformed */
+    int member; /* NO_MEMBER unless `shards` equals the plan's n_shards */
 };
 
 struct plan_shard {
@@ -26,9 +26,9 @@ struct plan_shard {
 };
 
 struct shard_plan {
-    int n_shards; /* the count in force; 0 if the group has no leases */
+    int n_shards; /* the group's shard count, or 0 if the group has no leases */
     int n_members;
-    int members[SLOTS_MAX]; /* ascending */
+    int members[SLOTS_MAX]; /* the slot numbers of the members, in ascending order */
     struct plan_slot slots[SLOTS_MAX];
     struct plan_shard shards[SHARDS_MAX];
 };

@@ -1,6 +1,9 @@
 #include "core/shards/vacancy.h"
 
-/* The first waiting member that follows `after` in slot order, wrapping around, other than the assignee. */
+/*
+ * Returns the first waiting member that follows `after` in slot order, wrapping around and skipping the
+ * assignee.
+ */
 static int next_substitute(const bool waiting[SLOTS_MAX], int after, int assignee)
 {
     for (int step = 1; step <= SLOTS_MAX; step++) {

@@ -9,20 +9,21 @@
 
 struct shard_vacancy {
     bool vacant;
-    int substitute;  /* or NO_MEMBER */
+    int substitute;  /* the second member that is assigned this shard, or NO_MEMBER */
     struct mono due; /* when to choose the next substitute */
 };
 
 struct shard_vacancies {
-    int n_shards;        /* 0 while the group has no members */
-    int last_substitute; /* first choices rotate, so that one member does not get all vacant shards */
+    int n_shards; /* 0 while the group has no members */
+    /* the search for a substitute resumes here, so that one member does not get all vacant shards */
+    int last_substitute;
     struct shard_vacancy shards[SHARDS_MAX];
 };
 
 struct vacancy_update {
-    int vacant;           /* shards without a leader */
-    int reassigned;       /* shards that got a substitute in this update */
-    int first_reassigned; /* the lowest of those */
+    int vacant;           /* the number of shards without a leader */
+    int reassigned;       /* the number of shards that got a substitute in this update */
+    int first_reassigned; /* the lowest of the reassigned shards */
     struct mono next;     /* when to update again, even without a change; may be MONO_NEVER */
 };
 

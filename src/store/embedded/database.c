@@ -12,13 +12,13 @@
 
 #include "base/mem.h"
 
-/* Address space, not memory and not disk: the file grows as it is written. */
+/* Limits of LMDB's memory map. The map reserves only address space, and the file grows as it is written. */
 #define MAP_BYTES_MIN ((size_t)64 * 1024 * 1024)
 #define MAP_BYTES_MAX ((size_t)1024 * 1024 * 1024 * 1024)
 #define FILE_MODE     0600
 
 struct database {
-    MDB_env *env; /* NULL: to be opened again */
+    MDB_env *env; /* NULL after a failed write, until the next write reopens it */
     MDB_dbi dbi;
     size_t map_bytes;
     bool sync;
@@ -28,7 +28,7 @@ struct database {
 struct database_txn {
     MDB_txn *txn;
     MDB_dbi dbi;
-    int error_code; /* LMDB's or errno's code of the first failure */
+    int error_code; /* the LMDB error code or errno of the failed operation */
 };
 
 static enum err fail(const struct database *db, struct error *error, const char *action, int code)
@@ -38,7 +38,7 @@ static enum err fail(const struct database *db, struct error *error, const char 
     case EDQUOT:
     case EFBIG:
         return error_set(error, EA_FULL, "cannot %s %s: %s", action, db->path, mdb_strerror(code));
-    case EIO: /* LMDB's word also for a write that was taken in part */
+    case EIO: /* LMDB also reports a partial write as EIO */
         return error_set(error, EA_FULL, "cannot %s %s: %s, or the disk is full", action, db->path,
                          mdb_strerror(code));
     default:
@@ -87,7 +87,7 @@ enum err database_new(struct database **out, const char *path, size_t bytes, boo
         err = error_set(error, EA_CONFIG, "the path of the database is too long");
         goto out;
     }
-    (void)unlink(path); /* left over from a start that was killed; never the file in use */
+    (void)unlink(path); /* remove the leftover of an interrupted startup; this is never the live database */
     int code = open_env(db);
     if (code != 0) {
         err = fail(db, error, "create", code);
@@ -113,7 +113,10 @@ void database_renamed(struct database *db, const char *path)
     (void)snprintf(db->path, sizeof db->path, "%s", path);
 }
 
-/* Opens what was closed after a failure. LMDB would make a new, empty file if ours is gone. */
+/*
+ * Reopens the environment if a failure closed it. The file must still exist, because LMDB would otherwise
+ * silently create an empty one.
+ */
 static int reopen_env(struct database *db)
 {
     if (db->env != NULL) {
@@ -122,7 +125,10 @@ static int reopen_env(struct database *db)
     return access(db->path, F_OK) == 0 ? open_env(db) : errno;
 }
 
-/* One try. Returns 0, MDB_MAP_FULL when a larger map can cure it, or what failed. */
+/*
+ * Attempts the transaction once. Returns 0 or an LMDB error code. MDB_MAP_FULL means that a larger map would
+ * help.
+ */
 static int write_once(struct database *db, enum err (*fill)(struct database_txn *txn, void *arg), void *arg)
 {
     struct database_txn txn = {.dbi = db->dbi};
@@ -132,7 +138,8 @@ static int write_once(struct database *db, enum err (*fill)(struct database_txn 
     }
     if (fill(&txn, arg) != EA_OK) {
         mdb_txn_abort(txn.txn);
-        assert(txn.error_code != 0); /* fill fails only with what failed here */
+        /* `fill` only passes on errors of database_put() and database_delete() */
+        assert(txn.error_code != 0);
         return txn.error_code;
     }
     return mdb_txn_commit(txn.txn);
@@ -163,7 +170,7 @@ enum err database_write(struct database *db, enum err (*fill)(struct database_tx
     }
     enum err err = fail(db, error, "write", code);
     if (db->env != NULL) {
-        /* What a failed write has left in the environment's memory is not worth trusting. */
+        /* A failed write can leave LMDB's in-memory state inconsistent, so discard it. */
         close_env(db);
     }
     return err;

@@ -1,6 +1,8 @@
 /*
- * The file of leases: LMDB, written by one process and one thread at a time. The environment is always one
- * that this process made itself, from checked records (reader.h says why): LMDB trusts its pages.
+ * A thin wrapper around the LMDB file that holds the leases. LMDB trusts the pages that it maps, so this
+ * module only opens files that it has created itself. reader.h reads existing ones.
+ *
+ * database_new() allocates the handle and database_free() releases it. Only one thread may use it at a time.
  */
 #pragma once
 
@@ -14,38 +16,42 @@ struct database;
 struct database_txn;
 
 /*
- * Makes a new file at `path`, replacing what is there, with room for `bytes` and more. With `sync` every
- * commit is on the disk before it returns; without, it survives the process, not the machine. EA_IO; EA_FULL:
- * the disk may be.
+ * Creates an empty database at `path`, replacing any existing file. `bytes` is the expected size, but the
+ * file can grow beyond it. With `sync`, every commit is on disk before it returns. Without it, a commit
+ * survives a crash of the process but not of the host. Fails with EA_FULL if the disk may be full, and
+ * otherwise with EA_IO.
  */
 enum err database_new(struct database **out, const char *path, size_t bytes, bool sync,
                       struct error *error) EA_MUST_CHECK;
 
-/* Without a last sync. */
+/* Closes the database without syncing it. */
 void database_free(struct database *db);
 
-/* The file has been renamed to this. */
+/* Records the file's new path after the caller has renamed it. */
 void database_renamed(struct database *db, const char *path);
 
 /*
- * One transaction: `fill` is called with it, again from the start if the file had to grow. All of it is in
- * the file afterwards, or nothing and EA_IO, or EA_FULL. After some failures LMDB wants the environment opened anew,
- * which the next write does.
+ * Runs one atomic transaction, whose changes are made by `fill`. If the map has to grow, the transaction is
+ * aborted and `fill` is called again. Fails with EA_IO or EA_FULL. After a failure, the next write reopens
+ * the LMDB environment.
  */
 enum err database_write(struct database *db, enum err (*fill)(struct database_txn *txn, void *arg), void *arg,
                         struct error *error) EA_MUST_CHECK;
 
-/* Within `fill`; pass on what they return. A key that is not there is deleted as well. */
+/*
+ * Only a `fill` callback may call these two, and it must return their errors. Deleting a missing key
+ * succeeds.
+ */
 enum err database_put(struct database_txn *txn, struct str key, struct str value) EA_MUST_CHECK;
 enum err database_delete(struct database_txn *txn, struct str key) EA_MUST_CHECK;
 
-/* Everything written so far to the disk, whatever `sync` was. EA_IO. */
+/* Flushes all commits to disk, regardless of the `sync` mode. */
 enum err database_sync(struct database *db, struct error *error) EA_MUST_CHECK;
 
-/* Changes `sync` of database_new(). */
+/* Changes the `sync` mode that was passed to database_new(). */
 void database_set_sync(struct database *db, bool sync);
 
-/* Visits every record in order of keys, until `visit` fails. EA_IO, or what visit returned. */
+/* Visits every record in key order. Stops at the first error from `visit` and returns it. */
 enum err database_for_each(struct database *db,
                            enum err (*visit)(void *arg, struct str key, struct str value,
                                              struct error *error),

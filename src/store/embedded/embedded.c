@@ -1,4 +1,7 @@
-/* The store's operations: see internal.h for who does what, DESIGN.md for why. */
+/*
+ * The driver hooks of the embedded store: opening, closing, status, and routing each request to the worker
+ * that owns its election.
+ */
 #include "store/embedded/embedded.h"
 
 #include <assert.h>
@@ -20,7 +23,7 @@ static struct embedded *embedded_of(struct store *store)
     return CONTAINER_OF(store, struct embedded, store);
 }
 
-/* --- answers --- */
+/* --- completing requests --- */
 
 bool embedded_confirms_lease(const struct election_request *request)
 {
@@ -125,7 +128,10 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
 
 /* --- requests --- */
 
-/* The upper half of the hash; the lane's own map uses the lower. */
+/*
+ * Returns the worker that owns an election. This uses the upper half of the hash, because the worker's hash
+ * map uses the lower half.
+ */
 static struct embedded_worker *owner_of(struct embedded *self, struct str kind, struct str election)
 {
     uint64_t hash = str_hash(election, str_hash(kind, self->seed));
@@ -138,8 +144,7 @@ static void submit(struct store *store, unsigned index, struct election_request 
     struct embedded_worker *worker = &self->workers[index];
     election_request_assert_checked(request, self->n_workers, self->options.max_term_ms);
     assert((request->op != OP_INFO && request->op != OP_LIST) || request->arena != NULL);
-    if (self->closing) { /* the last turns of the loops: nothing new comes in, or they would never be the last
-                          */
+    if (self->closing) { /* Reject new requests while closing, so that drain_loops() can finish. */
         request->decided = request->start;
         embedded_reject(request, STR("the agent is shutting down"));
         request->done(request);
@@ -193,7 +198,7 @@ static enum err open_file(struct embedded *self, const struct embedded_seams *se
     return startup_run(&self->startup, &options, error);
 }
 
-/* The leases back into memory, and the thread. */
+/* Restores the persisted state into the lease tables, and starts the writer thread. */
 static enum err recover(struct embedded *self, struct error *error)
 {
     enum err err = startup_restore(&self->startup, restore_lease, self, error);
@@ -216,7 +221,10 @@ static enum err recover(struct embedded *self, struct error *error)
             LOG_INT("ms", self->startup.quarantine_ms));
     }
     if (self->startup.create_error[0] != '\0') {
-        /* Ready all the same: whoever leads must reach us to go on. */
+        /*
+         * The store still reports that it is up, because current leaders must be able to reach this agent to
+         * renew.
+         */
         log_error("store", "disk is full; existing leases are renewed, but no new leader is elected",
                   LOG_TEXT("why", self->startup.create_error));
     }
@@ -244,9 +252,8 @@ static bool is_idle(struct embedded *self)
 }
 
 /*
- * The loops do not run any more, but their queues may hold messages and tasks of ours. They are stepped by
- * hand until none is left: what the writer has finished is answered as it deserves, what comes to a lane now
- * is refused.
+ * The loops have stopped, but their queues may still hold this store's messages and tasks. Step them until
+ * none is left. Requests whose batch was written complete normally, and all others are rejected.
  */
 static void drain_loops(struct embedded *self)
 {
@@ -330,7 +337,8 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     for (unsigned i = 0; i < self->n_workers; i++) {
         embedded_worker_start(&self->workers[i]);
     }
-    self->options.workers = NULL; /* the caller's array; each lane knows its loop */
+    /* These three pointers refer to the caller's memory, so do not keep them. */
+    self->options.workers = NULL;
     self->options.own = NULL;
     self->settings.path = NULL;
     *out = &self->store;

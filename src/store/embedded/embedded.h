@@ -1,9 +1,10 @@
 /*
- * The embedded store: one agent, no server beside it. Leases live in memory, each owned
- * by one loop; what must survive a restart lives in a file. DESIGN.md says how, and why no crash can break a
- * promise.
+ * The embedded store serves a single agent without a database server. Each worker holds its share of the
+ * leases in memory, and a writer thread persists them in a file. DESIGN.md explains why a crash cannot cause
+ * two leaders.
  *
- * The loops outlive the store: close it after they have stopped and before they are freed.
+ * The main thread opens and closes the store. Close it after the workers' loops have stopped and before they
+ * are freed.
  */
 #pragma once
 
@@ -12,14 +13,15 @@
 
 extern const struct store_ops store_embedded_ops;
 
-/* What tests replace. */
+/* Inputs from the system that tests replace. */
 struct embedded_seams {
-    const char *boot_id_file; /* the kernel's name of this boot */
+    const char *boot_id_file; /* the file that contains the kernel's boot ID */
 };
 
 /*
- * store_embedded_ops.open with seams. EA_BUSY: another process has the directory; EA_CORRUPT: the file is
- * damaged, and is left as it is; EA_CONFIG: the directory can't be used; EA_IO.
+ * Like store_embedded_ops.open, but with replaceable inputs. Fails with EA_BUSY if another process uses the
+ * directory, EA_CORRUPT if the file is damaged (it is left unchanged), EA_CONFIG if the directory is
+ * unusable, or EA_IO.
  */
 enum err embedded_open(struct store **out, const struct store_options *options,
                        const struct embedded_seams *seams, struct error *error) EA_MUST_CHECK;

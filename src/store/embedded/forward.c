@@ -1,11 +1,11 @@
 /*
- * Between lanes. What one turn of a lane has for another, questions and answers, goes as one message at the
- * turn's end: under load one wake-up carries hundreds of requests.
+ * Forwards requests to the worker that owns their election, and returns the results. A worker collects
+ * everything for one destination in an outbox, and sends it as one batch at the end of the loop iteration.
+ * Under load, one wakeup therefore carries hundreds of requests.
  *
- * A hop is its sender's memory; the receiver marks it free when it is done with it, and the sender uses it
- * again. The requests on it are their askers' memory. An answer's slices point into the owner's book, which
- * goes on changing, so their bytes travel with the hop (INFO's in the request's arena, which nobody else
- * touches while the request is under way).
+ * A batch belongs to its sender. The receiver marks it free after processing it, and the sender then reuses
+ * it. The strings of a result point into the owner's lease table, which keeps changing, so the batch carries
+ * copies of them.
  */
 #include <assert.h>
 #include <string.h>
@@ -13,15 +13,17 @@
 #include "base/mem.h"
 #include "store/embedded/internal.h"
 
-/* Where an answer's text is until it is delivered. */
+/*
+ * While a result is in transit, these slots of request->scratch hold the offsets of its strings in the batch.
+ */
 #define SCRATCH_LEADER   0
 #define SCRATCH_REASON   1
 #define SCRATCH_METADATA 2
-#define IN_PLACE         UINT64_MAX /* the slice is the asker's own memory, or empty */
+#define IN_PLACE         UINT64_MAX /* the string is empty or belongs to the request, so it was not copied */
 
 struct forward_batch {
     struct loop_message message;
-    struct forward_batch *next; /* of the box */
+    struct forward_batch *next; /* in the outbox's pool */
     struct embedded_worker *from;
     struct embedded_worker *to;
     atomic_bool is_free;

@@ -1,14 +1,17 @@
 /*
- * Inside the embedded store: what its files share. The page to read first is DESIGN.md.
+ * The state of the embedded store, shared by its source files. Read DESIGN.md first.
  *
- *   embedded.c  the store's operations: open, submit, status, count, close
- *   worker.c      an owner: its book, its batch, the answers that wait
- *   forward.c       requests and answers on their way between lanes
- *   list.c      OP_LIST over all lanes
- *   writer.c    the thread that writes; syncer.c: the one that waits for the disk
- *   startup.c, reader.c, database.c, record.c: the file; last_token.c: the last token, in the lock file; journal.c: options,
- *               in a file beside it
- *   kind_counts.c     elections led, per kind
+ *   embedded.c       the driver hooks
+ *   worker.c         one worker's lease table, write batches and waiting requests
+ *   forward.c        passing requests and results between workers
+ *   list.c           merging the lists of all workers
+ *   writer.c         the thread that writes the database
+ *   syncer.c         the thread that syncs it in the background
+ *   startup.c        locking, verifying and rebuilding the database, with reader.c
+ *   database.c       access to LMDB, in the format of record.c
+ *   last_token.c     the last fencing token, kept in the lock file
+ *   journal.c        options, metadata and checkpoints, kept in a separate file
+ *   standby_state.c  the standby state and the store ID
  */
 #pragma once
 
@@ -26,25 +29,32 @@
 #include "store/embedded/table/lease_table.h"
 #include "store/embedded/writer.h"
 
-/* Vacant elections a store remembers (their history), over all lanes. */
+/* Limits on the vacant elections whose history is kept. They are divided evenly among the workers. */
 #define EMBEDDED_VACANT_KEPT  10000
 #define EMBEDDED_VACANT_BYTES ((size_t)32 * 1024 * 1024)
 
-/* Leases ended in one turn: some 2 us each, so that a turn stays short. */
+/*
+ * The most leases that a worker expires in one loop iteration. Each takes about 2 us, so the iteration stays
+ * short.
+ */
 #define EMBEDDED_EXPIRIES_PER_ITERATION 500
 
-/* Changes that wait for the writer; beyond that no more leases are ended (a decision sees that they are over
- * all the same), or a grant in the middle of a crowd of expiries would wait for the deletion of all of them.
+/*
+ * A worker stops removing expired leases while this many changes wait for the writer. Otherwise a grant
+ * during a burst of expiries would wait for all their deletions. Requests still treat those leases as
+ * expired.
  */
 #define EMBEDDED_BACKLOG_CHANGES 1000
 
-/* A disk that hangs does not make memory grow: with so much waiting in a lane behind a batch that is being
- * written, nothing more is taken that would have to be written. Some 100,000 grants. */
+/*
+ * A worker rejects requests that need a write once this much is queued behind the batch in flight. The limit
+ * bounds memory use if the disk hangs. It is about 100,000 grants.
+ */
 #define EMBEDDED_BACKLOG_BYTES ((size_t)16 * 1024 * 1024)
 
 #define EMBEDDED_RETRY_MS 1000
 
-/* A list of requests by their `next`, in order. */
+/* A FIFO queue of requests, linked through their `next` field. */
 struct embedded_queue {
     struct election_request *first;
     struct election_request **end;
@@ -52,12 +62,12 @@ struct embedded_queue {
 
 struct forward_batch;
 
-/* What goes from one lane to another; the sending lane's. */
+/* The requests and results that a worker has collected for one other worker. Only the sender accesses it. */
 struct forward_outbox {
     struct embedded_queue requests;
     struct embedded_queue results;
-    struct buf strings;         /* of the answers: what their slices will point into */
-    struct forward_batch *pool; /* all made for this box */
+    struct buf strings;         /* copies of the strings in the results */
+    struct forward_batch *pool; /* all batches allocated for this destination, whether free or in transit */
 };
 
 struct embedded_worker {
@@ -65,26 +75,29 @@ struct embedded_worker {
     unsigned index;
     struct loop *loop;
     struct lease_table *table;
-    struct mono now; /* of the last decision: a book's time never goes back */
+    struct mono now; /* the time of the last decision, kept so that the table's time never goes backward */
     uint64_t last_token;
 
     struct kind_counts counts;
-    struct forward_outbox *outboxes; /* one per lane; NULL for a single lane */
+    struct forward_outbox *outboxes; /* one for each worker, or NULL if there is only one worker */
     bool has_outgoing;
 
-    /* Durability; unused when the store keeps nothing. One batch is with the writer at a time, so that
-     * changes become durable in the order of their decisions (S2), whatever fails. */
+    /*
+     * The write path, which is unused if the store has no file. One batch collects changes while the other is
+     * with the writer. Having at most one in flight keeps changes in decision order on disk, even if a write
+     * fails (S2).
+     */
     struct write_batch batches[2];
     struct write_batch *filling;
-    struct write_batch *in_flight; /* NULL: none */
-    uint64_t durable_sequence;     /* the last sequence that is in the file */
-    bool down;                     /* the last batch failed */
+    struct write_batch *in_flight; /* NULL if the writer has no batch from this worker */
+    uint64_t durable_sequence;     /* the sequence number of the last batch that was committed */
+    bool down;                     /* the last batch failed, and `reason` has the cause */
     char reason[sizeof((struct error *)0)->text];
 
     struct loop_task flush;
     struct loop_timer expiry;
     struct mono expiry_at;
-    struct loop_timer deadline; /* of the first waiting answer to be late */
+    struct loop_timer deadline; /* fires at the earliest deadline of the requests that wait for a write */
     struct mono deadline_at;
     struct loop_timer retry;
 };
@@ -93,27 +106,28 @@ struct embedded {
     struct store store;
     struct store_options options;
     struct embedded_options settings;
-    uint64_t seed; /* which lane owns an election */
+    uint64_t seed; /* the seed of the hash that assigns elections to workers */
     struct startup startup;
-    struct writer *writer; /* NULL: keeps nothing */
+    struct writer *writer; /* NULL if the store has no file */
     struct mono quarantine_until;
     struct loop_timer quarantine;
     bool closing;
 
     char id[STORE_ID_BYTES];
-    char standby_state[STORE_STANDBY_STATE_BYTES]; /* lane 0's; of a store that keeps nothing */
+    /* Used only if the store has no file, and only by worker 0. */
+    char standby_state[STORE_STANDBY_STATE_BYTES];
 
-    uv_mutex_t status_lock; /* guards what follows */
+    uv_mutex_t status_lock; /* guards workers_down and reason */
     unsigned workers_down;
     char reason[sizeof((struct store_status *)0)->reason];
 
-    struct loop_message status_message; /* to lane 0 */
+    struct loop_message status_message; /* asks worker 0 to call on_status */
     atomic_bool status_posted;
     unsigned n_workers;
     struct embedded_worker workers[];
 };
 
-/* --- lists of requests --- */
+/* --- request queues --- */
 
 static inline void requests_init(struct embedded_queue *list)
 {
@@ -136,16 +150,21 @@ void embedded_load_id(struct embedded *self);
 
 /* --- embedded.c --- */
 
-/* Answers a request on its own lane, in which nothing of it is left: checks that it is not too late for what
- * it says. */
+/*
+ * Calls the request's `done` callback. Must run on the worker that submitted it. The result is replaced with
+ * EA_UNAVAILABLE if the request's deadline has passed, or if the lease that it confirms has expired.
+ */
 void embedded_complete(struct embedded *store, struct election_request *request);
 
-/* The answer promises that the candidate leads. */
+/* Returns true if the result tells the candidate that it holds the lease. */
 bool embedded_confirms_lease(const struct election_request *request);
 
 void embedded_reject(struct election_request *request, struct str reason);
 
-/* A lane went down (why) or came up again (NULL). On that lane. */
+/*
+ * Reports that the worker's writes have started to fail, or with a NULL reason that they work again. Must run
+ * on that worker.
+ */
 void embedded_report_write_state(struct embedded_worker *worker, const char *reason);
 
 /* --- worker.c --- */
@@ -154,23 +173,26 @@ enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *s
                               struct error *error) EA_MUST_CHECK;
 void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
                              const struct stored_lease *record);
-/* After all tenures. */
+/* Applies one journal entry at startup. Call it after all leases are restored. */
 void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono now, struct wall wall,
                                     const struct journal_entry *entry);
 void embedded_worker_start(struct embedded_worker *worker);
 
-/* On the owner's thread: decides, and answers now or when it is durable. */
+/*
+ * Executes a request on the worker that owns its election. The request completes immediately, or when the
+ * writes that it depends on are durable.
+ */
 void embedded_worker_decide(struct embedded_worker *worker, struct election_request *request);
 
 void embedded_worker_queue_flush(struct embedded_worker *worker);
 
-/* Nothing of it is under way: no message, no task, no batch. */
+/* Returns true if the worker has no message, task or write batch in progress. */
 bool embedded_worker_is_idle(const struct embedded_worker *worker);
 
-/* At the end: answers what still waits. */
+/* Rejects the requests that still wait for a write at shutdown. */
 void embedded_worker_fail_waiting(struct embedded_worker *worker);
 
-/* After the writer has stopped: writes what is left. False if it can't. */
+/* Writes the remaining changes after the writer thread has stopped. Returns false if that fails. */
 bool embedded_worker_write_remaining(struct embedded_worker *worker);
 void embedded_worker_fini(struct embedded_worker *worker);
 
@@ -179,7 +201,7 @@ void embedded_worker_fini(struct embedded_worker *worker);
 void forward_init(struct embedded_worker *worker);
 void forward_request(struct embedded_worker *from, struct embedded_worker *to,
                      struct election_request *request);
-/* `request` was asked on another lane: sends its answer there. */
+/* Returns the result of a forwarded request to the worker that submitted it. */
 void forward_result(struct embedded_worker *from, struct election_request *request);
 void forward_flush(struct embedded_worker *worker);
 bool forward_is_idle(const struct embedded_worker *worker);

@@ -18,16 +18,16 @@
 #define CHECKSUM_DIGITS 16
 #define FILE_MODE       0600
 
-/* Written anew when it is larger than this, and than twice what was left the last time. */
+/* The file is compacted when it exceeds this size and has also doubled since the last compaction. */
 #define COMPACT_BYTES ((size_t)1024 * 1024)
 
-/* More is not read: a file of ours is never as large. */
+/* A larger file is not read, because no valid journal gets this large. */
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
 
 #define ENCODED_BYTES_MAX (3 * METADATA_BYTES_MAX)
 _Static_assert(CHECKPOINT_BYTES_MAX == METADATA_BYTES_MAX, "attachments share one limit");
 
-/* --- lines --- */
+/* --- entries --- */
 
 static void compute_checksum(struct str text, char out[CHECKSUM_DIGITS + 1])
 {
@@ -207,7 +207,7 @@ static bool write_all(int fd, struct str text)
     return true;
 }
 
-/* Empty if there is none. */
+/* Appends the whole journal to `out`. A missing file counts as empty. Returns false on failure. */
 static bool read_file(struct journal *journal, struct buf *out)
 {
     struct stat info;
@@ -234,7 +234,7 @@ static void format_entry(void *arg, const struct journal_entry *entry)
     journal_entry_format(entry, arg);
 }
 
-/* The last lines alone, in a new file that takes the old one's place. */
+/* Replaces the journal with a new file that has only the current entries. */
 static void compact(struct journal *journal, struct str text)
 {
     char new_path[sizeof journal->path + 8];
@@ -252,7 +252,7 @@ static void compact(struct journal *journal, struct str text)
         journal->compacted_bytes = lines.n;
     } else {
         report_failure(journal, "compact");
-        journal->compacted_bytes = journal->bytes; /* not with each line */
+        journal->compacted_bytes = journal->bytes; /* do not retry until the file has doubled again */
         if (fd >= 0) {
             (void)close(fd);
             (void)unlink(new_path);
@@ -308,7 +308,8 @@ int journal_append(struct journal *journal, struct str lines)
     }
     if (!write_all(journal->fd, lines) || (journal->sync && !sync_file(journal))) {
         int errnum = report_failure(journal, "write");
-        (void)!ftruncate(journal->fd, (off_t)journal->bytes); /* what is half a line would spoil the next */
+        /* Remove any partial line, which would corrupt the next one. */
+        (void)!ftruncate(journal->fd, (off_t)journal->bytes);
         return errnum;
     }
     journal->failed = false;

@@ -1,17 +1,22 @@
 /*
- * A journal beside the database for what its format has no place for: election options, a running lock_delay, leader metadata
- * and checkpoints. Losing it never causes two leaders.
+ * An append-only text file for the data that the database format has no fields for: election options, a lock
+ * delay in progress, leader metadata and checkpoints. Losing the journal never causes two leaders.
  *
- * A line for each change, the last one of an election counts:
+ * Each change is one line, and the last line for an election and type wins. Malformed lines are skipped.
+ * CHECKSUM is the XXH64 of the rest of the line after the space, in 16 hexadecimal digits. Options are stored
+ * as:
  *
- *   CHECK KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n     16 hexadecimal digits of XXH64 over what follows them and the space
+ *   CHECKSUM KIND/ELECTION \t OPTIONS \t LOCKED LEADER \n
  *
- * OPTIONS as election_options_format() writes them, nothing if the election is forgotten; LOCKED until when only LEADER is elected, in
- * microseconds since 1970, or 0. No name contains a control character. Lines that are not exactly so are left out.
+ * OPTIONS is the output of election_options_format(), or empty if they were deleted. LOCKED is the end of the
+ * lock delay in microseconds since 1970, or 0. LEADER is the last leader. Names cannot contain tabs or
+ * newlines. Metadata and checkpoints have lines of their own, which older agents skip:
  *
- * Attachments (store/embedded/table/lease_table.h) have lines of their own, which older agents skip. TEXT is percent-encoded, and empty if deleted:
+ *   CHECKSUM KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
  *
- *   CHECK KIND/ELECTION \t metadata|checkpoint \t STAMP TEXT \n
+ * STAMP is as in struct stored_attachment. TEXT is percent-encoded, and empty if it was deleted.
+ *
+ * The main thread opens the journal at startup. After that, only the writer thread uses it.
  */
 #pragma once
 
@@ -26,41 +31,49 @@
 #include "core/options.h"
 #include "store/embedded/table/lease_table.h"
 
-#define JOURNAL_OPTIONS 0 /* the type of a line that is not an attachment */
+#define JOURNAL_OPTIONS 0 /* the type of an entry that holds options instead of an attachment */
 
 struct journal_entry {
     struct str kind;
     struct str election;
-    struct election_options options; /* all 0: forgotten */
-    struct wall locked_until;        /* 0: it is not */
-    struct str leader;               /* the last */
+    struct election_options options; /* all 0 if the options were deleted */
+    struct wall locked_until;        /* the end of the lock delay, or 0 if there is none */
+    struct str leader;               /* the last leader */
     enum attachment_type type;
     uint64_t stamp;
     struct str text;
 };
 
 void journal_entry_format(const struct journal_entry *entry, struct buf *out);
-/* `text` without its end. Slices point into it, so out->text is still encoded. */
+/*
+ * Parses one line without its newline. Returns false if it is malformed. The strings point into `text`, so
+ * out->text is still percent-encoded.
+ */
 bool journal_entry_parse(struct str text, struct journal_entry *out) __attribute__((warn_unused_result));
 
-/* Visits the last line of each election and type in `text` that is not forgotten, in their order. */
+/*
+ * Visits the last entry of each election and type in `text`, in file order. Entries that record a deletion
+ * are skipped.
+ */
 void journal_for_each_entry(struct str text, void (*visit)(void *arg, const struct journal_entry *entry),
                             void *arg);
 
-/* The file. One thread at a time. What fails is said in the log, once, and tried again with what comes next. */
+/*
+ * The open journal. Only the first of consecutive failures is logged, and each append tries the file again.
+ */
 struct journal {
     char path[4096 + 32];
-    int fd; /* -1: not open yet */
+    int fd; /* -1 until the file is opened for writing */
     size_t bytes;
-    size_t compacted_bytes; /* after it was written anew */
-    bool sync;              /* each write to the disk */
-    bool directory_synced;  /* the directory entry is on the disk */
-    bool failed;            /* and that was said */
+    size_t compacted_bytes; /* the file's size after the last compaction */
+    bool sync;              /* sync each append to disk */
+    bool directory_synced;  /* the file's directory entry is on disk */
+    bool failed;            /* the last operation failed, and that was logged */
 };
 
-/* Reads what is there. */
+/* Passes the current entries of an existing journal to `visit`, and compacts the file. */
 void journal_open(struct journal *journal, const char *directory, bool sync,
                   void (*visit)(void *arg, const struct journal_entry *entry), void *arg);
-/* Whole lines, as journal_entry_format() writes them. Returns 0 or an errno. */
+/* Appends complete lines from journal_entry_format(). Returns 0 or an errno value. */
 int journal_append(struct journal *journal, struct str lines);
 void journal_close(struct journal *journal);

@@ -9,7 +9,7 @@
 
 struct kind_count_row {
     struct kind_count_row *next;
-    struct kind_count_row **link; /* what points at this one */
+    struct kind_count_row **link; /* the pointer that points to this row */
     _Atomic uint64_t elections;
     uint8_t kind_bytes;
     char kind[KIND_BYTES_MAX];

@@ -1,6 +1,7 @@
 /*
- * How many elections are led, per kind, for any thread. Each lane has one and changes it; a number is one
- * atomic store, the mutex is taken only when a kind comes or goes, and by readers. Off the request path.
+ * The number of active leases of each kind, for metrics and OP_KINDS. One worker updates the counts, and any
+ * thread can read them. An update is a single atomic store. Only readers and the addition or removal of a
+ * kind take the mutex. The caller owns the struct.
  */
 #pragma once
 
@@ -18,13 +19,16 @@ struct kind_counts {
     struct kind_count_row *rows;
 };
 
-/* The caller's memory. EA_IO: there is no mutex to be had. Fini when no lane counts any more. */
+/* Fails with EA_IO if the mutex cannot be created. */
 enum err kind_counts_init(struct kind_counts *counts, struct error *error) EA_MUST_CHECK;
 void kind_counts_fini(struct kind_counts *counts);
 
-/* lease_table_hooks.kind, but for its first argument. On the lane's thread. */
+/*
+ * Sets the count of a kind. `slot` is the per-kind pointer from the lease table's count_changed hook. Only
+ * the owning worker may call this.
+ */
 void kind_counts_set(struct kind_counts *counts, void **slot, struct str kind, uint64_t elections);
 
-/* A row for each kind. Any thread. */
+/* Calls `row` for each kind that has an active lease, with the mutex held. */
 void kind_counts_report(struct kind_counts *counts,
                         void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);

@@ -8,7 +8,7 @@
 
 #define SLOTS 2
 
-/* Read by the boot that wrote it, so by the same machine. */
+/* One record in the lock file. Only the boot that wrote it reads it, so native byte order is safe. */
 struct last_token_slot {
     uint64_t token;
     uint64_t ceiling;
@@ -45,7 +45,7 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
         token = slot->token > token ? slot->token : token;
         if (slot->ceiling == ceiling) {
             found = true;
-            last->slot = i; /* the next one goes beside it */
+            last->slot = i; /* a record for a new ceiling must go into the other slot */
             last->ceiling = ceiling;
             last->token = slot->token;
         }
@@ -68,7 +68,8 @@ enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceil
         last->ceiling = ceiling;
         return EA_OK;
     }
-    if (ftruncate(last->fd, 0) == 0) { /* no record is better than an old one */
+    /* An outdated record could cause a token to be reused, but a missing one is safe. */
+    if (ftruncate(last->fd, 0) == 0) {
         last->disabled = true;
         return EA_OK;
     }

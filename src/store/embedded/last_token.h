@@ -1,10 +1,14 @@
 /*
- * The last token given out, as the kernel remembers it for the next process: so that after kill -9 tokens go on where they
- * were, and not at the ceiling, which is ahead of the clock.
+ * Keeps the last fencing token in the lock file, so that tokens continue from there after the process is
+ * killed. Without it, they would jump to the ceiling in the database header, which is minutes ahead of the
+ * clock.
  *
- * It stands in the lock file, which is never synced: a record counts only within the boot that wrote it, and only beside a
- * database with the ceiling that it names. So after a power cut, a restored copy or a run of an agent that doesn't know of
- * it, the ceiling counts. Two records take turns, since the database changes its ceiling at another moment than this file.
+ * The lock file is never synced, so a record is trusted only within the boot that wrote it, and only if its
+ * ceiling equals the database's. After a power failure, a restored backup or a run of an older agent, the
+ * ceiling is used instead. The file holds two records, for the old and the new ceiling, because the two files
+ * cannot be updated atomically.
+ *
+ * The struct is part of struct startup. After startup, only the writer thread uses it.
  */
 #pragma once
 
@@ -15,23 +19,30 @@
 #include "store/embedded/record.h"
 
 struct last_token {
-    int fd; /* the lock file's: nobody else may open and close it, or the lock is gone */
+    /*
+     * The lock file, which is borrowed. Closing any other descriptor for that file would release the POSIX
+     * lock.
+     */
+    int fd;
     char boot_id[BOOT_ID_BYTES];
-    uint64_t token; /* as written */
+    uint64_t token; /* the token in the last record written */
     uint64_t ceiling;
-    unsigned slot; /* of the record that was written last */
-    bool disabled; /* the file system takes no records */
+    unsigned slot; /* the index of the last record written */
+    bool disabled; /* the boot ID is unknown or the file cannot be written, so no records are kept */
 };
 
 void last_token_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES]);
 
-/* The greatest token that can have been given out by whoever left a database with this ceiling: from a record, else the
- * ceiling itself. */
+/*
+ * Returns an upper bound on the tokens issued by the process that left a database with this ceiling. The
+ * bound comes from a matching record, or is the ceiling itself if there is none.
+ */
 uint64_t last_token_read(struct last_token *last, uint64_t ceiling);
 
 /*
- * Before a write to the database that gives out tokens up to `token` and leaves it with `ceiling`. EA_IO if an outdated record
- * can neither be replaced nor removed: then nothing may be given out.
+ * Must be called before a transaction that issues tokens up to `token` and leaves the database with
+ * `ceiling`. Fails with EA_IO if an outdated record can be neither replaced nor removed. The transaction must
+ * then not be committed.
  */
 enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling,
                           struct error *error) EA_MUST_CHECK;

@@ -1,6 +1,7 @@
 /*
- * OP_LIST and OP_LIST_CHECKPOINTS over several lanes: each is asked for its own page, and the pages are merged. The first `page_size`
- * names of all lanes are among the first `page_size` of each.
+ * OP_LIST and OP_LIST_CHECKPOINTS with several workers. Each worker returns one page of its own elections,
+ * and the pages are merged. That is sufficient, because each of the first `page_size` names overall is among
+ * the first `page_size` names of its worker.
  */
 #include <assert.h>
 
@@ -12,13 +13,14 @@ struct list_part {
     struct election_request request;
     struct arena arena;
     struct list_job *job;
-    size_t n_merged; /* merged so far */
+    size_t n_merged; /* how many of this part's rows are in the result so far */
 };
 
 struct list_job {
     struct embedded *store;
     struct election_request *request;
-    unsigned n_pending; /* parts without an answer, and one while they are being sent */
+    /* The parts that have not completed, plus one while list_submit() is still sending them. */
+    unsigned n_pending;
     unsigned n;
     struct list_part parts[];
 };
@@ -28,7 +30,7 @@ static const struct election_leader *part_head(const struct list_part *part)
     return part->n_merged < part->request.list.n ? &part->request.list.leaders[part->n_merged] : NULL;
 }
 
-/* The part with the least name left; NULL when all are used up. */
+/* Returns the part whose next row sorts first, or NULL if all rows are merged. */
 static struct list_part *smallest_part(struct list_job *job)
 {
     struct list_part *smallest = NULL;

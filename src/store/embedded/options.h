@@ -1,4 +1,7 @@
-/* What the embedded store is told by configuration (EA_EMBEDDED_*). */
+/*
+ * The options of the embedded store, from the embedded.* settings. The caller owns them, and they are needed
+ * only while the store is being opened.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -7,8 +10,8 @@ struct arena;
 struct config;
 
 struct embedded_options {
-    const char *path; /* directory of the database; ":memory:" keeps nothing */
-    bool sync_power;  /* every commit durable before the answer */
+    const char *path; /* the database directory, or ":memory:" for no persistence */
+    bool sync_power;  /* sync every commit to disk before responding */
 };
 
 void *embedded_settings(const struct config *config, struct arena *arena);

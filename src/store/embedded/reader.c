@@ -22,15 +22,18 @@
 #include "base/pool.h"
 
 #define LIMIT_MS_MIN       10000
-#define LIMIT_BYTES_PER_MS 4096 /* 4 MiB a second: the slowest disk worth waiting for */
+#define LIMIT_BYTES_PER_MS 4096 /* The time limit assumes that the disk reads at least 4 MB per second. */
 #define STREAM_BYTES_MIN   ((size_t)64 * 1024)
 #define CHUNK_BYTES        ((size_t)64 * 1024)
 #define MAP_EXTRA_BYTES    ((size_t)1024 * 1024)
 
-/* A file that sends LMDB round in circles costs processor time, a slow disk or a paused machine only time. */
+/*
+ * The child's limit on elapsed time is this multiple of its limit on CPU time. A file that makes LMDB loop
+ * uses CPU time, while a slow disk or a paused host only adds elapsed time.
+ */
 #define WAIT_FACTOR 6
 
-/* How the child ends; the words are the parent's. */
+/* The child's exit statuses, and the message that the parent reports for each. */
 #define CHILD_EXITS(EXIT)                         \
     EXIT(DONE, "")                                \
     EXIT(META, "its meta pages are inconsistent") \
@@ -46,7 +49,10 @@ enum child_exit {
         CHILD_EXIT_COUNT
 };
 
-/* Behind these: CHILD_SYSTEM + errno, when the machine lacks something. That says nothing about the file. */
+/*
+ * For a system error, such as lack of memory, the child exits with CHILD_SYSTEM + errno. This does not
+ * indicate a damaged file.
+ */
 #define CHILD_SYSTEM 100
 
 static const char *const child_errors[] = {
@@ -58,17 +64,17 @@ static const char *const child_errors[] = {
 /* --- the child --- */
 
 /*
- * LMDB keeps two meta pages, written in turn, and believes the one with the greater transaction number. A
- * damaged number would make it fall back, without a word, to the state before the last commit. In a whole
- * file the numbers are neighbours, the even one in front. The layout is that of LMDB's data version 1 on
- * 64-bit machines (lmdb's mdb.c: MDB_page's head of 16 bytes, then MDB_meta).
+ * LMDB writes its two meta pages alternately, and uses the one with the greater transaction number. If that
+ * number is damaged, LMDB silently falls back to the state before the last commit. In an intact file, the two
+ * numbers are consecutive and the first page has the even one. The offsets below are for LMDB's data version
+ * 1 on 64-bit hosts: a 16-byte MDB_page header followed by MDB_meta (see LMDB's mdb.c).
  */
 #define META_VERSION_OFFSET   20
 #define META_PAGE_SIZE_OFFSET 40
 #define META_TXN_OFFSET       144
 #define META_VERSION          1
 
-/* `code` is LMDB's or errno's. */
+/* Maps an LMDB error code or errno to an exit status. Returns `damage` unless the code is a system error. */
 static int exit_status_for(int code, enum child_exit damage)
 {
     switch (code) {
@@ -147,7 +153,10 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
     return write_all(fd, &out) ? CHILD_DONE : CHILD_PIPE;
 }
 
-/* A damaged meta page can ask for a map that no machine has. */
+/*
+ * Returns true if the file can be mapped at its real size. If so, ENOMEM from LMDB means that a damaged meta
+ * page requested an impossible map size.
+ */
 static bool can_map(int file, size_t bytes)
 {
     return mmap(NULL, bytes + MAP_EXTRA_BYTES, PROT_READ, MAP_SHARED, file, 0) != MAP_FAILED;
@@ -171,7 +180,7 @@ static int read_file(const char *path, int file, size_t bytes, int fd)
         (code = mdb_dbi_open(txn, NULL, 0, &dbi)) != 0) {
         return code == ENOMEM && can_map(file, bytes) ? CHILD_OPEN : exit_status_for(code, CHILD_OPEN);
     }
-    return stream_records(txn, dbi, fd); /* the process ends: nothing is freed */
+    return stream_records(txn, dbi, fd); /* the process exits next, so nothing is freed */
 }
 
 static _Noreturn void out_of_memory(struct mem_source *source)
@@ -179,13 +188,19 @@ static _Noreturn void out_of_memory(struct mem_source *source)
     _exit(CHILD_SYSTEM + ENOMEM);
 }
 
-/* A crash here is an answer, not news: no report, no core file, no handlers of the parent's. */
+/*
+ * Prepares the child for a crash, which is an expected result of reading a damaged file. Resets the parent's
+ * signal handlers, suppresses core files and error output, and limits CPU time.
+ */
 static void prepare_for_crash(int64_t limit_ms, pid_t parent)
 {
     static const int signals[] = {SIGSEGV, SIGBUS,  SIGILL, SIGFPE, SIGABRT,
                                   SIGPIPE, SIGTERM, SIGINT, SIGXCPU};
     struct rlimit none = {0, 0};
-    /* At the first limit comes SIGXCPU, which tells circles from the SIGKILL of a machine without memory. */
+    /*
+     * The soft limit sends SIGXCPU, which lets the parent distinguish an endless loop from an out-of-memory
+     * kill.
+     */
     struct rlimit cpu = {(rlim_t)(limit_ms / 1000 + 1), (rlim_t)(limit_ms / 1000 + 10)};
     int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
     for (size_t i = 0; i < sizeof signals / sizeof signals[0]; i++) {
@@ -198,7 +213,7 @@ static void prepare_for_crash(int64_t limit_ms, pid_t parent)
         (void)dup2(null, STDERR_FILENO);
     }
     if (getppid() != parent) {
-        _exit(CHILD_PIPE); /* it died before the line above */
+        _exit(CHILD_PIPE); /* the parent died before PR_SET_PDEATHSIG took effect */
     }
 }
 
@@ -246,7 +261,10 @@ static enum err receive(struct reader_pipe *reader, struct record_stream *stream
     }
 }
 
-/* Signals that a damaged file can cause. All others come from outside: from somebody, or from a kernel short of memory. */
+/*
+ * Returns true for the signals that a damaged file can cause. Any other signal came from a user or from the
+ * kernel's out-of-memory killer.
+ */
 static bool is_crash(int number)
 {
     static const int crashes[] = {SIGSEGV, SIGBUS, SIGILL, SIGFPE, SIGABRT, SIGXCPU};
@@ -258,7 +276,10 @@ static bool is_crash(int number)
     return false;
 }
 
-/* How the child ended goes before what it sent: the crash is the cause. */
+/*
+ * Returns the overall result. `err` is the result of receiving the stream. The child's exit status is checked
+ * before the stream's completeness, because a crash explains why the stream is truncated.
+ */
 static enum err check_child_exit(int status, enum err err, const struct record_stream *stream,
                                  struct error *error)
 {
@@ -301,7 +322,7 @@ static enum err run_child(const char *path, int file, size_t bytes, struct recor
         (void)mem_use(&source);
         (void)close(ends[0]);
         prepare_for_crash(limit_ms, parent);
-        _exit(read_file(path, file, bytes, ends[1])); /* no exit handlers: they are the parent's */
+        _exit(read_file(path, file, bytes, ends[1])); /* _exit() skips the parent's exit handlers */
     }
     int errnum = errno;
     (void)close(ends[1]);

@@ -1,8 +1,10 @@
 /*
- * Reading a database file that was there before. LMDB checks little of what it maps: a damaged page can make
- * it crash, loop, or read what is not there. So a child process does it, before there are threads, and the
- * parent believes only what comes through a pipe and passes record_stream's checks, within limits of time and
- * bytes. Whatever happens to the child, the file is not written.
+ * Reads an existing database file at startup. LMDB does little validation, so a damaged page can make it
+ * crash, loop or read out of bounds. A child process therefore reads the file and sends its records through a
+ * pipe. The parent validates them (struct record_stream), and limits the time and the number of bytes. The
+ * file is never written.
+ *
+ * The child is forked, so the main thread must call this before it starts other threads.
  */
 #pragma once
 
@@ -11,6 +13,8 @@
 #include "base/error.h"
 #include "store/embedded/record.h"
 
-/* Feeds `stream` (its callbacks set) with everything in the file. EA_CORRUPT, with words that say what to do;
- * EA_CONFIG if it may not be read; EA_IO if the machine lacks something, which says nothing about the file. */
+/*
+ * Feeds all records of the file to `stream`, whose callbacks must be set. Fails with EA_CORRUPT if the file
+ * is damaged, EA_CONFIG if it cannot be opened, or EA_IO for a system error that does not indicate damage.
+ */
 enum err reader_run(const char *path, struct record_stream *stream, struct error *error) EA_MUST_CHECK;

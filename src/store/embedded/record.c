@@ -55,7 +55,7 @@ static uint64_t compute_checksum(struct str key, const char *value, size_t n)
 
 size_t record_encode_key(struct str kind, struct str election, char out[RECORD_KEY_BYTES_MAX])
 {
-    assert(kind.n > 0 && kind.n <= KIND_BYTES_MAX && election.n > 0 && election.n <= NAME_BYTES_MAX); /* N1 */
+    assert(kind.n > 0 && kind.n <= KIND_BYTES_MAX && election.n > 0 && election.n <= NAME_BYTES_MAX);
     memcpy(out, kind.p, kind.n);
     out[kind.n] = '\0';
     memcpy(out + kind.n + 1, election.p, election.n);
@@ -215,7 +215,7 @@ static enum err stream_frame(struct record_stream *stream, struct str key, struc
     return err;
 }
 
-/* Takes one frame off the buffer; *taken is false if it is not whole yet. */
+/* Consumes one frame from the buffer. Sets *taken to false if the frame is still incomplete. */
 static enum err stream_take(struct record_stream *stream, bool *taken, struct error *error)
 {
     const char *p = stream->bytes.p + stream->at;

@@ -1,16 +1,19 @@
 /*
- * What the database file says, in bytes: keys, values, and the stream in which the reader process hands them
- * over. Deciding code: bytes in, facts out. Every byte may be hostile; what is not exactly as written here is
- * refused.
+ * The binary format of the database's keys and values, and of the stream in which the reader process sends
+ * them to its parent. The input is untrusted, and anything that deviates from this layout is rejected. Sizes
+ * in bytes are in parentheses.
  *
- *   key of a lease        kind, 0x00, election; no kind or election contains 0x00
- *   value of a lease      version, leader's length, 2 x 0, term (4), token (8), elected at (8), leader, check (8)
- *   key of the header     0x00 "header"; before all others
- *   value of the header   version, flags, 2 x 0, longest term (4), ceiling (8), boot id (36), check (8)
- *   frame of the stream   key length (2), value length (2), key, value
- *   end of the stream     0 (2), 8 (2), number of leases (8)
+ *   lease key      kind, 0x00, election (names never contain 0x00)
+ *   lease value    version (1), leader length (1), zero (2), term (4), token (8), elected at (8),
+ *                  leader, checksum (8)
+ *   header key     0x00, "header" (sorts before all leases)
+ *   header value   version (1), flags (1), zero (2), longest term (4), ceiling (8), boot ID (36),
+ *                  checksum (8)
+ *   stream frame   key length (2), value length (2), key, value
+ *   end of stream  0 (2), 8 (2), number of leases (8)
  *
- * Numbers are little-endian; check is XXH64 over key and value before it.
+ * Numbers are little-endian. The checksum is the XXH64 of the key and the preceding part of the value. The
+ * functions perform no I/O and work on the caller's buffers, on any thread.
  */
 #pragma once
 
@@ -29,13 +32,13 @@
 #define BOOT_ID_BYTES          36
 #define HEADER_VALUE_BYTES     (16 + BOOT_ID_BYTES + 8)
 
-/* What is known of all leases together. */
+/* The header record, which describes the database as a whole. */
 struct database_header {
-    uint64_t ceiling;            /* no token above it has been given out */
-    int32_t longest_ms;          /* no running lease has a longer term */
-    bool clean;                  /* closed in order: everything ever answered is in the file, on the disk */
-    bool power;                  /* every commit was on the disk before its answer */
-    char boot_id[BOOT_ID_BYTES]; /* zeros if the kernel has none */
+    uint64_t ceiling;            /* no fencing token above this has been issued */
+    int32_t longest_ms;          /* no active lease has a longer term */
+    bool clean;                  /* the last shutdown was clean, so every acknowledged change is on disk */
+    bool power;                  /* every commit was synced to disk before it was acknowledged */
+    char boot_id[BOOT_ID_BYTES]; /* the boot that wrote the file, or zeros if it is unknown */
 };
 
 extern const struct str header_key;
@@ -43,30 +46,30 @@ extern const struct str header_key;
 /* Writes a lease's key and returns its length. */
 size_t record_encode_key(struct str kind, struct str election, char out[RECORD_KEY_BYTES_MAX]);
 
-/* Writes a lease's value and returns its length; `key` is record_encode_key()'s. */
+/* Writes a lease's value and returns its length. `key` is the output of record_encode_key(). */
 size_t record_encode_value(const struct stored_lease *record, struct str key,
                            char out[RECORD_VALUE_BYTES_MAX]);
 
-/* The record's slices point into key and value. EA_CORRUPT. */
+/* Decodes and validates a lease. Its strings point into `key` and `value`. Fails with EA_CORRUPT. */
 enum err record_decode(struct str key, struct str value, struct stored_lease *out,
                        struct error *error) EA_MUST_CHECK;
 
-/* Splits a lease's key; false if it is none. */
+/* Splits a lease's key into kind and election. Returns false if the separator is missing. */
 bool record_split_key(struct str key, struct str *kind, struct str *election);
 
-/* The header as it stands in the database, and back: EA_CORRUPT, with what is wrong with it. */
+/* These convert the header to and from its stored value. Decoding fails with EA_CORRUPT. */
 void header_encode(const struct database_header *header, char out[HEADER_VALUE_BYTES]);
 enum err header_decode(struct str value, struct database_header *out, struct error *error) EA_MUST_CHECK;
 
 /*
- * The receiving end of the stream: fed with bytes as they come, it calls back for the header, then for each
- * lease, in ascending order of keys, each checked against the header too.
+ * Parses the reader's stream incrementally. It calls `header` once, and then `lease` for each lease. It
+ * verifies that the keys ascend, and that no lease exceeds the header's ceiling or longest term.
  */
 struct record_stream {
     void (*header)(void *arg, const struct database_header *header);
     void (*lease)(void *arg, struct str key, struct str value, const struct stored_lease *record);
     void *arg;
-    struct buf bytes; /* an incomplete frame */
+    struct buf bytes; /* received bytes that do not form a complete frame yet */
     size_t at;
     bool has_header;
     bool ended;
@@ -76,14 +79,17 @@ struct record_stream {
     char last_key[RECORD_KEY_BYTES_MAX];
 };
 
-/* Zero the struct and set the callbacks before. EA_CORRUPT. */
+/*
+ * Parses more bytes. Before the first call, the struct must be zeroed and its callbacks set. Fails with
+ * EA_CORRUPT.
+ */
 enum err record_stream_feed(struct record_stream *stream, const void *p, size_t n,
                             struct error *error) EA_MUST_CHECK;
 
-/* No more bytes will come: EA_CORRUPT unless the stream was whole. */
+/* Call this at the end of the input. Fails with EA_CORRUPT if the stream is incomplete. */
 enum err record_stream_end(const struct record_stream *stream, struct error *error) EA_MUST_CHECK;
 void record_stream_fini(struct record_stream *stream);
 
-/* The sending end. */
+/* The reader process uses these two to append a frame and the end marker to the stream. */
 void record_stream_add(struct buf *out, struct str key, struct str value);
 void record_stream_add_end(struct buf *out, uint64_t leases);

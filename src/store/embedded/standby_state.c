@@ -1,6 +1,7 @@
 /*
- * The agent's memo and the store ID. Each is a file of one line beside the database, replaced atomically. Only an operator or
- * the first start causes a write, so the loop may wait for the disk.
+ * Stores the agent's standby state and the store ID. Each is a one-line file beside the database, and is
+ * replaced atomically. The writes block the event loop, which is acceptable because they happen only at the
+ * first start or on an operator's request.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -61,7 +62,9 @@ static bool replace_file(const struct state_file_paths *paths, const char *text)
            sync_directory(paths->directory);
 }
 
-/* No file: nothing was ever written. */
+/*
+ * Reads the file's first line. A missing file yields an empty text. Returns false on failure, with errno set.
+ */
 static bool read_line(const char *path, char text[STORE_STANDBY_STATE_BYTES])
 {
     char line[STORE_STANDBY_STATE_BYTES + 1] = "";

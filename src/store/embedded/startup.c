@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "store/embedded/reader.h"
 
-#define LOAD_BYTES     ((size_t)4 * 1024 * 1024) /* records a transaction of the load takes */
+#define LOAD_BYTES     ((size_t)4 * 1024 * 1024) /* how many bytes of records are copied in one transaction */
 #define DIRECTORY_MODE 0700
 #define FILE_MODE      0600
 #define MAP_FACTOR     4
@@ -90,7 +90,10 @@ enum err startup_check(const char *directory, struct error *error)
     return directory_error(error, errno, "create the directory", directory);
 }
 
-/* One agent: a lock the kernel takes back when the process ends, however it ends. */
+/*
+ * Takes the lock that excludes a second agent. The kernel releases it when the process exits, even after a
+ * crash.
+ */
 static enum err take_lock(struct startup *s, const char *directory, struct error *error)
 {
     char path[sizeof s->path + 16];
@@ -107,7 +110,7 @@ static enum err take_lock(struct startup *s, const char *directory, struct error
     lock.l_type = F_WRLCK;
     if ((errnum == EACCES || errnum == EAGAIN) && fcntl(s->lock_fd, F_GETLK, &lock) == 0 &&
         lock.l_type != F_UNLCK) {
-        if (lock.l_pid <= 0) { /* it is in another container */
+        if (lock.l_pid <= 0) { /* the holder is in another PID namespace or on another host */
             return error_set(
                 error, EA_BUSY,
                 "%s is in use by a process in another container or on another host; give each agent "
@@ -133,21 +136,21 @@ static enum err sync_directory(const char *directory, struct error *error)
     return err;
 }
 
-/* --- from the old file to the new one --- */
+/* --- copying the old file to the new one --- */
 
 struct startup_load {
     struct startup *startup;
-    struct buf records; /* not written yet, as a stream */
-    bool in_memory;     /* all of them: there is no file to write them to */
+    struct buf records; /* records that are not written yet, each preceded by its key and value lengths */
+    bool in_memory;     /* keep all records in memory, because there is no new file to write them to */
     bool found;
     struct database_header old;
-    int32_t longest_ms; /* of the leases in the file */
+    int32_t longest_ms; /* the longest term among the leases read */
     uint64_t max_token;
     enum err err;
     struct error error;
 };
 
-/* The record at *at, and goes behind it. */
+/* Reads the record at offset *at, and advances *at past it. */
 static void next_record(const struct buf *records, size_t *at, struct str *key, struct str *value)
 {
     uint16_t sizes[2];
@@ -158,11 +161,11 @@ static void next_record(const struct buf *records, size_t *at, struct str *key, 
     *at += sizeof sizes + sizes[0] + sizes[1];
 }
 
-/* As many as one transaction takes, from `at` on. */
+/* The records that one transaction writes, from offset `at` up to `end`. */
 struct load_chunk {
     const struct buf *records;
     size_t at;
-    size_t end; /* set by the last filling */
+    size_t end; /* set by put_chunk() */
 };
 
 static enum err put_chunk(struct database_txn *txn, void *arg)
@@ -238,7 +241,7 @@ static enum err load_old(struct startup_load *load, const char *path, struct err
     return err;
 }
 
-/* --- what the time before means --- */
+/* --- recovering from the previous run --- */
 
 static void read_boot_id(const char *path, char out[BOOT_ID_BYTES])
 {
@@ -254,8 +257,8 @@ static void read_boot_id(const char *path, char out[BOOT_ID_BYTES])
 }
 
 /*
- * Whether what was answered last may be missing from the file: the machine went down, and the file had been
- * neither closed nor synced with every commit. A boot id that cannot be read counts as another one.
+ * Returns true if acknowledged writes may be missing from the file: the host has rebooted, and the file was
+ * neither closed cleanly nor synced at every commit. An unreadable boot ID counts as a reboot.
  */
 static bool may_have_lost_writes(const struct database_header *old, const char boot_id[BOOT_ID_BYTES])
 {
@@ -280,9 +283,9 @@ static void recover_header(struct startup *s, const struct startup_load *load)
 {
     uint64_t last = load->found ? last_token_read(&s->last, load->old.ceiling) : 0;
     s->first_token = load->max_token > last ? load->max_token : last;
-    s->header =
-        (struct database_header){.ceiling = startup_ceiling(s->first_token, clock_wall(s->clock)), /* S4 */
-                                 .longest_ms = load->longest_ms};
+    /* must be durable before any token is issued (S4) */
+    s->header = (struct database_header){.ceiling = startup_ceiling(s->first_token, clock_wall(s->clock)),
+                                         .longest_ms = load->longest_ms};
     if (load->found && may_have_lost_writes(&load->old, s->boot_id)) {
         s->quarantine_ms = load->old.longest_ms;
         s->header.longest_ms = load->old.longest_ms;
@@ -305,7 +308,10 @@ static void path_of_new(const struct startup *s, char out[sizeof s->path + 16])
     (void)snprintf(out, sizeof s->path + 16, "%s.new", s->path);
 }
 
-/* The new file has its records: the header, and it takes the old one's place. */
+/*
+ * Completes the new file, which already has its records. Writes the header, syncs the file, and renames it
+ * over the old one.
+ */
 static enum err install_new_file(struct startup *s, struct error *error)
 {
     char new_path[sizeof s->path + 16];
@@ -359,7 +365,10 @@ static enum err rebuild_file(struct startup *s, bool exists, size_t bytes, struc
     return err;
 }
 
-/* There is no room for a new file: what the old one has is kept in memory, until startup_retry_create() finds room. */
+/*
+ * Used when the disk is too full for a new file. Holds the old file's records in memory until
+ * startup_retry_create() succeeds.
+ */
 static enum err load_into_memory(struct startup *s, bool exists, struct error *error)
 {
     struct startup_load load = {.startup = s, .in_memory = true};
@@ -373,7 +382,10 @@ static enum err load_into_memory(struct startup *s, bool exists, struct error *e
     return EA_OK;
 }
 
-/* Whether it is worth trying: a large database is not written once a second for nothing. */
+/*
+ * Returns false if the records clearly do not fit on the disk. This avoids writing most of a large database
+ * at every retry.
+ */
 static bool has_disk_space(const struct startup *s)
 {
     struct statvfs fs;
@@ -422,7 +434,7 @@ enum err startup_run(struct startup *out, const struct startup_options *options,
     read_boot_id(options->boot_id_file, out->boot_id);
     last_token_open(&out->last, out->lock_fd, out->boot_id);
     bool exists = stat(out->path, &info) == 0;
-    if (!exists && errno != ENOENT) { /* what cannot be seen is not taken for absent */
+    if (!exists && errno != ENOENT) { /* never start with an empty database if the file may exist */
         err = error_set_errno(error, EA_CONFIG, errno, "cannot access %s", out->path);
         goto out;
     }
@@ -453,7 +465,7 @@ void startup_fini(struct startup *startup)
     }
 }
 
-/* --- back into memory --- */
+/* --- restoring the leases --- */
 
 struct restore_visitor {
     void (*visit)(void *arg, const struct stored_lease *record);

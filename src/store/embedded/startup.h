@@ -1,7 +1,9 @@
 /*
- * From a directory to an open database: the lock, the old file's records, a new file with the same ones, and
- * what has to be known of the time before. DESIGN.md has the order of steps, and what a crash between any two
- * of them leaves.
+ * Opens the database directory. Startup takes the lock, verifies the old file, copies its records into a new
+ * file, and determines the first fencing token and whether recent writes may have been lost. DESIGN.md lists
+ * the steps and the effect of a crash between them.
+ *
+ * The store owns the struct. The main thread fills it in, and the writer thread then uses it until shutdown.
  */
 #pragma once
 
@@ -18,9 +20,12 @@
 #include "store/embedded/table/lease_table.h"
 
 /*
- * How far ahead the ceiling is written: ten minutes of the clock that tokens come from. The writer raises it when half of
- * that is used up, so that no answer waits for it. While tokens are ahead of the clock they are counted one by one, and a
- * million of them is enough: so not even a machine that loses its power again and again drives them away from the clock.
+ * The ceiling is a durable upper bound on the fencing tokens issued. Tokens follow the wall clock in
+ * microseconds, and the ceiling is set ten minutes ahead of it. The writer raises it when half of that is
+ * used, so grants rarely wait.
+ *
+ * After a power failure, tokens resume at the ceiling and increase by one. The ceiling then needs to be only
+ * a million tokens ahead, so repeated power failures do not push tokens far beyond the clock.
  */
 #define CEILING_STEP_US     UINT64_C(600000000)
 #define CEILING_STEP_TOKENS UINT64_C(1000000)
@@ -36,39 +41,45 @@ struct startup {
     int lock_fd;
     const struct clock *clock;
     struct database
-        *db; /* NULL: there is no room for the new file, and the old one stands; see `create_error` */
-    /* As it stands in the new file. In quarantine it has no boot id and does not claim `power`, so that a restart meanwhile
-     * begins the quarantine anew. */
+        *db; /* NULL if the disk was too full for the new file, or after the writer has taken it over */
+    /*
+     * The header of the new file. During a quarantine it has no boot ID and no `power` flag, so that another
+     * restart repeats the quarantine.
+     */
     struct database_header header;
     bool sync_power;
-    char boot_id[BOOT_ID_BYTES]; /* of this boot */
-    uint64_t first_token;        /* all tokens given out before are at most this */
-    int64_t quarantine_ms;       /* so long nothing may be confirmed; 0: no reason to */
+    char boot_id[BOOT_ID_BYTES]; /* the ID of the current boot */
+    uint64_t first_token;        /* no earlier run issued a greater token */
+    /* How long to reject campaigns and renewals because recent writes may have been lost, or 0. */
+    int64_t quarantine_ms;
     uint64_t leases;
     struct last_token last;
-    struct journal journal; /* opened by embedded.c, added to by the writer */
-    struct buf records;     /* the old file's records, while there is no new one */
-    char create_error[sizeof((struct error *)0)->text]; /* why not */
+    struct journal journal; /* opened by embedded.c, and appended to by the writer */
+    struct buf records;     /* the old file's records, held in memory until the new file exists */
+    char create_error[sizeof((struct error *)0)->text]; /* why the new file could not be created */
     char directory[4096];
-    char path[4096]; /* of the file */
+    char path[4096]; /* the path of the database file */
 };
 
-/* Everything above. On a full disk it ends well without `db`. EA_BUSY (another agent has it; error names its process), EA_CORRUPT, EA_IO. */
+/*
+ * Performs the startup. If the disk is full, it succeeds and leaves `db` NULL. Fails with EA_BUSY if another
+ * process holds the lock, or with EA_CONFIG, EA_CORRUPT or EA_IO.
+ */
 enum err startup_run(struct startup *out, const struct startup_options *options,
                      struct error *error) EA_MUST_CHECK;
 
-/* Whether the directory is there or can be made, and written in, as far as can be said without doing it. EA_CONFIG. */
+/* Checks that the directory is writable or can be created, without changing anything. */
 enum err startup_check(const char *directory, struct error *error) EA_MUST_CHECK;
 
-/* Tries again to make the new file, while `db` is NULL. EA_FULL, EA_IO. */
+/* Retries creating the new file after the disk was full. `db` must be NULL. Fails with EA_FULL or EA_IO. */
 enum err startup_retry_create(struct startup *startup, struct error *error) EA_MUST_CHECK;
 
-/* Visits every lease that was there. */
+/* Visits every lease that the old file contained. */
 enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct stored_lease *record),
                          void *arg, struct error *error) EA_MUST_CHECK;
 
 /* Closes what startup_run() opened. */
 void startup_fini(struct startup *startup);
 
-/* The ceiling to write when tokens up to `token` have been given out and the time is `now`. */
+/* Returns the ceiling to write, given the last token issued and the current time. */
 uint64_t startup_ceiling(uint64_t token, struct wall now);

@@ -15,14 +15,17 @@
 struct syncer {
     int fd;
     uv_thread_t thread;
-    uv_mutex_t lock; /* guards what follows; never held while the disk works */
+    uv_mutex_t lock; /* guards the fields below, and is never held during a sync */
     uv_cond_t wake;
     uint64_t requested;
     uint64_t completed;
     bool stopping;
 };
 
-/* The number up to which to sync; 0: it ends. */
+/*
+ * Waits for a request, and returns the latest ticket, or 0 if the thread should exit. After a failed sync, it
+ * pauses first.
+ */
 static uint64_t wait_for_request(struct syncer *syncer, bool failed)
 {
     uv_mutex_lock(&syncer->lock);

@@ -1,8 +1,9 @@
 /*
- * The thread that waits for the disk so that nobody else has to. In `process` mode the writer asks it now and then
- * to bring to the disk what is in the file; meanwhile the writer goes on.
+ * A thread that syncs the database file in the background. With embedded.sync=process, the writer requests a
+ * sync periodically and continues to write in the meantime.
  *
- * It has a descriptor of its own: LMDB's may be closed after a failed write.
+ * The syncer has its own file descriptor, because LMDB's is closed after a failed write. The writer owns the
+ * syncer, and only one thread may call these functions at a time.
  */
 #pragma once
 
@@ -12,13 +13,15 @@
 
 struct syncer;
 
-/* `path`: the file. EA_IO. */
+/* Opens the database file at `path` and starts the thread. Fails with EA_IO. */
 enum err syncer_start(struct syncer **out, const char *path, struct error *error) EA_MUST_CHECK;
 
-/* Everything written to the file before this call shall be on the disk. Returns a number: it is done when
- * syncer_completed() has reached it. Of one thread at a time, as is the next. */
+/*
+ * Requests a sync of everything written so far, and returns a ticket. The sync is complete when
+ * syncer_completed() returns at least that ticket.
+ */
 uint64_t syncer_request(struct syncer *syncer);
 uint64_t syncer_completed(struct syncer *syncer);
 
-/* Does not do what is still asked for. NULL is fine. */
+/* Stops the thread and frees the syncer, dropping any pending request. Accepts NULL. */
 void syncer_stop(struct syncer *syncer);

@@ -1,14 +1,15 @@
 /*
- * An owner of elections: decides on its loop's thread, hands its changes to the writer once a turn, and lets
- * answers wait for them that depend on them.
+ * One worker of the embedded store. It decides the requests for its elections on its own thread, and collects
+ * the resulting changes in a batch. A request that depends on those changes waits until the batch is
+ * committed.
  *
- *   deciding ──► filling batch ──(end of turn, if none is flying)──► flying ──► the writer ──► delivered
- *                    ▲                                                                            │
- *                    └────────── failed: its changes go back to the front, the lane is down ◄─────┤
- *                                                                      written: answers go out ◄──┘
+ *   decisions --> filling batch --> batch in flight --> writer thread --> committed: complete the requests
+ *                      ^                                      |
+ *                      +---- failed: requeue the changes <----+
  *
- * While a lane is down its book is frozen: what needs no write goes on, the rest is refused. A retry a second
- * writes what is left; when that succeeds the lane is up.
+ * The filling batch is sent at the end of a loop iteration, unless one is already in flight. After a failed
+ * write, the worker is down and its lease table is frozen, so requests that need a write are rejected. The
+ * write is retried every second, and the worker is up again when it succeeds.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -18,12 +19,13 @@
 #include "base/mem.h"
 #include "store/embedded/internal.h"
 
-/* --- what the book tells --- */
+/* --- lease table hooks --- */
 
 static void on_put_lease(void *arg, const struct stored_lease *record)
 {
     struct embedded_worker *worker = arg;
-    bool is_grant = record->token > worker->last_token; /* T1: a new tenure has a new, greater token */
+    /* only a new lease has a token greater than all earlier ones (T1) */
+    bool is_grant = record->token > worker->last_token;
     worker->last_token = is_grant ? record->token : worker->last_token;
     if (worker->store->writer != NULL) {
         batch_put_lease(worker->filling, record, is_grant);
@@ -43,8 +45,10 @@ static void on_delete_lease(void *arg, struct str kind, struct str election, boo
     }
 }
 
-/* Written with the batch, but to another file. Before the loops run (a start that recalls more than there is place for)
- * it waits for the first one. */
+/*
+ * Adds a journal entry to the current batch, without scheduling a flush. An entry that is added during
+ * startup, when restoring evicts an election, is written with the first batch.
+ */
 static void add_journal_entry(struct embedded_worker *worker, const struct journal_entry *entry)
 {
     if (worker->store->writer != NULL) {
@@ -101,9 +105,9 @@ static void on_count_changed(void *arg, void **slot, struct str kind, uint64_t e
 /* --- time --- */
 
 /*
- * The time of a decision: the turn's, but never before the request was made (by another loop's clock reading,
- * which may be younger than our turn), since validity is counted from there (L2); and never before the last
- * decision.
+ * Returns the time for a decision. This is the loop's cached time, but not before `not_before` or the
+ * previous decision. A forwarded request may carry a later start time from another worker, and the client
+ * counts its lease deadline from that start (L2).
  */
 static struct mono worker_time(struct embedded_worker *worker, struct mono not_before)
 {
@@ -127,11 +131,11 @@ static void on_expiry(struct loop *loop, struct loop_timer *timer)
     bool has_backlog = worker->in_flight != NULL && worker->filling->n_changes >= EMBEDDED_BACKLOG_CHANGES;
     bool more = has_backlog ||
                 lease_table_expire(worker->table, now, loop_wall(loop), EMBEDDED_EXPIRIES_PER_ITERATION);
-    /* A crowd of expiries takes several turns, with requests answered in between. */
+    /* Spread a burst of expiries over several iterations, so that requests are served in between. */
     arm_expiry(worker, more ? mono_add_ms(now, 1) : lease_table_next_expiry(worker->table));
 }
 
-/* --- answers --- */
+/* --- completing requests --- */
 
 static void worker_complete(struct embedded_worker *worker, struct election_request *request)
 {
@@ -155,12 +159,14 @@ static struct write_batch *batch_of(struct embedded_worker *worker, uint64_t seq
     if (worker->in_flight != NULL && worker->in_flight->sequence == sequence) {
         return worker->in_flight;
     }
-    /* A batch that failed has handed its changes to the one that is filling. */
+    /* The batch is still filling, or it failed and its changes were moved to the filling batch. */
     return worker->filling;
 }
 
-/* The answer has to wait until `sequence` is in the file. What it points at may change meanwhile; a promise
- * names the candidate itself, which the request keeps. */
+/*
+ * Makes a request wait until the batch with this sequence number is committed. The lease table can change in
+ * the meantime, so the result's strings are replaced with the request's own.
+ */
 static void worker_wait(struct embedded_worker *worker, struct election_request *request, uint64_t sequence)
 {
     struct write_batch *batch = batch_of(worker, sequence);
@@ -194,7 +200,9 @@ static void reject_all(struct embedded_worker *worker, struct election_request *
     }
 }
 
-/* Takes those out of the batch whose time is over, and answers them: the tenure stands, nobody is told of it.
+/*
+ * Rejects the batch's waiting requests whose deadline has passed. A lease that was granted to such a request
+ * is kept, and expires after its term.
  */
 static void reject_timed_out(struct embedded_worker *worker, struct write_batch *batch, struct mono now)
 {
@@ -227,7 +235,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* --- batches come back --- */
+/* --- completed batches --- */
 
 static void roll_back_grant(void *arg, const struct stored_lease *record)
 {
@@ -248,10 +256,10 @@ static void batch_failed(struct embedded_worker *worker, struct write_batch *bat
     }
     lease_table_freeze(worker->table, worker->reason);
     /*
-     * S1: also what was decided while the batch was flying is refused, and its tenures withdrawn: it may rely
-     * on what failed (a leader whose grant was in the air campaigned again, with a longer term). Nobody was
-     * told of these tenures, and nobody shall be. All changes stay in their order; the deletions go behind
-     * them.
+     * Also reject the requests that were decided while the failed batch was in flight, because they may
+     * depend on it (S1). For example, a leader may have extended the term of a grant that has now failed. No
+     * grant in either batch was acknowledged, so roll them all back. The retry writes the original changes in
+     * order, followed by the deletions from the rollback.
      */
     batch_prepend(later, batch);
     batch->sequence = later->sequence;
@@ -289,7 +297,7 @@ static void on_batch(struct loop *loop, struct loop_message *message)
     worker->in_flight = NULL;
     if (batch->outcome.code == EA_OK) {
         batch_written(worker, batch);
-        embedded_worker_queue_flush(worker); /* what came meanwhile */
+        embedded_worker_queue_flush(worker); /* send the changes that accumulated in the meantime */
     } else {
         batch_failed(worker, batch);
     }
@@ -308,7 +316,7 @@ static void on_retry(struct loop *loop, struct loop_timer *timer)
 {
     struct embedded_worker *worker = CONTAINER_OF(timer, struct embedded_worker, retry);
     if (worker->in_flight == NULL && !worker->store->closing) {
-        send_batch(worker); /* even an empty one: it tells whether the file can be written again */
+        send_batch(worker); /* even an empty batch shows whether the file is writable again */
     }
 }
 
@@ -337,7 +345,10 @@ static bool changes_or_confirms(enum election_op op)
     return op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER;
 }
 
-/* S5, and the time after a reboot: whether the request may reach the book. */
+/*
+ * Returns true if the request may be decided. Rejects it during shutdown, after its deadline (S5), or if it
+ * would confirm a lease during the quarantine after a host restart.
+ */
 static bool admit(struct embedded_worker *worker, struct election_request *request, struct mono now)
 {
     if (worker->store->closing) {
@@ -369,13 +380,14 @@ void embedded_worker_decide(struct embedded_worker *worker, struct election_requ
     }
     lease_table_decide(worker->table, now, loop_wall(worker->loop), request, &outcome);
     if (outcome.changed) {
-        embedded_worker_queue_flush(worker); /* the batch, and the timer */
+        embedded_worker_queue_flush(worker); /* sends the batch and updates the expiry timer */
         required_sequence = worker->filling->sequence;
         if (outcome.write_sequence != NULL) {
             *outcome.write_sequence = required_sequence;
         }
     } else if (outcome.write_sequence != NULL && embedded_confirms_lease(request)) {
-        required_sequence = *outcome.write_sequence; /* S1: of the tenure it confirms */
+        /* A lease is confirmed only once its last change is durable (S1). */
+        required_sequence = *outcome.write_sequence;
     }
     if (required_sequence > worker->durable_sequence && worker->store->writer != NULL) {
         worker_wait(worker, request, required_sequence);
@@ -384,7 +396,7 @@ void embedded_worker_decide(struct embedded_worker *worker, struct election_requ
     }
 }
 
-/* --- beginning and end --- */
+/* --- startup and shutdown --- */
 
 enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *store, unsigned index,
                               struct error *error)
@@ -413,7 +425,7 @@ enum err embedded_worker_init(struct embedded_worker *worker, struct embedded *s
     struct lease_table_options options = {
         .now = worker->now,
         .seed = store->seed,
-        .first_token = store->startup.first_token, /* S4 */
+        .first_token = store->startup.first_token, /* start above all earlier tokens (S4) */
         .vacant_kept = EMBEDDED_VACANT_KEPT / store->n_workers,
         .vacant_bytes = EMBEDDED_VACANT_BYTES / store->n_workers,
         .hooks = {.put_lease = on_put_lease,
@@ -434,12 +446,12 @@ void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
                              const struct stored_lease *record)
 {
     bool restored = lease_table_restore(worker->table, now, record);
-    assert(restored); /* keys of the file are in strict order, so there is none twice */
+    assert(restored); /* the file's keys are unique */
     (void)restored;
     worker->last_token = record->token > worker->last_token ? record->token : worker->last_token;
 }
 
-/* A clock that was set back makes nobody wait for longer than the delay. */
+/* The remaining lock delay is capped at its configured length, in case the wall clock was set back. */
 void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono now, struct wall wall,
                                     const struct journal_entry *entry)
 {

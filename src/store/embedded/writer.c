@@ -10,13 +10,16 @@
 #include "base/mem.h"
 #include "store/embedded/syncer.h"
 
-/* What a process-mode file may lack after a power cut, when nothing else syncs it. */
+/*
+ * The interval of background syncs. With embedded.sync=process, a power failure can lose the writes of about
+ * this period.
+ */
 #define SYNC_AFTER_NS UINT64_C(2000000000)
 
-/* How often an idle writer looks whether the ceiling is still far enough ahead. */
+/* How often an idle writer checks that the token ceiling is still far enough ahead of the clock. */
 #define CEILING_CHECK_NS UINT64_C(60000000000)
 
-/* A batch that grew beyond this gives its memory back. */
+/* A batch frees its buffer after use if the buffer has grown beyond this size. */
 #define BATCH_KEEP_BYTES ((size_t)1024 * 1024)
 
 /* --- batches --- */
@@ -142,30 +145,32 @@ void batch_for_each_grant(const struct write_batch *batch,
         struct stored_lease record;
         if (change.kind == CHANGE_GRANT) {
             enum err err = record_decode(change.key, change.value, &record, NULL);
-            assert(err == EA_OK); /* it was written here */
+            assert(err == EA_OK); /* batch_put_lease() encoded this record */
             (void)err;
             visit(arg, &record);
         }
     }
 }
 
-/* --- the thread --- */
+/* --- the writer thread --- */
 
 struct writer {
-    struct startup *startup; /* whoever started us keeps it longer */
-    struct database *db;     /* NULL: there was no room for one yet */
+    struct startup *startup; /* borrowed from the store */
+    struct database *db;     /* NULL while the disk is too full to create the file */
     const struct clock *clock;
-    struct database_header header; /* as it stands on the disk */
-    uint64_t ceiling;              /* as it stands in the file; above the header's: on its way to the disk */
-    uint64_t ceiling_ticket;       /* the syncer's number for it */
-    struct syncer *syncer;         /* NULL in power mode */
+    struct database_header header; /* the header that is known to be on disk */
+    /* The last ceiling written. It exceeds header.ceiling until the syncer has synced it. */
+    uint64_t ceiling;
+    uint64_t ceiling_ticket; /* the syncer's ticket for the write of `ceiling` */
+    struct syncer *syncer;   /* NULL with embedded.sync=power */
     char boot_id[BOOT_ID_BYTES];
     bool power;
-    bool quarantined; /* the past is not trusted yet, and the header must not say that it is */
-    bool dirty;       /* something was written since the last sync */
+    /* Leases lost in a host restart may still be active, so the header must not mark the file as complete. */
+    bool quarantined;
+    bool dirty; /* there are writes for which no sync has been requested */
     uint64_t max_token;
     uv_thread_t thread;
-    uv_mutex_t lock; /* guards what follows; held for a few instructions, once a turn of a lane */
+    uv_mutex_t lock; /* guards the fields below, and is never held during I/O */
     uv_cond_t wake;
     struct write_batch *first;
     struct write_batch **end;
@@ -173,7 +178,7 @@ struct writer {
     bool stopping;
 };
 
-/* What one transaction writes. */
+/* The contents of one transaction. */
 struct writer_transaction {
     const struct write_batch *batches;
     struct database_header header;
@@ -201,7 +206,10 @@ static enum err fill_transaction(struct database_txn *txn, void *arg)
     return err;
 }
 
-/* Only a checkpoint that cannot be written fails the batch. Candidates send options and metadata again. */
+/*
+ * Appends the batches' journal entries. A failure is an error only if a checkpoint is among them, because
+ * candidates resend options and metadata.
+ */
 static enum err write_journal(struct writer *writer, const struct write_batch *batches, struct error *error)
 {
     bool required = false;
@@ -222,7 +230,7 @@ static enum err write_journal(struct writer *writer, const struct write_batch *b
                                    : EA_OK;
 }
 
-/* Makes the file that the start found no room for. */
+/* Creates the database file if the disk was too full for it at startup. */
 static enum err ensure_file(struct writer *writer, struct error *error)
 {
     if (writer->db != NULL) {
@@ -235,15 +243,15 @@ static enum err ensure_file(struct writer *writer, struct error *error)
     writer->db = writer->startup->db;
     writer->startup->db = NULL;
     if (!writer->power && syncer_start(&writer->syncer, writer->startup->path, NULL) != EA_OK) {
-        writer->syncer = NULL; /* then this thread waits for the disk itself */
+        writer->syncer = NULL; /* without a syncer, this thread syncs the file itself */
     }
     return EA_OK;
 }
 
 /*
- * Writes a transaction. One that changes the header is on the disk before this returns, in either mode: what
- * the header promises (S4: no token above the ceiling; after a power cut no lease longer than the longest)
- * has to hold even if the leases themselves are lost.
+ * Commits a transaction. One that changes the header is synced before this returns, in either durability
+ * mode. The header's bounds on tokens (S4) and on terms must hold after a power failure, even if the leases
+ * themselves are lost.
  */
 static enum err commit(struct writer *writer, const struct writer_transaction *t, struct error *error)
 {
@@ -273,7 +281,7 @@ static enum err commit(struct writer *writer, const struct writer_transaction *t
     return err;
 }
 
-/* What a transaction that changes the header begins with. */
+/* Returns the header as it was last written, including a ceiling that is not synced yet. */
 static struct database_header current_header(const struct writer *writer)
 {
     struct database_header header = writer->header;
@@ -291,7 +299,8 @@ static struct writer_transaction transaction_of(struct writer *writer, const str
             t.with_header = true;
         }
     }
-    if (writer->max_token > writer->header.ceiling) { /* S4 */
+    /* A token may be acknowledged only after a higher ceiling is on disk (S4). */
+    if (writer->max_token > writer->header.ceiling) {
         uint64_t next = startup_ceiling(writer->max_token, clock_wall(writer->clock));
         t.header.ceiling = next > t.header.ceiling ? next : t.header.ceiling;
         t.with_header = true;
@@ -306,13 +315,16 @@ static void write_batches(struct writer *writer, struct write_batch *batches)
     (void)commit(writer, &t, &outcome);
     while (batches != NULL) {
         struct write_batch *batch = batches;
-        batches = batch->next; /* the lane owns it as soon as it is posted */
+        batches = batch->next; /* read this first, because posting returns the batch to its worker */
         batch->outcome = outcome;
         loop_post(batch->loop, &batch->message);
     }
 }
 
-/* Writes a higher ceiling. In process mode it counts when the syncer has been there. */
+/*
+ * Writes a higher token ceiling in advance. If there is a syncer, the ceiling takes effect only after the
+ * syncer has synced it.
+ */
 static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 {
     struct writer_transaction t = {.header = current_header(writer), .with_header = true};
@@ -336,8 +348,8 @@ static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 }
 
 /*
- * Now and then: the disk catches up, and the ceiling is raised before somebody has to wait for it. Nothing here
- * waits for the disk in process mode, since answers wait for this thread.
+ * Runs every few seconds to sync recent writes, and to raise the token ceiling before a grant has to wait for
+ * it. Syncs are left to the syncer if there is one, because requests wait for this thread.
  */
 static void run_maintenance(struct writer *writer)
 {
@@ -359,7 +371,10 @@ static void run_maintenance(struct writer *writer)
     }
 }
 
-/* What the file says while everything in it can be relied on. */
+/*
+ * Returns the header for a file that is not in quarantine. Its boot ID and `power` flag let the next start
+ * trust the file.
+ */
 static struct database_header trusted_header(const struct writer *writer)
 {
     struct database_header header = current_header(writer);
@@ -379,7 +394,7 @@ static void end_quarantine(struct writer *writer)
     }
 }
 
-/* Waits for work; false when there is none and none will come. */
+/* Waits for work, or until periodic maintenance is due. Returns false when the thread should exit. */
 static bool wait_for_work(struct writer *writer, struct write_batch **batches, bool *ends_quarantine)
 {
     uv_mutex_lock(&writer->lock);
@@ -420,8 +435,8 @@ static void run(void *arg)
 }
 
 /*
- * Closed in order: the file says so, twice, since LMDB keeps the last two states of a file: so both are the
- * same, and damage to one meta page cannot bring an older one back.
+ * Marks the file as cleanly closed. The header is committed twice, because LMDB keeps the last two states of
+ * a file. With both equal, damage to one meta page cannot bring back an older state.
  */
 static void write_clean_header(struct writer *writer)
 {
@@ -429,7 +444,7 @@ static void write_clean_header(struct writer *writer)
         .header = writer->quarantined ? current_header(writer) : trusted_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     t.header.clean = !writer->quarantined;
-    t.header.ceiling = writer->max_token; /* the next run goes on from here */
+    t.header.ceiling = writer->max_token; /* the next run continues from the last token */
     enum err err = commit(writer, &t, &error);
     if (err == EA_OK) {
         err = commit(writer, &t, &error);

@@ -1,8 +1,10 @@
 /*
- * The one thread that writes. Lanes hand it batches; it writes all that wait in one transaction, and hands
- * each back to its lane by a loop message, with the outcome. So no loop ever waits for a disk.
+ * The writer thread, and the batches of changes that workers send to it. The writer commits all pending
+ * batches in one transaction, and returns each to its worker in a loop message. Workers therefore never wait
+ * for the disk.
  *
- * A batch belongs to its lane, but between writer_post() and its delivery: then it is the writer's.
+ * A batch belongs to its worker. From writer_post() until the message is delivered, the worker must not touch
+ * its changes.
  */
 #pragma once
 
@@ -19,60 +21,71 @@ struct embedded_worker;
 struct writer;
 
 struct write_batch {
-    struct loop_message message;    /* its delivery; set `deliver` once */
-    struct write_batch *next;       /* the writer's */
-    struct embedded_worker *worker; /* whose it is; the writer does not look at it */
-    struct loop *loop;              /* where it goes back to */
-    uint64_t sequence;              /* the lane's batches are numbered */
+    struct loop_message message;    /* returns the batch to its worker */
+    struct write_batch *next;       /* in the writer's queue */
+    struct embedded_worker *worker; /* the owner, which the writer never accesses */
+    struct loop *loop;              /* the owner's event loop */
+    uint64_t sequence;              /* increases by one with each batch of a worker */
     struct buf changes;
     size_t n_changes;
-    uint64_t max_token; /* of its records */
+    uint64_t max_token; /* the greatest token among the changes */
     int32_t max_term_ms;
-    struct election_request *waiting; /* the lane's: answers that depend on it */
+    /* Requests that wait for this batch. Only the worker accesses this list. */
+    struct election_request *waiting;
     struct election_request **waiting_end;
-    struct error outcome; /* set by the writer */
+    struct error outcome; /* the result of the commit, set by the writer */
 };
 
-/* Empty. `deliver` is called on `loop` when the writer hands it back. */
+/* Initializes an empty batch. `deliver` is called on `loop` when the writer returns it. */
 void batch_init(struct write_batch *batch, struct loop *loop,
                 void (*deliver)(struct loop *loop, struct loop_message *message));
 void batch_fini(struct write_batch *batch);
 
-/* Forgets the changes; the waiting ones must have been taken off. */
+/* Discards the changes. The caller must have removed the waiting requests. */
 void batch_clear(struct write_batch *batch);
 
-/* `is_grant`: the tenure is new, not only its term longer. */
+/* Adds a lease to the batch. `is_grant` is true for a new lease, and false if only its term grew. */
 void batch_put_lease(struct write_batch *batch, const struct stored_lease *record, bool is_grant);
 void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election);
 
-/* What goes to the file of memories. */
 void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
 
-/* Its requests have failed, so a retry may succeed without writing its checkpoints. */
+/*
+ * Lets the batch succeed even if its checkpoints cannot be written. Used after the requests that set them
+ * have failed.
+ */
 void batch_make_checkpoints_optional(struct write_batch *batch);
 
-/* Puts the changes of `earlier` before those of `batch`, and clears it. */
+/* Moves the changes of `earlier` to the front of `batch`, and leaves `earlier` empty. */
 void batch_prepend(struct write_batch *batch, struct write_batch *earlier);
 
-/* Visits the tenures that begin in this batch. */
+/* Visits the leases that were granted in this batch. */
 void batch_for_each_grant(const struct write_batch *batch,
                           void (*visit)(void *arg, const struct stored_lease *record), void *arg);
 
-/* Takes over the database and the header. `startup` keeps the lock and has to live longer. */
+/* Starts the writer thread, which takes ownership of startup->db. `startup` must outlive the writer. */
 enum err writer_start(struct writer **out, struct startup *startup, struct error *error) EA_MUST_CHECK;
 
-/* Any thread. */
+/* Queues a batch for the next transaction. Any thread can call this. */
 void writer_post(struct writer *writer, struct write_batch *batch);
 
-/* The quarantine is over: a restart needs none any more. Any thread. */
+/*
+ * Records in the header that the quarantine has ended, so that a restart does not repeat it. Any thread can
+ * call this.
+ */
 void writer_end_quarantine(struct writer *writer);
 
-/* Writes what was posted and ends the thread. Batches still out are the caller's again, with their outcomes.
+/*
+ * Writes the batches that were posted, and joins the thread. Their results are still delivered as loop
+ * messages.
  */
 void writer_stop(struct writer *writer);
 
-/* After writer_stop(), on the caller's thread. */
+/* Writes a batch synchronously. Allowed only after writer_stop(). */
 enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error) EA_MUST_CHECK;
 
-/* After writer_stop(). `complete`: everything decided is in the file, which is marked as closed in order. */
+/*
+ * Frees a stopped writer. If `complete` is true, all changes have been written, and the file is marked as
+ * cleanly closed.
+ */
 void writer_free(struct writer *writer, bool complete);

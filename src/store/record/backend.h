@@ -1,6 +1,10 @@
 /*
- * The interface between the record engine and a back end that offers read, compare-and-swap and a change feed (DESIGN.md).
- * Everything runs on lane 0 unless noted otherwise.
+ * The interface between the record engine and its back ends, PostgreSQL and Kubernetes. The engine applies
+ * the election rules. A back end stores one record per election, and provides reads, compare-and-swap (CAS)
+ * writes and a feed of changes. See DESIGN.md.
+ *
+ * The back end owns the struct cas_store, and the engine owns each struct cas_call. Everything runs on worker
+ * 0 unless noted otherwise.
  */
 #pragma once
 
@@ -13,32 +17,35 @@
 #include "store/driver.h"
 #include "store/record/view.h"
 
-/* Clients choose the names, and every agent caches all records. */
+/*
+ * The limit on the number of elections. It is needed because clients choose the names and every agent caches
+ * all records.
+ */
 #define CAS_ELECTIONS_MAX 20000
 
 struct cas_store;
 
-/* A read or write of one record. An election has at most one at a time. */
+/* A read or write of one record. An election has at most one call in progress. */
 struct cas_call {
     const char *key;
     const struct election_id *id;
     struct mono deadline;
-    bool urgent;         /* it serves a renewal */
-    bool changes_leader; /* a write that other processes should learn of quickly */
-    void *state;         /* the back end's */
+    bool urgent;         /* the call is for a renewal, so the back end should send it first */
+    bool changes_leader; /* the write starts or ends a lease, so other processes should learn of it quickly */
+    void *state;         /* for the back end's own use */
 };
 
 enum cas_outcome {
     CAS_DONE,
-    CAS_CONFLICT, /* not written: the version has changed */
-    CAS_FAILED,   /* not read or not written */
-    CAS_UNKNOWN,  /* the write may have been applied, or may still be */
+    CAS_CONFLICT, /* nothing was written, because the record's version has changed */
+    CAS_FAILED,   /* the read failed, or the write was definitely not applied */
+    CAS_UNKNOWN,  /* the write may have been applied, or may still be applied later */
 };
 
 struct cas_result {
     enum cas_outcome outcome;
-    const struct cas_record *record; /* CAS_DONE: the current record; NULL: absent */
-    const char *reason;              /* CAS_FAILED, CAS_UNKNOWN */
+    const struct cas_record *record; /* for CAS_DONE, the current record, or NULL if there is none */
+    const char *reason;              /* for CAS_FAILED and CAS_UNKNOWN, the cause */
     int64_t retry_after_us;
 };
 
@@ -48,94 +55,121 @@ struct cas_candidate {
     struct str election;
     struct str name;
     int32_t priority;
-    int32_t term_ms; /* 0: unknown */
+    int32_t term_ms; /* 0 if unknown */
     int64_t age_us;
 };
 
 struct cas_backend {
     const struct cas_format *format;
-    bool reads_are_durable;  /* a write that a read returns cannot be lost (otherwise R4 applies) */
-    bool enforces_deadlines; /* every call completes by its deadline */
+    /*
+     * A write that a read has returned cannot be lost. If false, only an acknowledged write confirms a lease
+     * (R4).
+     */
+    bool reads_are_durable;
+    bool enforces_deadlines; /* The back end completes every call by its deadline. */
     const char *timeout_text;
     const char *contention_text;
     const char *full_text;
 
     void (*key)(struct str kind, struct str election, struct buf *out);
-    /* Each ends in cas_call_done(), never before it returns. Arguments other than `call` must be copied. */
+    /*
+     * The back end completes each of these calls with cas_call_done(), but never before the function returns.
+     * It must copy all arguments other than `call`.
+     */
     void (*read)(struct cas_store *store, struct cas_call *call);
     void (*write)(struct cas_store *store, struct cas_call *call, const struct cas_record *record);
-    /* NULL: records are kept forever. */
+    /*
+     * Optional. Deletes a record if it still has this version. Without this hook, records are kept forever.
+     */
     void (*remove)(struct cas_store *store, struct cas_call *call, const char *version);
-    /* Suppresses cas_call_done(). A write that has not been sent must not be sent. */
+    /*
+     * Cancels a call, so that cas_call_done() is not called for it. A write that has not been sent yet must
+     * not be sent.
+     */
     void (*cancel)(struct cas_store *store, struct cas_call *call);
-    /* Optional: a call failed for good. */
+    /* Optional. Called when a read or write has failed. */
     void (*on_failure)(struct cas_store *store);
-    /* Required if versions are numeric: a read returned an older version than a previous one. */
+    /*
+     * Called when a read returns an older version than an earlier one did, as after a restore from backup.
+     * Required if versions are numeric.
+     */
     void (*on_rollback)(struct cas_store *store);
-    /* Optional: passes the candidate to cas_candidate_see() in other processes, now or when they ask. Best effort. */
+    /*
+     * Optional. Makes the candidate known to other processes, whose back ends pass it to cas_candidate_see().
+     * Delivery is best effort, and may be deferred until they call load_candidates.
+     */
     void (*share_candidate)(struct cas_store *store, const struct cas_candidate *candidate);
-    /* Optional: starts to read the election's candidates for cas_candidate_see(). They arrive before a read that is started later. */
+    /*
+     * Optional. Starts reading the election's candidates, and passes each to cas_candidate_see(). They must
+     * arrive before the result of any read that starts later.
+     */
     void (*load_candidates)(struct cas_store *store, struct str kind, struct str election);
 };
 
-/* A back end embeds this in its own struct. */
+/* The engine's state. A back end embeds this in its own struct. */
 struct cas_store {
     struct store store;
     const struct cas_backend *backend;
     struct store_options options;
-    struct loop *loop; /* of lane 0 */
+    struct loop *loop; /* the loop of worker 0 */
     struct loop **workers;
-    _Atomic unsigned open; /* requests and messages in transit; cas_close() waits for them */
+    /* The number of requests and messages in progress. cas_close() waits until it is 0. */
+    _Atomic unsigned open;
     bool closing;
-    bool synced;         /* the initial load has finished */
-    bool current;        /* set by the back end while its feed works; lists fail otherwise */
-    struct mono loading; /* when the running load began; MONO_NEVER: none */
+    bool synced;  /* The initial load of all records has finished. */
+    bool current; /* Set by the back end while its change feed works. List requests fail while it is false. */
+    struct mono loading; /* When the load in progress began, or MONO_NEVER if there is none. */
     struct cas_epoch epoch;
-    int64_t term_ms; /* the shortest that was requested recently, which bounds the back end's time limits */
-    int64_t slow_ms; /* set by the back end: its response time while that is unusually long; otherwise 0 */
+    /* The shortest term that was requested recently. The back end derives its timeouts from it. */
+    int64_t term_ms;
+    /* Set by the back end to its response time while that is unusually long, and otherwise to 0. */
+    int64_t slow_ms;
 
-    /* Private to the engine. */
-    struct mono term_until;   /* a longer term replaces term_ms after this */
-    struct mono leased_until; /* the last deadline that this process has confirmed */
+    /* --- Private to the engine --- */
+    struct mono term_until;   /* after this time, a longer term may replace term_ms */
+    struct mono leased_until; /* the latest expiry of any lease that this process has confirmed */
     uint64_t seed;
-    struct map entries; /* by the hash of the key */
+    struct map entries; /* all cached elections, by the hash of their key */
     struct buf key;
     struct list disposable; /* vacant entries that may be evicted, oldest first */
     size_t n_disposable;
-    size_t n_evicted; /* chosen for eviction and not yet deleted */
+    size_t n_evicted; /* entries that are chosen for eviction but not yet deleted */
     size_t n_stored;  /* entries whose record exists */
     uint64_t order;
     uint64_t generation;
-    struct mono share_from;                /* limits how often campaigns cause share_candidate() */
-    _Atomic int64_t holdoff_until_us;      /* the latest end that a rejected request was given */
-    char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged */
+    struct mono share_from;           /* a lost campaign does not call share_candidate() before this time */
+    _Atomic int64_t holdoff_until_us; /* the latest end of a hold-off that was reported to a request */
+    char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged, kept to suppress repeats */
 
-    uv_mutex_t lock; /* guards what follows */
+    uv_mutex_t lock; /* guards the fields below */
     struct cas_kind_count *kinds;
     struct store_status status;
 };
 
-/* `store` is zeroed. `starting` is the reason reported until the first cas_set_status(). */
+/* Initializes a zeroed `store`. Its status has the reason `starting` until the first cas_set_status(). */
 enum err cas_open(struct cas_store *store, const struct store_ops *ops, const struct cas_backend *backend,
                   const struct store_options *options, const char *starting,
                   struct error *error) EA_MUST_CHECK;
-/* Fails all requests and runs the loops until `open` is 0. The back end has stopped its feed. */
+/*
+ * Fails all requests, and runs the loops until no message is in transit. The back end must have stopped its
+ * feed.
+ */
 void cas_close(struct cas_store *store);
 
-/* For struct store_ops. */
+/* A back end can use these three directly as hooks in its struct store_ops. */
 void cas_submit(struct store *base, unsigned worker, struct election_request *request);
 void cas_status(struct store *base, struct store_status *out);
 void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
-/* A lease that this process has confirmed may still be running. */
+/* Returns true if a lease that this process has confirmed may still be active. */
 bool cas_holds_lease(const struct cas_store *store);
 
 void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign);
 
-/* Seconds until the hold-off of every rejected request has ended. Any thread. */
+/* Returns the seconds until every hold-off that has rejected a request ends. Any thread can call this. */
 uint64_t cas_holdoff_seconds(struct cas_store *store);
 
-/* The status keeps its ID, which only cas_set_id() changes. */
+/* Replaces the status, except for the store ID, which only cas_set_id() changes. */
 void cas_set_status(struct cas_store *store, const struct store_status *status);
 void cas_set_id(struct cas_store *store, const char id[STORE_ID_BYTES]);
 
@@ -144,16 +178,25 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result);
 
 /* --- the change feed --- */
 
-/* A load reports every record. Cached records that it omits are read again. */
+/*
+ * The back end calls these around a load, in which it reports every record. The engine then rereads any
+ * cached record that the load omitted.
+ */
 void cas_cache_load_begin(struct cas_store *store);
 void cas_cache_load_end(struct cas_store *store);
 
-/* With `id` NULL, the record is ignored unless its key is already cached. */
+/*
+ * Reports the current contents of a record. If `id` is NULL, the record is ignored unless its key is already
+ * cached.
+ */
 void cas_cache_see(struct cas_store *store, const char *key, const struct election_id *id,
                    const struct cas_record *record);
 void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid);
 
-/* Writes may have been lost. Cancels all calls; a load must follow before the loop runs again. */
+/*
+ * Reports that the database may have lost writes, and cancels all calls. The back end must begin a load
+ * before the loop runs again.
+ */
 void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch);
 
 #define CAS_CLOSING_TEXT "the store is shutting down"

@@ -13,7 +13,7 @@ static struct cas_entry *entry_of(struct map_node *node)
     return CONTAINER_OF(node, struct cas_entry, node);
 }
 
-/* --- finding --- */
+/* --- lookup --- */
 
 static struct cas_entry *find_entry(const struct cas_store *store, const char *key)
 {
@@ -75,11 +75,12 @@ void cas_cache_forget(struct cas_entry *entry)
     entry_free(entry);
 }
 
-/* --- counting --- */
+/* --- active leases per kind --- */
 
 static struct cas_kind_count *kind_of(struct cas_store *store, struct str name)
 {
-    struct cas_kind_count *kind = store->kinds; /* only this thread changes the list */
+    /* no lock is needed, because only this thread changes the list */
+    struct cas_kind_count *kind = store->kinds;
     while (kind != NULL && !str_eq(kind->name, name)) {
         kind = kind->next;
     }
@@ -101,7 +102,7 @@ void cas_cache_count_lease(struct cas_entry *entry, bool has_leader)
             entry->kind = kind_of(entry->store, view_kind(&entry->view));
         }
         uv_mutex_lock(&entry->store->lock);
-        entry->kind->n_active += has_leader ? 1 : UINT64_MAX; /* minus one */
+        entry->kind->n_active += has_leader ? 1 : UINT64_MAX; /* adding UINT64_MAX subtracts one */
         uv_mutex_unlock(&entry->store->lock);
         entry->counted = has_leader;
     }
@@ -235,8 +236,13 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
     }
     entry = entry != NULL ? entry : add_entry(store, id, key);
     entry->generation = store->generation;
-    (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
-    entry->is_processing = true;     /* event callbacks may submit requests for this election */
+    /*
+     * Refresh the cached time. The record may have been written after this iteration began, and its lease
+     * must not be counted from before that (R2).
+     */
+    (void)loop_refresh(store->loop);
+    /* event callbacks may submit requests for this election, which must only be queued for now */
+    entry->is_processing = true;
     if (!store->synced || store->loading.us == MONO_NEVER.us) {
         view_update(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
     } else if (view_update_from_response(&entry->view, record, store->loading, loop_now(store->loop),
@@ -269,7 +275,10 @@ static void recheck_if_omitted(struct map_node *node, void *arg)
     struct cas_entry *entry = entry_of(node);
     if (entry->generation != entry->store->generation) {
         entry->needs_read = entry->needs_read || view_exists(&entry->view);
-        /* Not entry_process(): its callbacks could change the map during the scan. */
+        /*
+         * Use the timer instead of calling entry_process(), whose callbacks could change the map during the
+         * scan.
+         */
         loop_timer_start(entry->store->loop, &entry->timer, mono_add_ms(loop_now(entry->store->loop), -1));
     }
 }

@@ -1,16 +1,22 @@
-/* The waiting candidates of all processes, and the result of OP_INFO. Both are for display only: no grant depends on them. */
+/*
+ * Shares waiting candidates between processes, and completes the result of OP_INFO. Both are for display
+ * only, and no grant depends on them.
+ */
 #include "base/mem.h"
 #include "store/record/holdoff.h"
 #include "store/record/internal.h"
 
-/* Campaigns cause at most 200 writes per second, after a burst of as many. */
+/* Lost campaigns share at most 200 candidates per second, after an initial burst of 200. */
 #define SHARE_COST_US  5000
 #define SHARE_BURST_MS 1000
 
-/* A report is written some time after its candidate was seen. It must not override what this process saw itself. */
+/*
+ * Extra age for a candidate that another process reports. Reports are written with a delay, and must not
+ * override what this process has seen itself.
+ */
 #define REPORT_DELAY_US 1000000
 
-/* A candidate in transit to lane 0. */
+/* Carries a candidate from another worker to worker 0. */
 struct candidate_message {
     struct loop_message message;
     struct cas_store *store;
@@ -61,7 +67,10 @@ void cas_candidate_lost(struct cas_entry *entry, const struct election_request *
     }
 }
 
-/* The entry is dropped in the next loop iteration if the election has no record and no request. */
+/*
+ * Returns the entry of the candidate's election. If the election has no record, a timer drops the entry in
+ * the next loop iteration unless a request needs it.
+ */
 static struct cas_entry *entry_for(struct cas_store *store, const struct cas_candidate *candidate)
 {
     struct cas_entry *entry = cas_cache_entry(store, candidate->kind, candidate->election);
@@ -115,7 +124,10 @@ void cas_note_candidate(struct store *base, unsigned worker, const struct electi
     loop_post(report->store->loop, &report->message);
 }
 
-/* The hold-off depends on the requested term, so it ends first for the candidate with the shortest. */
+/*
+ * Reports a hold-off or lock delay that keeps the election vacant. The length of a hold-off depends on the
+ * requested term, so this reports its end for the candidate with the shortest term.
+ */
 static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
 {
     const struct election_request campaign = {.op = OP_CAMPAIGN,

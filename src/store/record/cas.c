@@ -1,4 +1,7 @@
-/* The engine's store operations, and the routing of requests to lane 0 and back. */
+/*
+ * The record engine's store operations. The engine runs on worker 0, so requests from other workers are
+ * posted there, and their results are posted back.
+ */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,16 +12,16 @@
 
 #define CLOSE_PAUSE_NS 200000
 
-#define ASSUMED_TERM_MS    30000 /* until a request has specified one */
+#define ASSUMED_TERM_MS    30000 /* used until a request specifies a term */
 #define TERM_KEPT_MS       60000
-#define DEFAULT_TIMEOUT_MS 3000 /* of a request whose client has set no deadline */
+#define DEFAULT_TIMEOUT_MS 3000 /* the timeout of a request whose client has set no deadline */
 
 static void copy_to_arena(struct arena *arena, struct str *slice)
 {
     *slice = slice->n > 0 ? arena_str(arena, *slice) : str_from(NULL, 0);
 }
 
-/* --- the way of a request --- */
+/* --- routing requests --- */
 
 static void deliver_result(struct loop *loop, struct loop_message *message)
 {
@@ -27,8 +30,8 @@ static void deliver_result(struct loop *loop, struct loop_message *message)
     struct cas_store *store = job->store;
     mem_free(job);
     request->done(request);
-    atomic_fetch_sub_explicit(&store->open, 1,
-                              memory_order_release); /* the last that is touched of the store */
+    /* This must be the last access to the store, because cas_close() may free it next. */
+    atomic_fetch_sub_explicit(&store->open, 1, memory_order_release);
 }
 
 void cas_complete(struct cas_job *job)
@@ -39,7 +42,7 @@ void cas_complete(struct cas_job *job)
     if (request->blocked == BLOCK_HOLD_OFF && request->blocked_until.us > job->store->holdoff_until_us) {
         job->store->holdoff_until_us = request->blocked_until.us;
     }
-    /* They point into what goes on changing, and the answer may have a way to go. */
+    /* These strings point into the cache, which can change before another worker receives the result. */
     copy_to_arena(request->arena, &request->lease.leader);
     copy_to_arena(request->arena, &request->lease.metadata);
     copy_to_arena(request->arena, &request->info.checkpoint);
@@ -69,7 +72,10 @@ static void track_shortest_term(struct cas_store *store, const struct election_r
     }
 }
 
-/* R8. A request can wait for a poll and a batch before its own round trip. */
+/*
+ * While the back end is slow, extends the default deadline to four response times, up to a third of the term
+ * (R8). A request may have to wait for a poll and a batch before its own round trip.
+ */
 static void extend_deadline_if_slow(const struct cas_store *store, struct election_request *request)
 {
     if (store->slow_ms > 0 &&
@@ -125,7 +131,7 @@ void cas_submit(struct store *base, unsigned worker, struct election_request *re
     }
 }
 
-/* --- the other operations --- */
+/* --- status, opening and closing --- */
 
 void cas_status(struct store *base, struct store_status *out)
 {
@@ -181,7 +187,7 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     store->store.ops = ops;
     store->backend = backend;
     store->options = *options;
-    store->options.own = NULL; /* both are the caller's */
+    store->options.own = NULL; /* these two point to the caller's memory */
     store->options.workers = NULL;
     store->workers = mem_dup(options->workers, options->n_workers * sizeof(struct loop *));
     store->loop = store->workers[0];
@@ -199,7 +205,8 @@ void cas_close(struct cas_store *store)
 {
     store->closing = true;
     cas_cache_close(store);
-    while (atomic_load_explicit(&store->open, memory_order_acquire) > 0) { /* on their way between lanes */
+    /* Deliver the messages that are still in transit between workers. */
+    while (atomic_load_explicit(&store->open, memory_order_acquire) > 0) {
         bool any = false;
         for (unsigned i = 0; i < store->options.n_workers; i++) {
             any = loop_step(store->workers[i]) || any;

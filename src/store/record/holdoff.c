@@ -1,8 +1,10 @@
 #include "store/record/holdoff.h"
 
 /*
- * H2. While a deadline confirmed here is running, no process can have expired that lease, so no lost write can have replaced it
- * without its leader's consent. The view stops showing the token once it has seen the lease end or a higher token.
+ * Returns true if this process may restore the lease with this token after a loss of writes (H2). That
+ * requires that it confirmed the lease itself, and that the confirmed deadline has not passed. No process can
+ * have expired the lease before that deadline, so no lost write can have replaced it without the leader's
+ * consent. The view must also not have seen the lease end, or a higher token.
  */
 static bool can_restore(const struct cas_view *view, uint64_t token, struct mono now)
 {
@@ -26,11 +28,11 @@ static bool is_allowed(const struct cas_view *view, const struct election_reques
     switch (request->op) {
     case OP_CAMPAIGN:
     case OP_HANDOVER:
-        return false; /* H1 */
+        return false; /* a lost write may have elected another leader (H1) */
     case OP_RENEW:
         return request->token != 0 && (current || can_restore(view, request->token, now));
     default:
-        return current; /* H3 */
+        return current; /* a record from before the loss may be stale (H3) */
     }
 }
 
@@ -41,7 +43,10 @@ struct mono holdoff_until(const struct cas_view *view, const struct election_req
     if (is_allowed(view, request, now)) {
         return now;
     }
-    /* A lost lease expires unseen, so its lock delay follows the hold-off. */
+    /*
+     * A lease whose record was lost expires unnoticed during the hold-off, so a lock delay must follow the
+     * hold-off.
+     */
     bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->named && view->record.inherited &&
                            !view->has_leader && view->expired_at.us == 0;
     return mono_add_ms(view_holdoff_end(view, has_term ? request->term_ms : 0),

@@ -1,11 +1,20 @@
-/* The rules that keep one leader after the back end may have lost writes (DESIGN.md, H1 to H3). Pure logic. */
+/*
+ * The hold-off rules, which prevent two leaders after the back end may have lost writes (DESIGN.md, H1 to
+ * H4). These are pure functions of the caller's view.
+ */
 #pragma once
 
 #include "store/record/view.h"
 
-/* The time until which `request` must be rejected. Not after `now` if the normal rules apply. */
+/*
+ * Returns the time until which `request` must be rejected. If no hold-off applies, the result is not later
+ * than `now`.
+ */
 struct mono holdoff_until(const struct cas_view *view, const struct election_request *request,
                           struct mono now);
 
-/* H4: this process should copy the inherited lease into the current epoch. */
+/*
+ * Returns true if this process should rewrite a lease from before the loss of writes, so that every process
+ * can renew it again (H4).
+ */
 bool holdoff_wants_write_back(const struct cas_view *view, struct mono now);

@@ -1,4 +1,7 @@
-/* What the files of the record engine share. See DESIGN.md. */
+/*
+ * The state that the files of the record engine share. It belongs to worker 0. DESIGN.md describes the
+ * engine.
+ */
 #pragma once
 
 #include "store/record/backend.h"
@@ -6,17 +9,17 @@
 
 #define DEADLINE_TEXT "the request timed out before it was sent to the store"
 
-/* A request on its way. */
+/* A request, from cas_submit() until it completes. */
 struct cas_job {
     struct loop_message message;
     struct cas_store *store;
     struct election_request *request;
     struct cas_entry *entry;
     struct cas_job *next;
-    struct cas_job **link; /* that points here; NULL: in no queue */
+    struct cas_job **link; /* the pointer that points to this job, or NULL if it is not queued */
     struct loop_timer deadline;
-    bool tried_side_write;  /* its PLAN_SIDE_WRITE was tried */
-    uint64_t arrival_order; /* its place in the order of arrivals and questions */
+    bool tried_side_write;  /* a PLAN_SIDE_WRITE was already attempted for this request */
+    uint64_t arrival_order; /* the value of store->order on arrival, for comparison with the start of calls */
 };
 
 struct cas_kind_count {
@@ -27,38 +30,42 @@ struct cas_kind_count {
 
 enum entry_call { CALL_NONE, CALL_READ, CALL_WRITE, CALL_REMOVE };
 
+/* One cached election, with its queue of requests and its call to the back end. */
 struct cas_entry {
     struct map_node node;
     struct cas_store *store;
     struct cas_view view;
-    struct cas_kind_count *kind; /* NULL: it has never been led */
-    bool counted;                /* in kind->n_active */
-    bool is_processing;          /* in entry_process(): what is called from there may call it */
-    bool needs_read;             /* a list did not name it, and may be older than it */
-    bool expiry_pending;         /* the tenure's time is over, and nobody has been told */
-    bool needs_undo;             /* a grant whose outcome was not known in time is there: it is taken back */
-    bool outcome_unknown;        /* whether `plan` was carried out is not known */
+    struct cas_kind_count *kind; /* NULL until the election first has a leader */
+    bool counted;                /* the lease is included in kind->n_active */
+    /* entry_process() is running, or must be deferred because callbacks are in progress */
+    bool is_processing;
+    /* the view may be stale, for example after a conflict or because a load omitted the record */
+    bool needs_read;
+    bool expiry_pending;  /* the lease has expired, but the expiry has not been published yet */
+    bool needs_undo;      /* a grant was applied after its request had failed, so it must be rolled back */
+    bool outcome_unknown; /* it is unknown whether the write of `plan` was applied */
     struct cas_job *first;
     struct cas_job **end;
 
     enum entry_call call;
     struct cas_call io;
-    const char *operation; /* of the call, for metrics */
-    uint64_t call_order;   /* the place of the call in the order */
+    const char *operation; /* the name of the call in progress, for metrics */
+    uint64_t call_order;   /* the value of store->order when that call began */
     struct mono sent_at;
-    uint64_t refreshed_order; /* of the last one that was answered */
+    uint64_t refreshed_order; /* the call_order of the last call that returned the record */
     struct mono refreshed_at;
     struct cas_plan plan;
-    struct cas_job *writer; /* whose plan it is; NULL: nobody waits */
+    struct cas_job *writer; /* the request that waits for the write of `plan`, or NULL if none does */
 
-    struct loop_timer timer;      /* the end of the tenure, or of a pause */
-    struct mono background_after; /* what no request waits for is not tried before, */
-    struct mono backoff_until;    /* and nothing at all before this */
-    unsigned conflicts;           /* in a row */
-    uint64_t generation;          /* of the list that named it last */
+    /* fires when the lease expires, a pause ends or the record is due for deletion */
+    struct loop_timer timer;
+    struct mono background_after; /* Calls that no request waits for do not start before this time. */
+    struct mono backoff_until;    /* After repeated conflicts, no call starts before this time. */
+    unsigned conflicts;           /* the number of consecutive conflicts */
+    uint64_t generation;          /* the value of store->generation when the feed last reported this record */
 
     struct list by_age; /* in store->disposable */
-    bool stored;        /* each of these three is counted in the store */
+    bool stored; /* these three flags are counted in the store's n_stored, n_disposable and n_evicted */
     bool disposable;
     bool evicted;
     char key[];
@@ -66,51 +73,61 @@ struct cas_entry {
 
 /* --- cas.c --- */
 
-/* The request is answered on its lane; slices are copied. The job is gone. */
+/*
+ * Completes the request on the worker that submitted it, with the result's strings copied to its arena. Frees
+ * the job.
+ */
 void cas_complete(struct cas_job *job);
 void cas_reject(struct cas_job *job, enum err err, struct str reason);
 
 /* --- request_queue.c --- */
 
 struct cas_entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key);
-void entry_free(struct cas_entry *entry); /* nothing waits, and nothing is under way */
+void entry_free(struct cas_entry *entry); /* The entry must have no queued request and no call in progress. */
 
-/* A request has come. */
+/* Queues a request for the election, and processes the queue. */
 void entry_enqueue(struct cas_entry *entry, struct cas_job *job);
 
-/* Something has changed; goes on with what there is to do. The entry may be gone afterwards. */
+/*
+ * Does whatever the entry's state requires next: decides requests, starts a call or sets the timer. May free
+ * the entry.
+ */
 void entry_process(struct cas_entry *entry);
 
-/* Abandons the call and the plan, which were made before writes were lost. */
+/* Abandons the current call and plan, because they predate a loss of writes. */
 void entry_begin_epoch(struct cas_entry *entry);
 
-/* Answers all that waits and ends what is under way. */
+/* Cancels the call in progress, and rejects all queued requests. */
 void entry_close(struct cas_entry *entry);
 
 /* --- cache.c --- */
 
-/* Fails every request and forgets all elections. */
+/* Fails every request and frees all entries. */
 void cas_cache_close(struct cas_store *store);
-/* The election's entry, made if there is none; the cache's. */
+/* Returns the election's entry, creating it if necessary. The cache owns it. */
 struct cas_entry *cas_cache_entry(struct cas_store *store, struct str kind, struct str election);
-/* Frees an entry of which nothing is left to know; nothing waits there. */
+/* Removes and frees an entry that has no queued request and no call in progress. */
 void cas_cache_forget(struct cas_entry *entry);
-/* Answers an OP_LIST or OP_LIST_CHECKPOINTS; the job is gone. */
+/* Executes OP_LIST or OP_LIST_CHECKPOINTS from the cache, and completes the job. */
 void cas_cache_list(struct cas_store *store, struct cas_job *job);
-void cas_cache_count_lease(struct cas_entry *entry, bool has_leader); /* counts it */
+/* Updates the count of active leases for the entry's kind. */
+void cas_cache_count_lease(struct cas_entry *entry, bool has_leader);
 
 /* --- candidates.c --- */
 
-/* Records the candidate of a campaign that was lost or held off. */
+/* Records the candidate of a campaign that was lost, or rejected by a hold-off. */
 void cas_candidate_lost(struct cas_entry *entry, const struct election_request *campaign);
-/* Completes an OP_INFO that rules_decide() has answered. */
+/* Adds candidates, events and options to an OP_INFO result from rules_decide(). */
 void cas_info_complete(struct cas_entry *entry, struct election_request *request);
 
 /* --- retention.c --- */
 
-/* When the entry's record is to be deleted; MONO_NEVER: it is kept. */
+/* Returns when the entry's record should be deleted, or MONO_NEVER if it must be kept. */
 struct mono retention_due(const struct cas_entry *entry);
-/* Accounts for a change of the entry, and evicts the oldest vacant records above the limit. */
+/*
+ * Updates the store's counts after a change of the entry, and evicts the oldest vacant records above the
+ * limit.
+ */
 void retention_update(struct cas_entry *entry);
 void retention_forget(struct cas_entry *entry);
 bool retention_is_full(const struct cas_store *store);

@@ -1,12 +1,12 @@
 /*
- * One election. At most one call to the back end is under way for it:
+ * Processes the requests of one election in order, with at most one call to the back end in progress.
  *
- *            ┌──────── a request, or an expiry, that needs a write ────────┐
- *            │                                                            ▼
- *   entry_process() ──── an answer that must be true now ──► LOOK ──► entry_process()
- *            │                                              ▲             ▲
- *            └────────────────► WRITE ──conflict, unknown───┘             │
- *                                 └───────────── written, refused ────────┘
+ * entry_process() decides the first request from the cached view. If the decision changes the record, it
+ * starts a compare-and-swap write. If not, it first reads the record, so that the result is not stale. After
+ * a conflict or an unknown outcome, it reads the record and decides again.
+ *
+ * While no request waits, it does background work: ending expired leases, rolling back unacknowledged grants
+ * and deleting old records.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -17,12 +17,17 @@
 #include "store/record/holdoff.h"
 #include "store/record/internal.h"
 
-/* Time limit of calls that no request waits for, short because requests queue behind them; and the pause before the next
- * try. */
+/*
+ * The timeout of a background call, and the pause after a failed call. The timeout is short because requests
+ * queue behind the call.
+ */
 #define BACKGROUND_TIMEOUT_MS 1000
 #define BACKGROUND_PAUSE_MS   1000
 
-/* Others may be first a few times. Then it is tried less and less often, as whoever is in the way may be no better. */
+/*
+ * A few conflicts are normal and are retried immediately. Further retries back off exponentially, because the
+ * competing writer may be retrying too.
+ */
 #define CONFLICTS_BEFORE_BACKOFF 3
 #define CONFLICT_BACKOFF_US      INT64_C(20000)
 
@@ -78,7 +83,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     const struct cas_backend *backend = entry->store->backend;
     if (entry->call == CALL_WRITE && entry->writer == job) {
         if (backend->enforces_deadlines) {
-            return; /* the call has the same deadline, and knows more */
+            return; /* the back end will fail the call at the same deadline, with a more specific error */
         }
         cancel_call(entry);
         entry->outcome_unknown = true;
@@ -105,7 +110,7 @@ void entry_enqueue(struct cas_entry *entry, struct cas_job *job)
     entry_process(entry);
 }
 
-/* --- asking the back end --- */
+/* --- calls to the back end --- */
 
 static void begin_call(struct cas_entry *entry, enum entry_call type, const char *operation,
                        struct mono deadline)
@@ -135,7 +140,7 @@ static void write_plan(struct cas_entry *entry, struct cas_job *writer, struct m
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
     entry->writer = writer;
     entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
-    if (entry->plan.nonce == 0) { /* a repeated write (R4) keeps it */
+    if (entry->plan.nonce == 0) { /* a write that is repeated after an unknown outcome keeps its nonce (R4) */
         entry->plan.nonce = (uint32_t)rng_next(loop_rng(entry->store->loop)) | 1;
     }
     plan_build_record(&entry->plan, &entry->view, &record);
@@ -149,9 +154,13 @@ static void remove_record(struct cas_entry *entry, struct mono deadline)
     entry->store->backend->remove(entry->store, &entry->io, entry->view.record.version);
 }
 
-/* --- answering --- */
+/* --- completing requests --- */
 
-/* The back end was asked after the request came; and an end of a tenure by time was seen after it. */
+/*
+ * Returns true if the view is recent enough to complete the request without a write. The last successful call
+ * must have begun after the request arrived. If the lease has expired, that call must also have begun after
+ * the expiry (R2).
+ */
 static bool is_fresh(const struct cas_entry *entry, const struct cas_job *job)
 {
     bool expired = entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
@@ -159,7 +168,6 @@ static bool is_fresh(const struct cas_entry *entry, const struct cas_job *job)
            !(expired && mono_before(entry->refreshed_at, entry->view.expires));
 }
 
-/* What was decided without a write. */
 static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
 {
     entry->conflicts = 0;
@@ -174,14 +182,14 @@ static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
     cas_complete(job);
 }
 
-/* The plan was carried out. */
+/* Updates the view after the plan was written, and completes the request that waited for it. */
 static void complete_write(struct cas_entry *entry)
 {
     struct cas_job *job = entry->writer;
     plan_apply(&entry->plan, &entry->view);
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
     if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
-        return; /* what lost is answered by what the record says now */
+        return; /* after a side write, the request is decided again from the updated record */
     }
     if (job->request->op == OP_CAMPAIGN && plan_matches(&entry->plan, &entry->view.record)) {
         entry->view.priority = job->request->priority;
@@ -191,7 +199,7 @@ static void complete_write(struct cas_entry *entry)
     cas_complete(job);
 }
 
-/* --- what came of a call --- */
+/* --- results of calls --- */
 
 static void report_failure(struct cas_entry *entry, const char *reason)
 {
@@ -219,22 +227,29 @@ static void apply_response(struct cas_entry *entry, const struct cas_record *rec
     }
 }
 
-/* Whether the write of unknown outcome was done shows in the record. */
+/*
+ * Determines from a fresh read whether a write with an unknown outcome was applied, and continues
+ * accordingly.
+ */
 static void resolve_unknown_write(struct cas_entry *entry, const struct cas_record *record)
 {
     const struct cas_plan *plan = &entry->plan;
     entry->outcome_unknown = false;
     if (record == NULL || plan->kind == PLAN_SET || plan->kind == PLAN_SIDE_WRITE ||
         !plan_matches(plan, record)) {
-        entry->writer = NULL; /* decides again */
+        entry->writer = NULL; /* the request will be decided again */
     } else if (entry->writer == NULL) {
         plan_apply(plan, &entry->view);
-        /* A handover stays: its old leader may still be acting (E7). */
+        /*
+         * The request has already failed, so roll back a grant. A handover is kept, because its old leader
+         * may still be acting (E7).
+         */
         entry->needs_undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
     } else if (entry->store->backend->reads_are_durable) {
         complete_write(entry);
     } else {
-        write_plan(entry, entry->writer, entry->writer->request->deadline); /* R4 */
+        /* The write is visible but may not be replicated yet. Repeat it to get an acknowledgment (R4). */
+        write_plan(entry, entry->writer, entry->writer->request->deadline);
     }
 }
 
@@ -262,7 +277,7 @@ static void on_read_done(struct cas_entry *entry, const struct cas_result *resul
         reject(entry->first, str_of(result->reason));
     }
     if (entry->outcome_unknown && !mono_before(now_of(entry), entry->plan.expires)) {
-        entry->outcome_unknown = false; /* what may have been granted has ended by itself */
+        entry->outcome_unknown = false; /* any lease that the write granted has expired by now */
     }
 }
 
@@ -277,7 +292,7 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
         entry->outcome_unknown = true;
     } else if (result->outcome == CAS_CONFLICT) {
         entry->writer = NULL;
-        entry->needs_read = true; /* somebody was first */
+        entry->needs_read = true; /* another process wrote the record first */
         entry->needs_undo = false;
         if (++entry->conflicts > CONFLICTS_BEFORE_BACKOFF) {
             unsigned doublings = entry->conflicts - CONFLICTS_BEFORE_BACKOFF - 1;
@@ -307,13 +322,18 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
     struct cas_store *store = entry->store;
     enum entry_call type = entry->call;
     entry->call = CALL_NONE;
-    (void)loop_refresh(store->loop); /* R2: the record may have been written after this turn began */
+    /*
+     * Refresh the cached time. The record may have been written after this iteration began, and its lease
+     * must not be counted from before that (R2).
+     */
+    (void)loop_refresh(store->loop);
     if (store->options.on_operation != NULL) {
         bool responded = result->outcome == CAS_DONE || result->outcome == CAS_CONFLICT;
         store->options.on_operation(store->options.user, 0, store->store.ops->name, entry->operation,
                                     responded, mono_sub(now_of(entry), entry->sent_at));
     }
-    entry->is_processing = true; /* callbacks may submit requests for this election */
+    /* callbacks may submit requests for this election, which must only be queued for now */
+    entry->is_processing = true;
     if (type == CALL_READ) {
         on_read_done(entry, result);
     } else if (type == CALL_WRITE) {
@@ -328,15 +348,18 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
     entry_process(entry);
 }
 
-/* --- deciding what to do --- */
+/* --- choosing the next step --- */
 
 static bool is_expired(const struct cas_entry *entry)
 {
     return entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
 }
 
-/* A tenure that is over by time. One that an agent began is ended in its record, so that everybody, and we after a
- * restart, knows; of others we only make sure. */
+/*
+ * Handles an expired lease. If this engine's rules granted it, the expiry is written to the record, so that
+ * all processes see it even after a restart. A record from another program is only reread, to confirm that it
+ * was not renewed.
+ */
 static void end_expired_lease(struct cas_entry *entry)
 {
     struct mono deadline = mono_add_ms(now_of(entry), BACKGROUND_TIMEOUT_MS);
@@ -358,7 +381,10 @@ static bool is_full(const struct cas_entry *entry)
     return !view_exists(&entry->view) && !entry->view.has_leader && retention_is_full(entry->store);
 }
 
-/* True: it is answered without a write. */
+/*
+ * Decides the request. Returns true if it has its result, or false if entry->plan must be written first. A
+ * side write is attempted only once per request.
+ */
 static bool decide_without_write(struct cas_entry *entry, struct cas_job *job)
 {
     bool decided = rules_decide(&entry->view, job->request, now_of(entry), wall_of(entry), &entry->plan);
@@ -375,7 +401,8 @@ static void decide_first(struct cas_entry *entry)
     struct cas_job *job = entry->first;
     struct election_request *request = job->request;
     struct mono now = now_of(entry);
-    if (!mono_before(now, request->deadline)) { /* S5 */
+    /* A request that is past its deadline must change nothing (S5). */
+    if (!mono_before(now, request->deadline)) {
         reject(job, STR(DEADLINE_TEXT));
     } else if (!decide_without_write(entry, job)) {
         if (is_full(entry)) {
@@ -391,7 +418,7 @@ static void decide_first(struct cas_entry *entry)
     }
 }
 
-/* One step; false when there is nothing to do, or a call is under way. */
+/* Performs one step. Returns false if there is nothing to do, or if a call is in progress. */
 static bool step(struct cas_entry *entry)
 {
     struct mono background_deadline = mono_add_ms(now_of(entry), BACKGROUND_TIMEOUT_MS);
@@ -438,23 +465,30 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     entry_process(entry);
 }
 
-/* The timer, the count, and whether the entry is still of use. */
+/*
+ * Runs after processing. Updates the counts, sets the timer for the next step, and frees the entry if it is
+ * no longer needed.
+ */
 static void schedule_next(struct cas_entry *entry)
 {
     struct loop *loop = entry->store->loop;
     struct cas_view *view = &entry->view;
     bool expired = is_expired(entry);
-    bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo ||
-                            entry->needs_read; /* it could not be ended, or found out */
+    /* Background work is left over if a call failed or has not been made yet. */
+    bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo || entry->needs_read;
     cas_cache_count_lease(entry, view->has_leader && !expired);
     retention_update(entry);
-    if (entry->first != NULL && entry->call == CALL_NONE) { /* only when it is held off */
+    /* A request can be queued without a call only during a backoff. */
+    if (entry->first != NULL && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer, entry->backoff_until);
     } else if (has_pending_work && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer,
                          mono_max(mono_max(entry->background_after, entry->backoff_until), now_of(entry)));
     } else if (view->has_leader && !view->is_permanent && !expired) {
-        /* What another agent wrote last is first its own to end. */
+        /*
+         * The process that last renewed the lease gets the first chance to end it. Others wait a random time,
+         * which avoids conflicts.
+         */
         int64_t grace_us = view->confirmed_here ? 0
                                                 : rng_range(loop_rng(loop), EXPIRY_GRACE_MS / 2 * US_PER_MS,
                                                             EXPIRY_GRACE_MS * US_PER_MS);
@@ -484,7 +518,7 @@ void entry_process(struct cas_entry *entry)
     schedule_next(entry);
 }
 
-/* --- life --- */
+/* --- creating and freeing entries --- */
 
 struct cas_entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key)
 {

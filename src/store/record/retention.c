@@ -1,4 +1,4 @@
-/* When vacant records are deleted (DESIGN.md, R7). */
+/* Decides when the records of vacant elections are deleted (DESIGN.md, R7). */
 #include "base/mem.h"
 #include "store/record/internal.h"
 
@@ -24,7 +24,7 @@ struct mono retention_due(const struct cas_entry *entry)
     } else if (view->record.checkpoint.n > 0 || election_options_are_set(&view->options)) {
         kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the margin covers clock differences */
     }
-    /* A lock delay and a hold-off both depend on the record. */
+    /* Keep the record during a lock delay or a hold-off, because both depend on it. */
     return mono_max(mono_add_ms(view->written, kept_ms),
                     mono_max(view_lock_delay_end(view), view_holdoff_end(view, 0)));
 }

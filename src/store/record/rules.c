@@ -18,7 +18,7 @@ struct cas_decision {
     bool has_leader;
 };
 
-/* --- answers --- */
+/* --- results --- */
 
 static bool finish(const struct cas_decision *d, enum err err)
 {
@@ -26,7 +26,7 @@ static bool finish(const struct cas_decision *d, enum err err)
     return true;
 }
 
-/* With who leads. */
+/* Like finish(), and also returns the current lease in the result. */
 static bool finish_with_lease(const struct cas_decision *d, enum err err)
 {
     d->request->lease = view_lease(d->view, d->now);
@@ -40,7 +40,9 @@ static bool is_held_by(const struct cas_decision *d, struct str name)
 
 /* --- plans --- */
 
-/* `renewed` changes with every renewal: see plan_duration(). */
+/*
+ * The renewal time serves as the lease's version, because plan_duration() makes it differ in every renewal.
+ */
 static struct lease_version version_of(struct wall renewed)
 {
     return (struct lease_version){.at = (uint64_t)renewed.us, .by = 1};
@@ -58,7 +60,10 @@ static int64_t round_up_ms(const struct cas_view *view, int64_t us)
     return (us + unit_us - 1) / unit_us * view->format->granularity_ms;
 }
 
-/* Fills in how long it is held: `not_before` is what somebody was promised already (L3, E7). */
+/*
+ * Fills in the plan's holder, options and duration. The lease lasts at least until `not_before`, because a
+ * leader may rely on that earlier expiry (L3, E7).
+ */
 static void plan_duration(const struct cas_decision *d, struct mono not_before)
 {
     struct cas_plan *plan = d->plan;
@@ -69,7 +74,10 @@ static void plan_duration(const struct cas_decision *d, struct mono not_before)
     plan->decided = d->now;
     plan->expires = lease_expiry(d->now, plan->term_ms, not_before);
     plan->duration_ms = round_up_ms(d->view, mono_sub(plan->expires, d->now));
-    /* Others take an unchanged record for one that was not renewed, whatever our wall clock does. */
+    /*
+     * Other processes detect a renewal by a change of this time, so it must change even if the wall clock has
+     * not.
+     */
     plan->renewed.us = d->wall.us + (d->wall.us == d->view->record.renewed.us ? 1 : 0);
     memcpy(plan->holder, d->request->candidate.p, d->request->candidate.n);
     plan->holder[d->request->candidate.n] = '\0';
@@ -78,7 +86,7 @@ static void plan_duration(const struct cas_decision *d, struct mono not_before)
 static bool plan_grant(const struct cas_decision *d, enum election_action action, struct mono not_before)
 {
     int64_t token = next_token(d);
-    if (token > d->view->format->token_max) { /* T5 */
+    if (token > d->view->format->token_max) { /* the format cannot hold a greater token (T5) */
         d->request->reason = STR("fencing tokens of this election are exhausted; use another election name");
         return finish(d, EA_UNAVAILABLE);
     }
@@ -89,8 +97,10 @@ static bool plan_grant(const struct cas_decision *d, enum election_action action
 
 static bool plan_renewal(const struct cas_decision *d)
 {
-    *d->plan = (struct cas_plan){
-        .kind = PLAN_RENEW, .token = (int64_t)d->view->token, .acquired = d->view->elected_at}; /* T3 */
+    *d->plan = (struct cas_plan){/* a renewal keeps the token (T3) */
+                                 .kind = PLAN_RENEW,
+                                 .token = (int64_t)d->view->token,
+                                 .acquired = d->view->elected_at};
     d->plan->replaced = version_of(d->view->renewed_at);
     plan_duration(d, d->view->expires);
     return false;
@@ -110,7 +120,7 @@ void plan_end(const struct cas_view *view, enum election_action action, struct w
     };
 }
 
-/* A write that leaves the lease as the view shows it, also if the record was deleted or rolled back. */
+/* Plans a write that keeps the lease as the view shows it, even if the record was deleted or rolled back. */
 static void plan_unchanged_lease(const struct cas_decision *d, enum plan_kind kind,
                                  struct election_options options)
 {
@@ -137,7 +147,8 @@ static void plan_unchanged_lease(const struct cas_decision *d, enum plan_kind ki
         plan->token = (int64_t)view->token;
         plan->duration_ms = round_up_ms(view, mono_sub(view->expires, d->now));
     } else if (!d->has_leader && record->holder[0] != '\0' && record->last != ACTION_COUNT) {
-        plan->holder[0] = '\0'; /* a process that starts later would take the lease for a running one */
+        /* Clear the expired lease, or a process that starts later would treat it as active. */
+        plan->holder[0] = '\0';
         plan->action = ACTION_EXPIRED;
         plan->renewed = d->wall;
     } else if (!d->has_leader && !view_exists(view)) {
@@ -152,7 +163,10 @@ void plan_write_back(const struct cas_view *view, struct mono now, struct wall w
     plan->duration_ms = round_up_ms(view, mono_sub(view->expires, now));
 }
 
-/* Who loses names options, and the election has none. Leases that others hold are not touched for it. */
+/*
+ * Plans to store the options of a lost campaign if the election has none. Returns false if no write is
+ * needed. A lease that another program manages is never modified for this.
+ */
 static bool plan_initial_options(const struct cas_decision *d)
 {
     const struct cas_view *view = d->view;
@@ -166,7 +180,10 @@ static bool plan_initial_options(const struct cas_decision *d)
 
 /* --- operations --- */
 
-/* Nobody leads, and the work of the last leader may not have ended yet (E10). */
+/*
+ * Returns true if the lock delay keeps this candidate from being elected. The last leader and the target of a
+ * handover are exempt (E10).
+ */
 static bool is_lock_delayed(const struct cas_decision *d)
 {
     /* If the record has a higher token, this process missed the last lease and does not know its leader. */
@@ -189,7 +206,11 @@ static bool decide_campaign(const struct cas_decision *d)
         (void)finish_with_lease(d, EA_OK);
         return !plan_initial_options(d);
     }
-    if (d->has_leader && d->view->token > d->request->past) { /* T4; a token of 0 is nobody's (T5) */
+    /*
+     * Resume the lease only if the candidate has not already resigned it (T4). A lease with token 0 is never
+     * resumed, because that is not a valid token (T5).
+     */
+    if (d->has_leader && d->view->token > d->request->past) {
         return plan_renewal(d);
     }
     return plan_grant(d, ACTION_ELECTED, d->now);
@@ -204,12 +225,12 @@ static bool matches_lease(const struct cas_decision *d, struct str leader)
 static bool decide_renew(const struct cas_decision *d)
 {
     if (!d->has_leader) {
-        return finish(d, EA_NOT_FOUND); /* E4 */
+        return finish(d, EA_NOT_FOUND); /* a renewal never revives a lease (E4) */
     }
     return matches_lease(d, d->request->candidate) ? plan_renewal(d) : finish_with_lease(d, EA_HELD);
 }
 
-/* Since the version that is named. */
+/* Returns true if the request specifies a version, and the lease has been renewed since. */
 static bool is_version_outdated(const struct cas_decision *d)
 {
     return d->request->version.by != 0 &&
@@ -219,7 +240,7 @@ static bool is_version_outdated(const struct cas_decision *d)
 static bool decide_resign(const struct cas_decision *d)
 {
     if (!matches_lease(d, d->request->candidate) || is_version_outdated(d)) {
-        return finish(d, EA_NOT_FOUND); /* E5 */
+        return finish(d, EA_NOT_FOUND); /* a delayed resignation must not end a newer lease (E5) */
     }
     plan_end(d->view, ACTION_RESIGNED, d->wall, d->plan);
     return false;
@@ -232,7 +253,7 @@ static bool decide_handover(const struct cas_decision *d)
     bool token_fails = request->token != 0 && !(d->has_leader && request->token == d->view->token);
     bool version_fails = request->version.by != 0 && (!d->has_leader || is_version_outdated(d));
     if (from_fails || token_fails || version_fails || (d->has_leader && d->view->is_permanent)) {
-        return finish_with_lease(d, EA_HELD); /* E6 */
+        return finish_with_lease(d, EA_HELD); /* a delayed handover must not replace a newer leader (E6) */
     }
     return d->has_leader ? plan_grant(d, ACTION_HANDED_OVER, d->view->expires)
                          : plan_grant(d, ACTION_ELECTED, d->now);
@@ -302,7 +323,7 @@ bool rules_decide(const struct cas_view *view, struct election_request *request,
     return operations[request->op](&d);
 }
 
-/* --- what becomes of a plan --- */
+/* --- applying a plan --- */
 
 static bool confirms_lease(const struct cas_plan *plan)
 {
@@ -325,10 +346,10 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
         memmove(&record->terms_ms[1], &record->terms_ms[0],
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
         record->terms_ms[0] = 0;
-        ms = plan->duration_ms < INT32_MAX ? plan->duration_ms
-                                           : INT32_MAX; /* a handover includes the old lease */
+        /* after a handover, the duration includes the rest of the old lease */
+        ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
-        ms = view->longest_ms; /* the record was rolled back */
+        ms = view->longest_ms; /* the record was rolled back, and has lost a longer term that the view saw */
     }
     record->terms_ms[0] = ms > record->terms_ms[0] ? (int32_t)ms : record->terms_ms[0];
 }
@@ -378,10 +399,10 @@ bool plan_matches(const struct cas_plan *plan, const struct cas_record *record)
 void plan_apply(const struct cas_plan *plan, struct cas_view *view)
 {
     if (plan->holder[0] == '\0' || !plan_matches(plan, &view->record)) {
-        return; /* or the view has seen what came after already */
+        return; /* the write ended the lease, or the view has already seen a later write */
     }
     view->confirmed_here = confirms_lease(plan);
-    view->expires = plan->expires; /* a note prolongs nothing */
+    view->expires = plan->expires; /* a write that is not a grant or renewal keeps the earlier expiry */
     view->term_ms = plan->term_ms;
     view->seen = plan->decided;
     if (confirms_lease(plan)) {

@@ -90,7 +90,10 @@ struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms)
     return mono_add_ms(view->epoch.began, ms > view->epoch.holdoff_ms ? ms : view->epoch.holdoff_ms);
 }
 
-/* Renewals of an inherited record may have been lost, so its duration means nothing. */
+/*
+ * Renewals of a record from an earlier epoch may have been lost, so its stored duration is unreliable. Its
+ * lease expires with the hold-off instead.
+ */
 static void expire_with_holdoff(struct cas_view *view)
 {
     if (view->has_leader && view->record.inherited && view->epoch.follows_loss) {
@@ -113,8 +116,10 @@ static bool is_same_lease(const struct cas_view *view, const struct cas_record *
            str_eq(view_leader(view), str_of(record->holder));
 }
 
-/* The tenure before, if it is still running by our clock, gives way to the one in the record. True if that is one
- * event and not two. */
+/*
+ * Ends the view's current lease, if any, because the record shows a new one. A handover is a single event, so
+ * in that case this emits nothing and returns true.
+ */
 static bool end_previous_lease(struct cas_view *view, const struct cas_record *record, struct mono now,
                                struct wall wall)
 {
@@ -124,7 +129,8 @@ static bool end_previous_lease(struct cas_view *view, const struct cas_record *r
     if (record->last == ACTION_HANDED_OVER) {
         return true;
     }
-    bool same_leader = str_eq(view_leader(view), str_of(record->holder)); /* started over, with `past` */
+    /* The leader resigned and won again in one campaign (T4). */
+    bool same_leader = str_eq(view_leader(view), str_of(record->holder));
     end_lease(view, same_leader ? ACTION_RESIGNED : ACTION_EXPIRED, wall, now);
     return false;
 }
@@ -177,8 +183,9 @@ static void apply_holder(struct cas_view *view, const struct cas_record *record,
 }
 
 /*
- * The lock delay starts when the lease expired. This process may have missed the last renewals, so it also considers the time in
- * the record. That time is from the writer's clock, and never counts as later than now.
+ * Applies a record that has no leader. A lock delay starts when the lease expired. This process may have
+ * missed the last renewals, so it also considers the expiry time in the record. That time is from the
+ * writer's clock, and is capped at the present.
  */
 static void apply_vacancy(struct cas_view *view, const struct cas_record *record, struct mono now,
                           struct wall wall)
@@ -193,7 +200,7 @@ static void apply_vacancy(struct cas_view *view, const struct cas_record *record
     }
 }
 
-/* The view knows what came after this. */
+/* Returns true if the view has already seen a later version of the record, or its deletion. */
 static bool is_outdated(const struct cas_view *view, const struct cas_record *record)
 {
     assert(record != NULL);
@@ -201,7 +208,10 @@ static bool is_outdated(const struct cas_view *view, const struct cas_record *re
            (view_exists(view) && cas_version_is_older(record->version, view->record.version));
 }
 
-/* Every renewal changes `renewed`. A write that leaves the lease as it was has changed only options, a checkpoint or labels. */
+/*
+ * Returns true if the write changed only options, a checkpoint or labels. A renewal would have changed
+ * `renewed`.
+ */
 static bool is_lease_unchanged(const struct cas_view *view, const struct cas_record *record)
 {
     const struct cas_record *known = &view->record;
@@ -211,7 +221,10 @@ static bool is_lease_unchanged(const struct cas_view *view, const struct cas_rec
            strcmp(record->uid, known->uid) == 0;
 }
 
-/* Whether the record shows that the current lease did not expire, however late this process learns of it. */
+/*
+ * Returns true if the record shows that the view's lease did not expire, however late this process learns of
+ * it.
+ */
 static bool disproves_expiry(const struct cas_view *view, const struct cas_record *record)
 {
     bool released = record->last == ACTION_RESIGNED || record->last == ACTION_STEPPED_DOWN;
@@ -223,7 +236,7 @@ static void apply(struct cas_view *view, const struct cas_record *record, bool i
                   struct mono now, struct wall wall)
 {
     if (!disproves_expiry(view, record)) {
-        view_expire(view, now, wall); /* an expiry comes before what follows it (V2) */
+        view_expire(view, now, wall); /* an expiry must be emitted before the events that follow it (V2) */
     }
     if (record->holder[0] != '\0' && record->invalid == NULL) {
         apply_holder(view, record, is_initial_load, now, wall);
@@ -232,7 +245,10 @@ static void apply(struct cas_view *view, const struct cas_record *record, bool i
     }
 }
 
-/* R1: publishes the changes that the feed skipped. The last of the `unseen` changes is the record itself. */
+/*
+ * Emits the events of the changes that the feed skipped (R1). The last of the `unseen` changes is the record
+ * itself, which the caller applies.
+ */
 static void replay(struct cas_view *view, const struct cas_record *record, int64_t unseen, struct mono now,
                    struct wall wall)
 {
@@ -253,7 +269,7 @@ static void replay(struct cas_view *view, const struct cas_record *record, int64
     }
 }
 
-/* Starts the history of a new process with the changes that the record contains. */
+/* Fills a new view's history with the recent changes that the record contains. */
 static void load_history(struct cas_view *view, const struct cas_record *record)
 {
     struct str leader = STR("");
@@ -272,7 +288,10 @@ static void load_history(struct cas_view *view, const struct cas_record *record)
     }
 }
 
-/* The record is from before a loss of writes, and the view has already seen this state or a later one. */
+/*
+ * Returns true if the record predates a loss of writes, and the view has already seen its state or a later
+ * one.
+ */
 static bool is_rolled_back(const struct cas_view *view, const struct cas_record *record)
 {
     return record->inherited && record->invalid == NULL &&
@@ -280,7 +299,10 @@ static bool is_rolled_back(const struct cas_view *view, const struct cas_record 
             (record->token == view->token_max && record->holder[0] != '\0'));
 }
 
-/* Adopts the record's version, and keeps what a renewal should write back. */
+/*
+ * Adopts a rolled-back record so that the next write has the right version. The view keeps its lease and
+ * metadata, which a renewal writes back.
+ */
 static void adopt_rolled_back(struct cas_view *view, const struct cas_record *record)
 {
     struct cas_record merged = *record;
@@ -288,13 +310,19 @@ static void adopt_rolled_back(struct cas_view *view, const struct cas_record *re
     cas_record_copy(&view->record, &merged);
 }
 
-/* Observers cannot follow from events alone: the record shows a leader that was reported or listed as gone. */
+/*
+ * Returns true if the record shows a lease that this process has already reported as ended. Events cannot
+ * express that, so observers must read the election again.
+ */
 static bool revives_lease(const struct cas_view *view, const struct cas_record *record, struct mono now)
 {
     if (is_same_lease(view, record)) {
         return !view_has_active_lease(view, now);
     }
-    /* A view is dropped when a failover loses its record, so a new one cannot know whether a restored lease was seen to end. */
+    /*
+     * A view is dropped when a failover loses its record. A new view therefore cannot know whether a restored
+     * lease was reported as ended, and assumes that it was.
+     */
     bool restored = view->epoch.follows_loss && !record->settled;
     return record->holder[0] != '\0' &&
            (view->leader_bytes > 0 ? record->token <= view->token_max : restored);
@@ -310,7 +338,7 @@ static void adopt_record(struct cas_view *view, const struct cas_record *record,
     view->options = record->options;
     view->token_max = record->token > view->token_max ? record->token : view->token_max;
     if (lease_unchanged) {
-        return; /* neither extends nor revives the lease */
+        return; /* such a write neither extends nor revives the lease */
     }
     if (is_initial_load) {
         load_history(view, record);
@@ -333,8 +361,12 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
         return;
     }
     view->confirmed_here = false;
-    view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now; /* R3 */
-    /* Only a grant in the current epoch proves that the longer leases seen here are over. */
+    /*
+     * Use the record's age only in the initial load. Later, it would expose this process to steps of the
+     * server's clock (R3).
+     */
+    view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now;
+    /* Only a grant in the current epoch proves that the longer leases seen earlier have ended. */
     int32_t longest_ms = cas_record_longest_ms(record);
     if (longest_ms > view->longest_ms || (record->settled && !record->inherited)) {
         view->longest_ms = longest_ms;
@@ -356,7 +388,7 @@ bool view_update_from_response(struct cas_view *view, const struct cas_record *r
         return false;
     }
     view->deleted_uid[0] = '\0';
-    view->record.version[0] = '\0'; /* compares with nothing */
+    view->record.version[0] = '\0'; /* accept any version from now on */
     if (view_has_active_lease(view, now) && !view->is_permanent) {
         adopt_rolled_back(view, record);
         view->updated = now;
@@ -374,11 +406,12 @@ void view_record_deleted(struct cas_view *view, const char *uid, struct mono now
     view->updated = now;
     memcpy(view->deleted_uid, view->record.uid, sizeof view->deleted_uid);
     view->record.uid[0] = view->record.version[0] = '\0';
-    json_decref(view->record.extra); /* was the deleted object's: owners, finalizers */
+    /* the deleted object's owners and finalizers must not be copied to a new one */
+    json_decref(view->record.extra);
     view->record.extra = NULL;
     view->record.invalid = NULL;
     view_expire(view, now, wall);
-    if (view->has_leader && view->is_permanent) { /* it was led by existing */
+    if (view->has_leader && view->is_permanent) { /* a permanent lease ends with its record */
         end_lease(view, ACTION_EXPIRED, wall, now);
     }
 }

@@ -1,20 +1,23 @@
 /*
- * An election as this process knows it: the last record seen, the lease deadline on the local clock, and the events that follow
- * from one version of the record to the next (DESIGN.md, R1 to R3). Pure logic.
+ * A view is one election as this process knows it: the last record seen, and the lease's expiry on the local
+ * clock. The view derives events by comparing successive versions of the record (DESIGN.md, R1 to R3).
  *
- * A record that is deleted or rolled back takes nothing from its leader. The view keeps the lease until it expires, and a renewal
- * writes it again.
+ * Deleting or rolling back a record does not end its lease. The view keeps the lease until it expires, and a
+ * renewal writes it again.
+ *
+ * The functions perform no I/O. The caller owns the view and uses it on one thread.
  */
 #pragma once
 
 #include "store/record/history.h"
 #include "store/record/record.h"
 
-/* A period in which the back end has lost no write. */
+/* An epoch is a period in which the back end has lost no write. */
 struct cas_epoch {
-    bool follows_loss; /* false for a new store and for a back end without epochs */
+    /* writes may have been lost before it began; false for a new store or a back end without epochs */
+    bool follows_loss;
     struct mono began;
-    int64_t holdoff_ms; /* the minimum hold-off */
+    int64_t holdoff_ms; /* the minimum length of the hold-off */
 };
 
 struct cas_view {
@@ -22,19 +25,24 @@ struct cas_view {
     const struct cas_format *format;
     struct cas_epoch epoch;
     struct cas_record record;
-    char deleted_uid[CAS_VERSION_BYTES]; /* uid of the record that was deleted last */
-    struct mono written;                 /* the record was not written later than this */
-    int32_t longest_ms;                  /* of the last leases, including those that a failover has lost */
-    uint64_t confirmed_token; /* of the last grant or renewal that was acknowledged to this process */
+    /* the uid of the last deleted record, so that late updates of it are ignored */
+    char deleted_uid[CAS_VERSION_BYTES];
+    struct mono written; /* the record was not written later than this */
+    int32_t longest_ms;  /* the longest term of the last leases, including any that a failover has lost */
+    /* the token of the last grant or renewal that was acknowledged to this process */
+    uint64_t confirmed_token;
     struct mono confirmed_until;
-    struct mono updated; /* when it was heard last what the record is, or that there is none */
-    int64_t token_max;   /* ever seen here */
+    struct mono updated; /* when the back end last reported the record or its absence */
+    int64_t token_max;   /* the greatest token that this process has seen */
 
     bool has_leader;
-    /* Its holder has it as long as it exists (an elector's strategy `owner`): not ours to change. */
+    /*
+     * The lease lasts as long as its record exists, as with the elector's --strategy=owner. The engine never
+     * modifies such a lease.
+     */
     bool is_permanent;
-    bool is_managed;     /* an agent began this tenure */
-    bool confirmed_here; /* we wrote the record last */
+    bool is_managed; /* the lease was granted by this engine, in any process, and not by another program */
+    bool confirmed_here; /* the record's last write was a grant or renewal by this process */
     char leader[NAME_BYTES_MAX];
     size_t leader_bytes;
     uint64_t token;
@@ -42,11 +50,14 @@ struct cas_view {
     int32_t term_ms;
     struct wall elected_at;
     struct wall renewed_at;
-    struct mono seen; /* when its leader was last heard of */
+    struct mono seen; /* when the leader last renewed, as far as this process knows */
     int32_t priority;
     struct election_options options;
-    struct mono
-        expired_at; /* not led: when the last lease expired, which starts the lock delay; 0: it did not expire */
+    /*
+     * In a vacant election, when the last lease expired, which starts the lock delay. 0 if that lease ended
+     * in another way.
+     */
+    struct mono expired_at;
 
     struct cas_history history;
     void (*on_event)(void *arg, const struct election_event *event);
@@ -54,7 +65,7 @@ struct cas_view {
     void *arg;
 };
 
-/* Of an election whose record has not been seen; names are copied. */
+/* Initializes the view of an election whose record has not been seen yet. The names are copied. */
 void view_init(struct cas_view *view, const struct election_id *id, const struct cas_format *format);
 void view_fini(struct cas_view *view);
 
@@ -83,34 +94,48 @@ static inline bool view_has_active_lease(const struct cas_view *view, struct mon
     return view->has_leader && (view->is_permanent || mono_before(now, view->expires));
 }
 
-/* Until when nobody but the last leader, which is over, is to be elected. */
+/*
+ * Returns the end of the lock delay that follows the lease's expiry, or 0 if there is none. Until then, only
+ * the last leader can be elected.
+ */
 struct mono view_lock_delay_end(const struct cas_view *view);
 
 /*
- * The record was seen so. `is_initial_load`: it was there before we were, so what it shows is no event. Old news (an older
- * version, or an object that was deleted) are ignored.
+ * Updates the view with a version of the record, and emits the resulting events. During the initial load, the
+ * leader that the record shows is not reported as an event. A record that is older than the view's, or
+ * already deleted, is ignored.
  */
 void view_update(struct cas_view *view, const struct cas_record *record, bool is_initial_load,
                  struct mono now, struct wall wall);
 
 /*
- * As view_update(), of what was asked for at `call_order`: if nothing was heard since, it is true whatever its version says. True if
- * it is older than what was known: the back end was restored from a backup. That takes nothing from a leader; it goes on from there.
+ * Like view_update(), for the response to a call that began at `sent`. If the view has received nothing since
+ * then, the record is current even if its version is older. That means the back end was restored from a
+ * backup, and the function returns true. An active lease survives such a restore.
  */
 bool view_update_from_response(struct cas_view *view, const struct cas_record *record, struct mono sent,
                                struct mono now, struct wall wall);
 
-/* There is no record any more; uid NULL: whichever it was. */
+/* Reports that the record with this uid was deleted. A NULL uid matches any record. */
 void view_record_deleted(struct cas_view *view, const char *uid, struct mono now, struct wall wall);
 
-/* From now on the record counts as inherited, and its lease expires with the hold-off. */
+/*
+ * Starts a new epoch. The current record then counts as inherited from the old one, and its lease expires
+ * when the hold-off ends.
+ */
 void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 
-/* The end of the hold-off for a request with this term; far in the past if the epoch has none. */
+/*
+ * Returns the end of the hold-off for a request with this term, or a time far in the past if the epoch has no
+ * hold-off.
+ */
 struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms);
 
-/* Ends a tenure whose time is over: the caller has made sure that the record is still the same. */
+/*
+ * Ends the lease and emits `expired`, if its time has passed. The caller must have confirmed that the record
+ * has not changed.
+ */
 void view_expire(struct cas_view *view, struct mono now, struct wall wall);
 
-/* Who leads, for an answer; all zero if nobody does. Slices point into the view. */
+/* Returns the active lease, or a zeroed one if there is none. The strings point into the view. */
 struct election_lease view_lease(const struct cas_view *view, struct mono now);

@@ -1,4 +1,7 @@
-/* Leader metadata and checkpoints. The book stores them and reports changes, but no election rule reads them. */
+/*
+ * Leader metadata and checkpoints. The lease table stores them and reports their changes, but no election
+ * rule reads them.
+ */
 #include "store/embedded/table/internal.h"
 
 static void report_attachment(const struct lease_table *table, struct stored_attachment attachment)

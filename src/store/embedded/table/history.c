@@ -1,7 +1,7 @@
 /*
- * The history of an election: its last events, encoded one behind the other in one buffer. The event that
- * began the running tenure is not in it as long as nothing follows: it is told from the lease, so that an
- * election that is led and renewed for ever has no history to pay for.
+ * The recent events of an election. The `elected` event of the current lease is not stored until another
+ * event follows it, because it can be derived from the lease. An election that only ever has one leader
+ * therefore needs no memory for events.
  */
 #include "store/embedded/table/internal.h"
 

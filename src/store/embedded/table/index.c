@@ -1,13 +1,13 @@
 /*
- * Where the leases of a book are. Three structures, all made of the leases themselves:
+ * The data structures that hold the entries of a lease table. All of them are intrusive.
  *
- *   the map      finds an election by the seeded hash of (kind, name); led and vacant ones
- *   the tree     one per kind, the led elections in byte order of their names, for OP_LIST. A treap: ordered
- * by name, a heap by hash, hence balanced like a tree of random insertions whatever names clients choose.
- * Only a grant and an end touch it, at the cost of its depth; reads and renewals do not. the wheel    when
- * they end
+ *   - A hash map finds any election, active or vacant, by kind and name.
+ *   - One tree per kind orders the active leases by name, for OP_LIST.
+ *   - A timer wheel orders the active leases by expiry.
+ *   - A list orders the vacant elections by age, for eviction.
  *
- * and the list of vacant elections, newest first.
+ * Each tree is a treap that uses the seeded hash as its heap priority, so it stays balanced whatever names
+ * clients choose. It changes only when a lease starts or ends. Reads and renewals do not touch it.
  */
 #include "store/embedded/table/internal.h"
 
@@ -101,7 +101,7 @@ static void tree_insert(struct table_entry **root, struct table_entry *lease)
     while (*link != NULL && (*link)->node.hash >= lease->node.hash) {
         link = tree_before(lease, *link) ? &(*link)->left : &(*link)->right;
     }
-    /* What is below is split by our name, and we take its place. */
+    /* Split the subtree at this position by the new lease's name. The two halves become its children. */
     struct table_entry *rest = *link;
     struct table_entry **lesser = &lease->left;
     struct table_entry **greater = &lease->right;
@@ -149,8 +149,10 @@ static void tree_remove(struct table_entry **root, struct table_entry *lease)
 void index_walk(const struct table_kind *kind, struct str after,
                 bool (*visit)(struct table_entry *lease, void *arg), void *arg)
 {
-    /* On the stack: those that come after everything visited so far, the next one on top; what is between
-     * them is in their left subtrees, which have been walked down already. */
+    /*
+     * An in-order traversal without recursion. The stack holds the nodes that are still to be visited, with
+     * the next one on top.
+     */
     struct table_entry *stack[TREE_DEPTH_MAX];
     size_t depth = 0;
     for (struct table_entry *at = kind->root; at != NULL;) {
@@ -174,7 +176,7 @@ void index_walk(const struct table_kind *kind, struct str after,
     }
 }
 
-/* --- led --- */
+/* --- active leases --- */
 
 void index_activate(struct lease_table *table, struct table_entry *lease)
 {
@@ -196,9 +198,12 @@ void index_deactivate(struct lease_table *table, struct table_entry *lease)
     lease->kind->n_active--;
 }
 
-/* --- vacant --- */
+/* --- vacant elections --- */
 
-/* Nothing of it changes while the election is vacant. */
+/*
+ * Returns the memory used by a vacant entry. It must not change while the entry is on the vacant list,
+ * because it is subtracted on removal.
+ */
 static size_t vacant_bytes(const struct table_entry *lease)
 {
     return sizeof *lease + lease->election_bytes + lease->leader_cap + extras_bytes(lease->extras);
@@ -244,7 +249,8 @@ void index_add_vacant(struct lease_table *table, struct table_entry *lease)
     table->vacant_newest = lease;
     table->n_vacant++;
     table->vacant_bytes += vacant_bytes(lease);
-    while (has_too_many_vacant(table)) { /* V3 */
+    /* Evict the oldest, so that clients cannot make the table grow without bound (V3). */
+    while (has_too_many_vacant(table)) {
         struct table_entry *oldest = table->vacant_oldest;
         index_remove_vacant(table, oldest);
         if (table->hooks.delete_options != NULL && oldest->extras != NULL &&
@@ -255,7 +261,7 @@ void index_add_vacant(struct lease_table *table, struct table_entry *lease)
     }
 }
 
-/* --- leases --- */
+/* --- entries --- */
 
 static struct table_entry *lease_new(struct str election, struct str leader)
 {
@@ -302,7 +308,7 @@ struct table_entry *index_set_leader(struct lease_table *table, struct table_ent
     uint64_t hash = lease->node.hash;
     uint8_t cap = larger->leader_cap;
     map_remove(&table->leases, &lease->node);
-    memcpy(larger, lease, sizeof *larger); /* all but the names */
+    memcpy(larger, lease, sizeof *larger); /* copies everything except the names */
     larger->leader_bytes = (uint8_t)leader.n;
     larger->leader_cap = cap;
     map_add(&table->leases, &larger->node, hash);

@@ -1,17 +1,17 @@
 /*
- * Inside the book: what its files share. Nobody else includes this.
+ * The data structures of the lease table, shared by its source files:
  *
- *   lease_table.c             the rules
- *   index.c       where leases are: by (kind, name), in order of their names, by the time they end
- *   history.c      the history of an election
- *   candidates.c  who stood for it lately
- *   attachments.c leader metadata and checkpoints
- *   list.c        enumerating elections
- *   check.c       the structural invariants
+ *   lease_table.c  the election rules
+ *   index.c        finding entries by name, in name order and by expiry
+ *   history.c      an election's recent events
+ *   attachments.c  leader metadata and checkpoints
+ *   list.c         the list operations
  *
- * One allocation per election, names inside. What most elections never have (a history, losing candidates) is
- * a second one, the trail, made when first needed. An election without a leader whose history is kept is the
- * same object, in the map and on the list of vacant ones only.
+ * Each election is one struct table_entry, allocated together with its names. Data that most elections never
+ * need is in a second allocation, struct table_extras, which is created on first use.
+ *
+ * An entry is in one of three states. It is active while it has a lease, and vacant while it is on the list
+ * of vacant elections. It is detached when it is neither, which happens only in the middle of an operation.
  */
 #pragma once
 
@@ -29,16 +29,18 @@
 #define HISTORY_CANDIDATES_MAX    64
 #define HISTORY_CANDIDATE_KEPT_US INT64_C(60000000)
 
-/* The path from the root of a kind's tree to a lease. The tree is balanced by seeded random numbers: with a
- * thousand million leases the chance of a path of this length is below 1e-30. */
+/*
+ * The greatest depth of a kind's tree. The tree is balanced by seeded hashes, so even with a billion leases
+ * the probability of reaching this depth is below 1e-30.
+ */
 #define TREE_DEPTH_MAX 256
 
 struct table_kind {
-    struct map_node node;     /* in book->kinds */
-    struct table_entry *root; /* of the led elections, in byte order of their names */
+    struct map_node node;     /* in table->kinds */
+    struct table_entry *root; /* the tree of active leases, ordered by election name */
     uint64_t n_active;
-    uint64_t n_elections; /* led and vacant: the kind goes with the last one */
-    void *slot;           /* the caller's, see book_hooks.count_changed */
+    uint64_t n_elections; /* Counts active and vacant elections. The kind is freed with its last one. */
+    void *slot;           /* belongs to the caller; see lease_table_hooks.count_changed */
     uint8_t name_bytes;
     char name[];
 };
@@ -54,7 +56,7 @@ struct recent_candidate {
     uint8_t name_bytes;
 };
 
-/* What only some elections have. */
+/* The data that only some elections have. */
 struct table_extras {
     struct buf events; /* encoded, oldest at `first` */
     size_t first;
@@ -64,40 +66,43 @@ struct table_extras {
     uint64_t order;
     struct recent_candidate *candidates;
     struct election_options options;
-    struct buf metadata;      /* the current leader's */
-    struct mono locked_until; /* until then only the last leader is elected */
+    struct buf metadata; /* the current leader's */
+    /* The end of the lock delay. Until then, only the last leader can be elected. */
+    struct mono locked_until;
 };
 
 struct table_entry {
-    struct map_node node;     /* in book->leases */
-    struct wheel_entry timer; /* fires at or before `expires`: an extension does not move it */
+    struct map_node node; /* in table->leases */
+    /* Fires at or before `expires`. A renewal does not move it, which keeps renewals cheap. */
+    struct wheel_entry timer;
     struct table_kind *kind;
-    struct table_extras *extras; /* NULL: none */
-    uint64_t token;              /* vacant: of the last tenure */
-    uint64_t write_sequence;     /* the caller's */
+    struct table_extras *extras; /* NULL until it is first needed */
+    uint64_t token;              /* in a vacant entry, the token of the last lease */
+    uint64_t write_sequence;     /* belongs to the caller; see struct lease_table_outcome */
     struct mono expires;
-    struct mono renewed; /* when its leader was last seen */
+    struct mono renewed; /* when the lease was last granted or renewed */
     struct wall renewed_at;
     struct wall elected_at;
     union {
-        struct table_entry *left;  /* led: in kind->root */
-        struct table_entry *newer; /* vacant: in book->n_vacant */
+        struct table_entry *left;  /* while active: a child in the kind's tree */
+        struct table_entry *newer; /* while vacant: a neighbor in the list of vacant elections */
     };
     union {
         struct table_entry *right;
         struct table_entry *older;
     };
-    int32_t term_ms;     /* of the last campaign or extension */
-    int32_t recorded_ms; /* the longest promised to this tenure */
-    int32_t priority;    /* of the leader */
+    int32_t term_ms;     /* the term of the last campaign or renewal */
+    int32_t recorded_ms; /* the longest term of this lease, which is the one that is persisted */
+    int32_t priority;    /* the leader's priority */
     uint8_t election_bytes;
     uint8_t leader_bytes;
     uint8_t leader_cap;
     bool active : 1;
-    bool
-        grant_is_implicit : 1; /* the event that began this tenure is not in the trail: it follows from the fields */
-    uint8_t renewals : 6; /* counted round, since several may come at one moment: see version_of() */
-    char names[];         /* election, then leader (vacant: the last one) */
+    /* The lease's `elected` event is not in the history yet, and is derived from this entry when needed. */
+    bool grant_is_implicit : 1;
+    /* Counts renewals modulo 64, so that renewals within one microsecond get different versions. */
+    uint8_t renewals : 6;
+    char names[]; /* the election's name, followed by the name of the current or last leader */
 };
 
 struct lease_table {
@@ -109,16 +114,16 @@ struct lease_table {
     size_t n_active;
     size_t n_vacant;
     size_t vacant_kept;
-    size_t vacant_bytes;     /* of those on the list */
-    size_t vacant_bytes_max; /* SIZE_MAX: no bound */
+    size_t vacant_bytes;     /* the memory used by the entries on the vacant list */
+    size_t vacant_bytes_max; /* SIZE_MAX if there is no limit */
     struct table_entry *vacant_newest;
     struct table_entry *vacant_oldest;
-    const char *frozen_reason; /* NULL: not */
+    const char *frozen_reason; /* NULL unless lease_table_freeze() is in effect */
     struct checkpoints checkpoints;
     struct lease_table_hooks hooks;
 };
 
-/* The moment of a decision. */
+/* The time of a decision, on both clocks. */
 struct decision_time {
     struct mono mono;
     struct wall wall;
@@ -162,7 +167,7 @@ void lease_table_list(const struct lease_table *table, struct mono now, struct e
 
 /* --- attachments.c --- */
 
-/* Replaces the metadata of a lease that is not on the vacant list. Empty deletes it. */
+/* Replaces the metadata of an entry that is not on the vacant list. An empty text deletes it. */
 void attachments_set_metadata(struct lease_table *table, struct table_entry *lease, struct str text);
 
 enum err attachments_set_checkpoint(struct lease_table *table, struct election_request *request,
@@ -170,35 +175,42 @@ enum err attachments_set_checkpoint(struct lease_table *table, struct election_r
 
 /* --- index.c --- */
 
-/* Led or vacant; NULL if nothing is known. */
+/* Returns the election's entry, whether active or vacant, or NULL if there is none. */
 struct table_entry *index_find(const struct lease_table *table, struct str kind, struct str election);
 
-/* A new election, vacant and on no list yet; `leader` is written into it. */
+/* Adds a detached entry for a new election, with `leader` as its leader's name. */
 struct table_entry *index_add(struct lease_table *table, struct str kind, struct str election,
                               struct str leader);
 
-/* Writes another leader's name. The object may move: use what is returned. `lease` is neither led nor on the
- * list of vacant ones. */
+/*
+ * Changes the leader's name in a detached entry. The entry may be reallocated, so the caller must use the
+ * returned pointer.
+ */
 struct table_entry *index_set_leader(struct lease_table *table, struct table_entry *lease, struct str leader);
 
-/* Between led (in the order of names, on the wheel until `expires`) and neither. */
+/*
+ * index_activate() adds a detached entry to its kind's tree and starts its expiry timer. index_deactivate()
+ * reverses that.
+ */
 void index_activate(struct lease_table *table, struct table_entry *lease);
 void index_deactivate(struct lease_table *table, struct table_entry *lease);
 
-/* Calls the hook about a kind whose number of led elections has changed. */
+/* Reports the kind's number of active leases to the count_changed hook. */
 void index_report_count(struct lease_table *table, struct table_kind *kind);
 
-/* Between vacant (on the list) and neither; vacate() forgets the oldest beyond the bound, which may be
- * `lease` itself. */
+/*
+ * index_add_vacant() puts a detached entry on the vacant list, and then evicts the oldest entries above the
+ * limits. That may free `lease` itself. index_remove_vacant() detaches an entry from the list.
+ */
 void index_add_vacant(struct lease_table *table, struct table_entry *lease);
 void index_remove_vacant(struct lease_table *table, struct table_entry *lease);
 
-/* Forgets an election that is neither led nor on the list. */
+/* Frees a detached entry. */
 void index_remove(struct lease_table *table, struct table_entry *lease);
 
 struct table_kind *index_find_kind(const struct lease_table *table, struct str kind);
 
-/* Visits led leases with names greater than `after` in order, until `visit` returns false. */
+/* Visits the active leases whose election name sorts after `after`, in order, until `visit` returns false. */
 void index_walk(const struct table_kind *kind, struct str after,
                 bool (*visit)(struct table_entry *lease, void *arg), void *arg);
 
@@ -206,12 +218,14 @@ void index_walk(const struct table_kind *kind, struct str after,
 
 struct table_extras *extras_get(struct table_entry *lease);
 void extras_free(struct table_extras *extras);
-size_t extras_bytes(const struct table_extras *extras); /* the memory it takes; NULL: 0 */
+size_t extras_bytes(const struct table_extras *extras); /* Returns the memory used, or 0 for NULL. */
 
 /* Keeps an event, dropping the oldest beyond ELECTION_EVENTS_KEPT. */
 void events_push(struct table_entry *lease, const struct election_event *event);
 
-/* Makes the event that began the tenure part of the trail, before another one follows it. */
+/*
+ * Adds the lease's implicit `elected` event to the history. Must be called before any later event is added.
+ */
 void events_store_grant(struct table_entry *lease);
 
 void events_list(const struct table_entry *lease, struct arena *arena, struct election_info *info);

@@ -1,7 +1,10 @@
 /*
- * The rules of an election (../../../core/DESIGN.md, whose invariants are cited by number). One function per operation;
- * each refuses before its first write (E8). Two functions begin and end tenures, and with them all events:
- * begin_lease and end_lease; handover is the one that does both in one step.
+ * The election rules. core/DESIGN.md specifies them, and defines the invariants that are cited here by
+ * number.
+ *
+ * Each operation has one decide_*() function, which performs all checks before its first change, so a
+ * rejected request changes nothing (E8). Every lease starts in begin_lease(). Every lease ends in
+ * end_lease(), unless transfer_lease() replaces it in a handover.
  */
 #include "store/embedded/table/lease_table.h"
 
@@ -14,13 +17,13 @@
 
 #define US_PER_MS 1000
 
-/* A decision under way. */
+/* The state of one request while it is being decided. */
 struct table_decision {
     struct lease_table *table;
     struct decision_time now;
     struct election_request *request;
     struct lease_table_outcome *outcome;
-    struct table_entry *lease; /* NULL: nothing is known of the election */
+    struct table_entry *lease; /* NULL if the table has no entry for the election */
 };
 
 struct lease_table *lease_table_new(const struct lease_table_options *options)
@@ -34,12 +37,15 @@ struct lease_table *lease_table_new(const struct lease_table_options *options)
     table->vacant_kept = options->vacant_kept;
     table->vacant_bytes_max = options->vacant_bytes > 0 ? options->vacant_bytes : SIZE_MAX;
     table->hooks = options->hooks;
-    assert(options->first_token < HLC_LIMIT); /* T5 */
+    assert(options->first_token < HLC_LIMIT); /* tokens stay below 2^53 (T5) */
     table->hlc.last = options->first_token;
     return table;
 }
 
-/* Nothing is taken out of anything, since all goes: a million leases would take seconds, at the agent's end. */
+/*
+ * Frees an entry without unlinking it from the indexes. Unlinking a million leases would delay shutdown by
+ * seconds.
+ */
 static void free_lease(struct map_node *node, void *arg)
 {
     struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
@@ -67,7 +73,7 @@ void lease_table_free(struct lease_table *table)
     mem_free(table);
 }
 
-/* --- what hooks and answers say of a lease --- */
+/* --- describing a lease to hooks and in results --- */
 
 static struct election_options options_of(const struct table_entry *lease)
 {
@@ -109,7 +115,7 @@ static void report_delete(struct lease_table *table, const struct table_entry *l
     }
 }
 
-/* Of an election with options. */
+/* Reports the election's options and lock delay. The entry must have extras. */
 static void report_options(struct lease_table *table, const struct table_entry *lease)
 {
     if (table->hooks.put_options != NULL) {
@@ -143,7 +149,7 @@ static void report_event(struct lease_table *table, const struct table_entry *le
     table->hooks.event(table->hooks.arg, &event);
 }
 
-/* --- tenures begin and end --- */
+/* --- starting and ending leases --- */
 
 static bool is_active(const struct table_entry *lease)
 {
@@ -155,7 +161,7 @@ static bool is_held_by(const struct table_entry *lease, struct str name)
     return is_active(lease) && str_eq(lease_leader(lease), name);
 }
 
-/* The leader joins those who were seen lately. */
+/* Adds the outgoing leader to the recent candidates, unless its last renewal is too old. */
 static void record_former_leader(struct lease_table *table, struct table_entry *lease, struct mono now)
 {
     if (mono_sub(now, lease->renewed) < HISTORY_CANDIDATE_KEPT_US) {
@@ -164,8 +170,10 @@ static void record_former_leader(struct lease_table *table, struct table_entry *
     }
 }
 
-/* E2: the callers are all the ways for a tenure to end, but a handover. The election is then neither led nor
- * on the list of vacant ones; the caller decides what it becomes. */
+/*
+ * Ends a lease and emits its event. Apart from a handover, the callers of this function are the only ways for
+ * a lease to end (E2). The entry is left detached, and the caller must activate it again or make it vacant.
+ */
 static void end_lease(struct lease_table *table, struct table_entry *lease, struct mono now, struct wall at,
                       enum election_action action)
 {
@@ -181,7 +189,10 @@ static void end_lease(struct lease_table *table, struct table_entry *lease, stru
     report_event(table, lease, action, at, (struct str){NULL, 0});
 }
 
-/* Nobody follows. Returns what is left of the election, NULL if nothing is remembered. */
+/*
+ * Makes an election vacant after end_lease(). Returns its entry, or NULL if the table keeps no vacant
+ * elections and has freed it.
+ */
 static struct table_entry *vacate_election(struct lease_table *table, struct table_entry *lease, bool awaited)
 {
     report_delete(table, lease, awaited);
@@ -193,7 +204,7 @@ static struct table_entry *vacate_election(struct lease_table *table, struct tab
 static struct table_entry *expire_lease(struct lease_table *table, struct table_entry *lease,
                                         struct decision_time now)
 {
-    assert(!mono_before(now.mono, lease->expires)); /* L5 */
+    assert(!mono_before(now.mono, lease->expires)); /* a lease never ends before its expiry (L5) */
     struct wall at = {now.wall.us - mono_sub(now.mono, lease->expires)};
     end_lease(table, lease, now.mono, at, ACTION_EXPIRED);
     if (lease->extras->options.lock_delay_ms > 0) {
@@ -209,7 +220,7 @@ static void reject(struct election_request *request, const char *reason)
     request->reason = str_of(reason);
 }
 
-/* Whether a change can be written. */
+/* Returns true if the store can write. Otherwise rejects the request. */
 static bool require_writable(const struct table_decision *d)
 {
     if (d->table->frozen_reason != NULL) {
@@ -219,7 +230,10 @@ static bool require_writable(const struct table_decision *d)
     return true;
 }
 
-/* 0, and the request refused, if a tenure can't begin now. Drawn before anything changes (T5). */
+/*
+ * Issues the fencing token for a new lease. Returns 0 and rejects the request if the store cannot write or
+ * the tokens are exhausted (T5). Call it before changing anything.
+ */
 static uint64_t next_token(const struct table_decision *d)
 {
     if (!require_writable(d)) {
@@ -231,12 +245,12 @@ static uint64_t next_token(const struct table_decision *d)
         reject(d->request, "the range of fencing tokens is exhausted");
         return 0;
     }
-    assert(token > last && token < HLC_LIMIT);           /* T1, T5 */
-    assert(d->lease == NULL || token > d->lease->token); /* T1, T2 */
+    assert(token > last && token < HLC_LIMIT);           /* tokens increase and stay in range (T1, T5) */
+    assert(d->lease == NULL || token > d->lease->token); /* no token is reused (T1, T2) */
     return token;
 }
 
-/* Writes a tenure into an election that is neither led nor on the list of vacant ones. */
+/* Starts a lease for the request's candidate. d->lease must be NULL or detached. */
 static struct table_entry *begin_lease(struct table_decision *d, uint64_t token, struct mono expires,
                                        int32_t recorded_ms)
 {
@@ -245,7 +259,7 @@ static struct table_entry *begin_lease(struct table_decision *d, uint64_t token,
     struct table_entry *lease = d->lease != NULL
                                     ? index_set_leader(table, d->lease, request->candidate)
                                     : index_add(table, request->kind, request->election, request->candidate);
-    assert(mono_before(d->now.mono, expires)); /* L4 */
+    assert(mono_before(d->now.mono, expires));
     lease->token = token;
     lease->write_sequence = 0;
     lease->renewals = 0;
@@ -263,7 +277,7 @@ static struct table_entry *begin_lease(struct table_decision *d, uint64_t token,
     return lease;
 }
 
-/* The first candidate that names any sets them. */
+/* Sets the election's options, unless it already has some. The first campaign that specifies options wins. */
 static void set_initial_options(struct lease_table *table, struct table_entry *lease,
                                 const struct election_options *options)
 {
@@ -274,7 +288,7 @@ static void set_initial_options(struct lease_table *table, struct table_entry *l
     }
 }
 
-/* Somebody leads again. */
+/* Ends the lock delay, because the election has a leader again. */
 static void clear_lock_delay(struct lease_table *table, struct table_entry *lease)
 {
     if (lease->extras != NULL && lease->extras->locked_until.us != 0) {
@@ -283,7 +297,7 @@ static void clear_lock_delay(struct lease_table *table, struct table_entry *leas
     }
 }
 
-/* Nobody leads: d->lease is NULL, or neither led nor on the list of vacant ones. */
+/* Grants a new lease and emits `elected`. d->lease must be NULL or detached. */
 static void grant(struct table_decision *d, uint64_t token, int32_t priority)
 {
     const struct election_request *request = d->request;
@@ -305,7 +319,10 @@ static void grant(struct table_decision *d, uint64_t token, int32_t priority)
     d->request->lease = describe_lease(lease);
 }
 
-/* The rest of a grant to somebody when the election is vacant or unknown. */
+/*
+ * Grants a lease in a vacant or unknown election. If `priority` is NULL, the candidate's last known priority
+ * is used. Returns false if the request was rejected.
+ */
 static bool grant_vacant(struct table_decision *d, const int32_t *priority)
 {
     uint64_t token = next_token(d);
@@ -321,7 +338,10 @@ static bool grant_vacant(struct table_decision *d, const int32_t *priority)
     return true;
 }
 
-/* The term starts anew; the tenure, its token and its events stay (T3). False if refused. */
+/*
+ * Restarts the term of the current lease. The token does not change (T3), and no event is emitted. Returns
+ * false if the request was rejected.
+ */
 static bool renew(struct table_decision *d)
 {
     struct table_entry *lease = d->lease;
@@ -331,16 +351,19 @@ static bool renew(struct table_decision *d)
     }
     struct lease_version replaced = version_of(lease);
     lease->term_ms = term_ms;
-    lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires); /* L3 */
+    lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires); /* never shortens it (L3) */
     lease->renewals = (lease->renewals + 1) & 0x3f;
     lease->renewed = d->now.mono;
     lease->renewed_at = d->now.wall;
     if (term_ms > lease->recorded_ms) {
-        lease->recorded_ms = term_ms; /* S3 */
+        lease->recorded_ms = term_ms; /* a restart must restore the longer term (S3) */
         d->outcome->changed = true;
         report_put(d->table, lease);
     }
-    /* A store that cannot write still renews, so that new metadata never costs a leader its lease. */
+    /*
+     * If the store cannot write, skip the new metadata but still renew, so that the leader does not lose its
+     * lease.
+     */
     struct str metadata = d->request->metadata;
     if (metadata.n > 0 && d->table->frozen_reason == NULL && !str_eq(metadata, lease_metadata(lease))) {
         attachments_set_metadata(d->table, lease, metadata);
@@ -352,7 +375,10 @@ static bool renew(struct table_decision *d)
 
 /* --- operations --- */
 
-/* Nobody leads, and the work of the last leader may not have ended yet (E10). */
+/*
+ * Returns true if the lock delay keeps this candidate from being elected. The last leader and the target of a
+ * handover are exempt (E10).
+ */
 static bool is_lock_delayed(const struct table_decision *d)
 {
     const struct table_entry *lease = d->lease;
@@ -390,7 +416,10 @@ static void decide_campaign(struct table_decision *d)
         }
         return;
     }
-    /* T4: its own resignation of this tenure may still be under way. */
+    /*
+     * The candidate has already resigned this lease, and that resignation may still be in flight. Replace the
+     * lease, so that the resignation cannot end the one that this campaign returns (T4).
+     */
     uint64_t token = next_token(d);
     if (token == 0) {
         return;
@@ -406,7 +435,7 @@ static bool require_leader(struct table_decision *d)
 {
     struct election_request *request = d->request;
     if (!is_active(d->lease)) {
-        request->err = EA_NOT_FOUND; /* E4 */
+        request->err = EA_NOT_FOUND; /* a renewal never revives a lease (E4) */
     } else if (!is_held_by(d->lease, request->candidate) ||
                (request->token != 0 && request->token != d->lease->token)) {
         request->err = EA_HELD;
@@ -418,7 +447,7 @@ static bool require_leader(struct table_decision *d)
 static void decide_renew(struct table_decision *d)
 {
     if (require_leader(d)) {
-        (void)renew(d); /* E3 */
+        (void)renew(d);
     }
 }
 
@@ -428,7 +457,7 @@ static void decide_resign(struct table_decision *d)
     if (!is_held_by(d->lease, request->candidate) ||
         (request->token != 0 && request->token != d->lease->token) ||
         (request->version.by != 0 && !lease_version_is(request->version, version_of(d->lease)))) {
-        request->err = EA_NOT_FOUND; /* E5 */
+        request->err = EA_NOT_FOUND; /* a delayed resignation must not end a newer lease (E5) */
         return;
     }
     if (!require_writable(d)) {
@@ -439,7 +468,11 @@ static void decide_resign(struct table_decision *d)
     d->lease = vacate_election(d->table, d->lease, true);
 }
 
-/* From the present leader to another tenure in one step (E6, E7): nobody else comes in between. */
+/*
+ * Replaces the current lease with one for the request's candidate in a single step, so that no other
+ * candidate can win in between (E6). The new lease lasts at least as long as the old one, whose leader may
+ * still be acting (E7).
+ */
 static void transfer_lease(struct table_decision *d, uint64_t token)
 {
     struct election_request *request = d->request;
@@ -447,7 +480,7 @@ static void transfer_lease(struct table_decision *d, uint64_t token)
     struct table_entry *lease = d->lease;
     int64_t left_ms = (mono_sub(lease->expires, d->now.mono) + US_PER_MS - 1) / US_PER_MS;
     int32_t recorded_ms = left_ms > request->term_ms ? (int32_t)left_ms : request->term_ms;
-    struct mono expires = lease_expiry(d->now.mono, request->term_ms, lease->expires); /* L3, E7 */
+    struct mono expires = lease_expiry(d->now.mono, request->term_ms, lease->expires);
     char name[UINT8_MAX];
     struct str previous = {name, lease->leader_bytes};
     memcpy(name, lease_leader(lease).p, previous.n);
@@ -517,13 +550,13 @@ static void decide_info(struct table_decision *d)
     events_list(d->lease, d->request->arena, &d->request->info);
 }
 
-/* Adds an election that has no leader. The caller puts it on the vacant list. */
+/* Adds an election that has no leader. The caller must put it on the vacant list. */
 static struct table_entry *add_leaderless(struct lease_table *table, struct str kind, struct str election,
                                           struct str last_leader)
 {
     struct table_entry *lease = index_add(table, kind, election, last_leader);
     table->hlc.last = table->hlc.last > 0 ? table->hlc.last : 1;
-    lease->token = table->hlc.last; /* no earlier token of this election was greater */
+    lease->token = table->hlc.last; /* at least as great as any earlier token of this election */
     return lease;
 }
 
@@ -549,7 +582,7 @@ static void decide_set_options(struct table_decision *d)
     if (!d->lease->active) {
         index_add_vacant(d->table, d->lease);
     }
-    d->lease = NULL; /* renewals need not wait for this write */
+    d->lease = NULL; /* Detach the lease from the outcome, so that its renewals do not wait for this write. */
 }
 
 static void decide_set_checkpoint(struct table_decision *d)
@@ -558,7 +591,7 @@ static void decide_set_checkpoint(struct table_decision *d)
         d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
-    d->lease = NULL; /* renewals need not wait for this write */
+    d->lease = NULL; /* Detach the lease from the outcome, so that its renewals do not wait for this write. */
 }
 
 static void decide_get_checkpoint(struct table_decision *d)
@@ -594,13 +627,13 @@ void lease_table_decide(struct lease_table *table, struct mono now, struct wall 
         .lease = index_find(table, request->kind, request->election),
     };
     if (is_active(d.lease) && !mono_before(now, d.lease->expires)) {
-        d.lease = expire_lease(table, d.lease, d.now); /* L5 */
+        d.lease = expire_lease(table, d.lease, d.now); /* do not wait for the timer (L5) */
     }
     operations[request->op](&d);
     outcome->write_sequence = is_active(d.lease) ? &d.lease->write_sequence : NULL;
 }
 
-/* --- without a request --- */
+/* --- operations without a request --- */
 
 void lease_table_freeze(struct lease_table *table, const char *reason)
 {
@@ -628,7 +661,8 @@ bool lease_table_expire(struct lease_table *table, struct mono now, struct wall 
         }
         struct table_entry *lease = CONTAINER_OF(entry, struct table_entry, timer);
         if (mono_before(now, lease->expires)) {
-            wheel_start(&table->wheel, &lease->timer, lease->expires); /* extended since */
+            /* it was renewed after the timer was set */
+            wheel_start(&table->wheel, &lease->timer, lease->expires);
         } else {
             (void)expire_lease(table, lease, (struct decision_time){now, wall});
         }
@@ -647,11 +681,13 @@ bool lease_table_restore(struct lease_table *table, struct mono now, const struc
         return false;
     }
     bool observed = hlc_observe(&table->hlc, record->token);
-    assert(observed && record->token > 0 && record->term_ms > 0); /* T5, S4 */
+    /* the token is valid, and later tokens will exceed it (T5, S4) */
+    assert(observed && record->token > 0 && record->term_ms > 0);
     (void)observed;
     struct table_entry *lease = index_add(table, record->kind, record->election, record->leader);
     lease->token = record->token;
-    lease->expires = lease_expiry(now, record->term_ms, now); /* S3 */
+    /* Renewals are not persisted, so the lease gets its full term again (S3). */
+    lease->expires = lease_expiry(now, record->term_ms, now);
     lease->term_ms = record->term_ms;
     lease->recorded_ms = record->term_ms;
     lease->priority = PRIORITY_DEFAULT;
@@ -670,8 +706,11 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
     if (is_active(lease)) {
         extras_get(lease)->options = stored->options;
     } else if (lease == NULL) {
-        bool is_delayed =
-            stored->locked_until.us != 0; /* else others may have led since, and nobody wrote that down */
+        /*
+         * The stored leader is reliable only during a lock delay. Otherwise, later leaders may not have been
+         * recorded.
+         */
+        bool is_delayed = stored->locked_until.us != 0;
         lease = add_leaderless(table, stored->kind, stored->election, is_delayed ? stored->leader : STR(""));
         extras_get(lease)->options = stored->options;
         lease->extras->locked_until = stored->locked_until;

@@ -1,10 +1,13 @@
 /*
- * The book: the elections one lane owns, and the rules by which they change. Deciding code: time comes in,
- * changes go out through the caller's hooks, nothing else is touched. One million elections cost at most 256
- * bytes each (names of 32 bytes), and no operation's cost grows with their number.
+ * The lease table holds the elections that one worker owns, and applies the election rules (core/DESIGN.md)
+ * to them. It performs no I/O: the caller passes in the time and learns of changes through hooks. The
+ * embedded store adds persistence and multiple workers.
  *
- * A store adds what the book has not: durability, other lanes, waiting for a commit. The invariants
- * (../../../core/DESIGN.md) are asserted here.
+ * An election takes at most 256 bytes with names of 32 bytes. Reads and renewals take constant time, and
+ * grants take logarithmic time.
+ *
+ * The table owns copies of all strings. It is not thread-safe, and calls its hooks on the caller's thread.
+ * Arguments of a hook are valid only during the call.
  */
 #pragma once
 
@@ -18,120 +21,141 @@
 #include "core/request.h"
 
 struct lease_table;
-struct table_entry; /* an election with a leader, as the hooks see it */
+struct table_entry;
 
-/* A tenure, in the form in which it is kept over a restart. */
+/* The part of a lease that is persisted. */
 struct stored_lease {
     struct str kind;
     struct str election;
     struct str leader;
     uint64_t token;
-    int32_t term_ms; /* the longest of this tenure: after a restart it runs that long */
+    /* The longest term of this lease. After a restart, the lease runs for this long again. */
+    int32_t term_ms;
     struct wall elected_at;
 };
 
-/* What is known of an election besides its tenure, and is kept over a restart, if it has options. */
+/* The persisted state of an election that has options: the options, and a lock delay in progress. */
 struct stored_election_options {
     struct str kind;
     struct str election;
-    struct str leader; /* the last one, as long as it is locked */
+    struct str leader; /* The last leader, which is exempt from the lock delay. */
     struct election_options options;
-    struct mono locked_until; /* until then only that leader is elected; 0: it is not */
+    struct mono locked_until; /* The end of the lock delay, or 0 if there is none. */
 };
 
-/* A text that is stored beside an election and survives a restart. */
+/* Leader metadata or a checkpoint. Both are texts that are stored with an election and survive a restart. */
 struct stored_attachment {
     enum attachment_type { ATTACHMENT_METADATA = 1, ATTACHMENT_CHECKPOINT } type;
     struct str kind;
     struct str election;
-    uint64_t
-        stamp; /* metadata: the fencing token of its lease; checkpoint: when it was written, in microseconds */
-    struct str text; /* empty: deleted */
+    /*
+     * For metadata, the fencing token of its lease. For a checkpoint, when it was written, in microseconds.
+     */
+    uint64_t stamp;
+    struct str text; /* Empty if the attachment was deleted. */
 };
 
 struct lease_table_hooks {
-    /* A tenure began, was replaced, or got a longer term than its record says: keep `record` (valid during
-     * the call). */
+    /* A lease began, was replaced, or got a longer term. The caller should persist `record`. */
     void (*put_lease)(void *arg, const struct stored_lease *record);
-    /* The election has no leader any more. `awaited` is false for an expiry, which nobody waits for. */
+    /*
+     * A lease ended without a successor. `awaited` is true if a request waits for the deletion to be
+     * persisted, and false for an expiry or a rollback.
+     */
     void (*delete_lease)(void *arg, struct str kind, struct str election, bool awaited);
-    /* That of this election is so from now on (valid during the call); it is forgotten. Nobody waits for either. */
+    /*
+     * put_options reports that an election's options or lock delay changed. delete_options reports that an
+     * election with options was evicted.
+     */
     void (*put_options)(void *arg, const struct stored_election_options *stored);
     void (*delete_options)(void *arg, struct str kind, struct str election);
-    /* An attachment changed. It is valid during the call. */
+    /* Metadata or a checkpoint changed. */
     void (*put_attachment)(void *arg, const struct stored_attachment *attachment);
     void (*event)(void *arg, const struct election_event *event);
-    /* The number of led elections of a kind changed. *slot is the caller's, one per kind, NULL at first; when
-     * `active` is 0 the kind may be gone afterwards, so the caller clears it. */
+    /*
+     * The number of active leases of a kind changed. The caller can keep one pointer per kind in *slot, which
+     * starts as NULL. When `active` is 0, the caller must clear *slot, because the kind may be freed next.
+     */
     void (*count_changed)(void *arg, void **slot, struct str kind, uint64_t active);
     void *arg;
 };
 
 struct lease_table_options {
     struct mono now;
-    uint64_t seed;        /* of hashes */
-    uint64_t first_token; /* tokens are greater than this */
-    size_t vacant_kept;   /* elections without a leader whose history is kept; oldest dropped first */
-    size_t vacant_bytes;  /* and the memory of those besides the newest; 0: no bound */
-    struct lease_table_hooks hooks; /* functions may be NULL */
+    uint64_t seed;        /* hash seed */
+    uint64_t first_token; /* All fencing tokens will be greater than this. */
+    size_t vacant_kept;   /* How many vacant elections keep their history. The oldest is evicted first. */
+    /*
+     * The memory limit for vacant elections, or 0 for no limit. The newest one is kept even if it exceeds the
+     * limit.
+     */
+    size_t vacant_bytes;
+    struct lease_table_hooks hooks; /* Each hook is optional. */
 };
 
-/* Options are copied, hooks called on the thread of whoever calls the book; free ends no tenure and calls no hook. */
+/* The options are copied. lease_table_free() calls no hook, so the leases remain persisted. */
 struct lease_table *lease_table_new(const struct lease_table_options *options);
 void lease_table_free(struct lease_table *table);
 
-/*
- * Decides one request at `now` and fills its answer (slices point into the book, or the arena, until the next
- * call on the book; OP_LIST's are all in the arena). `done` is not called. Expiry is exact: a lease whose
- * time has come counts as expired here even if lease_table_expire() has not seen it yet. `now` never goes back from
- * call to call.
- *
- * The outcome says what the answer depends on. A page of OP_LIST has at most LEASE_TABLE_PAGE_MAX rows, so that no
- * page makes others wait.
- */
+/* The most rows in one page of OP_LIST. The limit keeps a list from delaying other requests. */
 #define LEASE_TABLE_PAGE_MAX 5000
 
+/* Tells the caller which writes must be durable before it sends the response. */
 struct lease_table_outcome {
-    bool changed; /* a hook reported a change that must be durable before the response is sent */
-    uint64_t *
-        write_sequence; /* the lease's mark, for the caller: 0 at first; NULL if there is no lease. Stays valid
-                       for the call only. */
+    bool changed; /* A hook reported a change that must be durable first. */
+    /*
+     * Points to a number that the caller can store with the lease, to remember the lease's last write. It is
+     * 0 for a new lease. The pointer is NULL if there is no lease, and is valid until the next call on the
+     * table.
+     */
+    uint64_t *write_sequence;
 };
+/*
+ * Executes one request and fills in its result, but does not call `done`. Strings in the result are valid
+ * until the next call on the table, except that lists are entirely in the request's arena. A lease that is
+ * past its expiry counts as expired, even if lease_table_expire() has not removed it yet. `now` must never
+ * decrease between calls.
+ */
 void lease_table_decide(struct lease_table *table, struct mono now, struct wall wall,
                         struct election_request *request, struct lease_table_outcome *outcome);
 
 /*
- * While a reason is given, what would call `put_lease`, or `delete_lease` with `awaited`, is refused: EA_UNAVAILABLE with
- * that reason, and nothing changes. Renewals within the recorded term, reads, losses and expiries go on. For
- * a store that cannot write. NULL ends it; the text stays the caller's and must outlive its answers.
+ * Freezes the table while the store cannot write. Requests that need a write then fail with EA_UNAVAILABLE
+ * and `reason`, and change nothing. Reads, lost campaigns, expiries and renewals within the persisted term
+ * continue. A NULL reason unfreezes the table. The text is not copied, and must outlive the results that
+ * refer to it.
  */
 void lease_table_freeze(struct lease_table *table, const char *reason);
 
 /*
- * Takes back a tenure that nobody was told of, since it could not be made durable: event `stepped_down`,
- * `delete_lease` with `awaited` false. False if that tenure is not there any more.
+ * Ends a lease whose grant could not be persisted and was never acknowledged. Emits `stepped_down` and calls
+ * the delete_lease hook. Returns false if the lease with this token has already ended.
  */
 bool lease_table_roll_back(struct lease_table *table, struct mono now, struct wall wall, struct str kind,
                            struct str election, uint64_t token);
 
-/* Ends at most `limit` leases whose time has come. True if more are due. */
+/* Processes at most `limit` expiry timers that are due. Returns true if more are due. */
 bool lease_table_expire(struct lease_table *table, struct mono now, struct wall wall, size_t limit);
 
-/* When lease_table_expire() is due; MONO_NEVER if no lease is there. It may find nothing to end then (a lease that
- * was extended meanwhile), and has a new time afterwards. */
+/*
+ * Returns when lease_table_expire() should be called next, or MONO_NEVER if there are no leases. That call
+ * may find that the lease has been renewed, and then only reschedules its timer.
+ */
 struct mono lease_table_next_expiry(const struct lease_table *table);
 
-/* Puts a tenure back after a restart: it runs for its full term from now. False if the election is there
- * already. */
+/*
+ * Restores a persisted lease after a restart. It runs for its full term from `now` (S3). Returns false if the
+ * election already exists.
+ */
 bool lease_table_restore(struct lease_table *table, struct mono now, const struct stored_lease *record);
 
-/* After all tenures: what hooks->remember told before the restart. */
+/* Restores what the put_options hook reported. Call it after the leases are restored. */
 void lease_table_restore_options(struct lease_table *table, const struct stored_election_options *stored);
 
-/* Restores what hooks->attach reported. Call it after the leases are restored. */
+/* Restores what the put_attachment hook reported. Call it after the leases are restored. */
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment);
 
-/* The greatest token given out. */
+/* Returns the greatest fencing token issued so far. */
 uint64_t lease_table_last_token(const struct lease_table *table);
 
 /* Visits every led election; for compaction and conformance tests. */

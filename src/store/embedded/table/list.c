@@ -1,4 +1,4 @@
-/* Enumerates elections: OP_LIST, OP_LIST_CHECKPOINTS and lease_table_for_each(). */
+/* The list operations of the lease table: OP_LIST and OP_LIST_CHECKPOINTS. */
 #include "base/mem.h"
 #include "store/embedded/table/internal.h"
 
@@ -13,7 +13,7 @@ static bool page_add(struct table_entry *lease, void *arg)
 {
     struct table_page *page = arg;
     if (!mono_before(page->now, lease->expires)) {
-        return true; /* L5: over, though nobody has noticed yet */
+        return true; /* skip a lease that has expired but whose timer has not fired yet (L5) */
     }
     if (page->list->n == page->limit) {
         page->list->more = true;
