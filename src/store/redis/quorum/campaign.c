@@ -1,6 +1,6 @@
 /*
  * Campaigns. Round 1 sets the bare lease where nothing stands; round 2 claims it with a token, or looks where the name was
- * there already. Those for one election stand in line: line.c.
+ * there already. Those for one election stand in line: campaign_queue.c.
  */
 #include <assert.h>
 

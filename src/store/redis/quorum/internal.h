@@ -3,17 +3,17 @@
  *
  *   quorum.c     the doors: requests, replies, timers, the end
  *   attempt.c    one operation under way: asking nodes, counting, answering, living on for its undos
- *   campaign.c   set, look, claim;  line.c   campaigns for one election are served in order
- *   extend.c     look, refill
+ *   campaign.c   set, look, claim;  campaign_queue.c   campaigns for one election are served in order
+ *   renew.c     look, refill
  *   resign.c     handover.c     read.c
  *   leader.c     who leads, as nodes answer
- *   join.c       equal reads and extends are asked once
+ *   coalesce.c       equal reads and extends are asked once
  *   node.c       what we think of each node, one command about it at a time; raising ahead
- *   admission.c  how a node without proven memory comes back
+ *   recovery.c  how a node without proven memory comes back
  *   holdoff.c    the wait after the only node may have lost leases
  *   check.c      what must hold between two calls
- *   running.c    what runs through us
- *   mend.c       puts back what nodes lack;  restock.c  all of it, on nodes whose memory is in doubt
+ *   known_leases.c    what runs through us
+ *   restore.c       puts back what nodes lack;  resync.c  all of it, on nodes whose memory is in doubt
  *
  * An attempt has one slot per node and at most one command under way per slot. So what an attempt sends to a
  * node runs in order and its outcome is known, or known to be unknown, before the next: all bookkeeping of
@@ -79,7 +79,7 @@ struct node {
     bool evicted; /* that caused the present recovery */
 
     /* Recovering: what was proven under this nonce stands on the node; how long to wait from `since`, unless what runs
-     * was put back before (restock.c): then it is whole. */
+     * was put back before (resync.c): then it is whole. */
     bool proven;
     bool whole;
     bool of_majority; /* that a census has found in doubt at once */
@@ -187,7 +187,7 @@ struct attempt {
     struct attempt *waiter_next;
     struct wheel_entry timer;
     const struct attempt_ops *ops;
-    struct election_request *request; /* NULL when answered; the first of those that joined (join.c) */
+    struct election_request *request; /* NULL when answered; the first of those that joined (coalesce.c) */
     struct quorum_names names;
     struct sm phase;
     bool head;     /* in quorum->heads */
@@ -230,7 +230,7 @@ struct attempt {
     struct slot slots[]; /* one a node, then the bytes of the names */
 };
 
-/* A tenure that runs through us: see running.c. */
+/* A tenure that runs through us: see known_leases.c. */
 struct running {
     struct map_node node; /* by (kind, election) */
     struct wheel_entry timer;
@@ -247,7 +247,7 @@ struct running {
 
 struct mend;
 
-/* What runs is being put back: see restock.c. */
+/* What runs is being put back: see resync.c. */
 struct restock {
     bool on;
     bool due;    /* `node` is to be asked for the page at `cursor` */
@@ -467,7 +467,7 @@ enum verdict leader_judge(const struct quorum *q, struct attempt *a, const struc
 /* When fewer than q of them will hold it: the q-th longest of what is left. 0 if that is not known. */
 struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct slot *s);
 
-/* --- line.c --- */
+/* --- campaign_queue.c --- */
 
 /* Enters the election's queue, and starts if nobody is before it. */
 void campaign_enter(struct quorum *q, struct attempt *a);
@@ -479,7 +479,7 @@ void campaign_leave(struct quorum *q, struct attempt *a);
 /* By what a look has found: q nodes with memory hold the candidate's lease, and no tenure that was seen has a quorum (I5). */
 bool campaign_can_claim(const struct quorum *q, const struct attempt *a);
 
-/* --- join.c: reads and extends --- */
+/* --- coalesce.c: reads and extends --- */
 
 /* True if an equal one that was not sent yet answers this request too. */
 bool join_equal(struct quorum *q, struct election_request *request);
@@ -487,7 +487,7 @@ bool join_equal(struct quorum *q, struct election_request *request);
 void join_open(struct quorum *q, struct attempt *a);
 void join_close(struct quorum *q, struct attempt *a);
 
-/* --- running.c --- */
+/* --- known_leases.c --- */
 
 void running_init(struct quorum *q);
 void running_fini(struct quorum *q);
@@ -505,7 +505,7 @@ void running_lacks(struct quorum *q, struct running *r, uint32_t nodes);
 /* The node may have forgotten all of them. */
 void running_lost(struct quorum *q, const struct node *node);
 
-/* --- mend.c --- */
+/* --- restore.c --- */
 
 /* Begins to mend what runs through us and usable nodes lack; so many at once, the next when one is done. */
 void mend_running(struct quorum *q);
@@ -513,7 +513,7 @@ void mend_running(struct quorum *q);
 void mend_restocked(struct quorum *q, struct str kind, struct str election);
 void mends_fini(struct quorum *q);
 
-/* --- restock.c --- */
+/* --- resync.c --- */
 
 void restock_poll(struct quorum *q);
 void restock_page(struct quorum *q, const struct quorum_reply *reply);
@@ -586,7 +586,7 @@ bool holdoff_admits(struct quorum *q, struct attempt *a);
 bool holdoff_confirms(struct quorum *q, struct attempt *a);
 void holdoff_note_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply);
 
-/* --- admission.c --- */
+/* --- recovery.c --- */
 
 /* Until a recovering node counts again, as far as is known; 0: no more. */
 int64_t admission_wait_ms(const struct quorum *q, const struct node *node);

@@ -1,5 +1,5 @@
 /*
- * Reads: who leads, as q nodes say. Equal ones that were not sent yet are asked once: join.c.
+ * Reads: who leads, as q nodes say. Equal ones that were not sent yet are asked once: coalesce.c.
  *
  * A name without a tenure is that of a candidate in the middle of its campaign, who may still lose, or of a leader by a foreign
  * agent. Where it can't be told the nodes are asked again (I26).

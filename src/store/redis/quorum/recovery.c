@@ -5,7 +5,7 @@
  *   another marker, none, or its clock stepped: a recovering marker is written ──► recovering
  *   recovering, and witnesses (N - q + 1 ready nodes) read in the same census:
  *       floor, ceiling, max_term are raised to their maxima, under the nonce ────► proven
- *       proven, and what runs put back there (restock.c): final marker ──────────► ready
+ *       proven, and what runs put back there (resync.c): final marker ──────────► ready
  *       or, where that can't be, the longest term over since we saw the nonce ───► ready
  *   recovering, and so many others too that there can't be witnesses:
  *       all reachable are blank: a fresh deployment: final marker ───────────────► ready

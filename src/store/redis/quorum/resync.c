@@ -1,6 +1,6 @@
 /*
  * How nodes whose memory is in doubt get back what they may have promised, so that they count again within seconds: all
- * elections that any node knows of are mended (mend.c), one node's after the other's. It begins when nothing that counted
+ * elections that any node knows of are mended (restore.c), one node's after the other's. It begins when nothing that counted
  * an answer from before the loss can still be under way, and holds if no node left meanwhile.
  *
  * Every agent sees the doubt; who wrote the recovering marker does the work, and others only if it takes too long.

@@ -2,7 +2,7 @@
  * Mending: what runs is put back on nodes that lack it, with the time that is left of it and never more. It is asked for
  *
  *   - of each tenure that runs through us, when a node can be asked again that lacks it;
- *   - of all elections that any node knows of, when a node whose memory is in doubt shall count again (restock.c).
+ *   - of all elections that any node knows of, when a node whose memory is in doubt shall count again (resync.c).
  *
  * All nodes are read once. With t the greatest token that a node holds:
  *
@@ -33,7 +33,7 @@ struct mend {
     struct quorum *q;
     struct mend *prev;
     struct mend *next;
-    bool restocked;    /* for restock.c */
+    bool restocked;    /* for resync.c */
     bool incomplete;   /* something had to go first: another mend does the rest */
     struct mono until; /* of what runs through us */
     uint8_t lengths[QUORUM_NODES_MAX];
