@@ -5,15 +5,15 @@
  */
 #include "store/redis/quorum/internal.h"
 
-#define JOIN_US 100000 /* deadlines that differ by more are not served by one attempt */
+#define DEADLINE_DIFFERENCE_MAX_US 100000 /* deadlines that differ by more are not served by one attempt */
 
-static uint64_t join_hash(const struct quorum *q, const struct election_request *request)
+static uint64_t coalesce_hash(const struct quorum *q, const struct election_request *request)
 {
     return str_hash(request->election, str_hash(request->kind, q->seed)) + (uint64_t)request->op;
 }
 
 /* In the first round only: by the second a node may hold a refill whose term began before the new request. */
-static bool takes_company(const struct quorum *q, const struct attempt *a)
+static bool can_share_result(const struct quorum *q, const struct attempt *a)
 {
     return a->round <= 1 && attempt_is_unsent(q, a);
 }
@@ -21,41 +21,41 @@ static bool takes_company(const struct quorum *q, const struct attempt *a)
 static bool is_equal(const struct election_request *a, const struct election_request *b)
 {
     bool same = a->op == b->op && str_eq(a->election, b->election) && str_eq(a->kind, b->kind);
-    bool same_extend = str_eq(a->candidate, b->candidate) && a->term_ms == b->term_ms &&
-                       a->token == b->token && str_eq(a->metadata, b->metadata);
-    return same && (a->op != OP_RENEW || same_extend);
+    bool same_renewal = str_eq(a->candidate, b->candidate) && a->term_ms == b->term_ms &&
+                        a->token == b->token && str_eq(a->metadata, b->metadata);
+    return same && (a->op != OP_RENEW || same_renewal);
 }
 
-void join_open(struct quorum *q, struct attempt *a)
+void coalesce_open(struct quorum *q, struct attempt *a)
 {
-    a->joinable = true;
-    map_add(&q->joins, &a->node, join_hash(q, a->request));
+    a->is_coalescable = true;
+    map_add(&q->coalescable, &a->map_node, coalesce_hash(q, a->request));
 }
 
-void join_close(struct quorum *q, struct attempt *a)
+void coalesce_close(struct quorum *q, struct attempt *a)
 {
-    if (a->joinable) {
-        a->joinable = false;
-        map_remove(&q->joins, &a->node);
+    if (a->is_coalescable) {
+        a->is_coalescable = false;
+        map_remove(&q->coalescable, &a->map_node);
     }
 }
 
-bool join_equal(struct quorum *q, struct election_request *request)
+bool coalesce_request(struct quorum *q, struct election_request *request)
 {
-    uint64_t hash = join_hash(q, request);
-    for (struct map_node *n = map_first(&q->joins, hash); n != NULL; n = map_next(n, hash)) {
-        struct attempt *a = CONTAINER_OF(n, struct attempt, node);
+    uint64_t hash = coalesce_hash(q, request);
+    for (struct map_node *n = map_first(&q->coalescable, hash); n != NULL; n = map_next(n, hash)) {
+        struct attempt *a = CONTAINER_OF(n, struct attempt, map_node);
         if (!is_equal(a->request, request)) {
             continue;
         }
-        if (!takes_company(q, a)) { /* I24 */
-            join_close(q, a);
+        if (!can_share_result(q, a)) { /* I24 */
+            coalesce_close(q, a);
             return false;
         }
         /* The one attempt ends by its own deadline, which must suit both. */
         struct mono latest = mono_add_ms(q->now.mono, q->options.operation_timeout_ms);
         int64_t later_us = mono_sub(mono_min(request->deadline, latest), a->deadline) - QUORUM_TIMER_US;
-        if (later_us < 0 || later_us > JOIN_US) {
+        if (later_us < 0 || later_us > DEADLINE_DIFFERENCE_MAX_US) {
             continue;
         }
         HOLDS(q, I24, attempt_is_unsent(q, a) && (a->term_ms == request->term_ms || a->ops == &read_ops));

@@ -19,31 +19,31 @@ bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id,
 
 const char *quorum_verb_word(enum quorum_verb verb)
 {
-    static const char *const words[] = {
-#define VERB(name, word, script) word,
+    static const char *const names[] = {
+#define VERB(name, text, script) text,
         QUORUM_VERBS(VERB)
 #undef VERB
     };
     assert(verb < QUORUM_VERB_COUNT);
-    return words[verb];
+    return names[verb];
 }
 
-const char *quorum_answer_word(enum quorum_answer answer)
+const char *quorum_answer_word(enum quorum_answer result)
 {
-    static const char *const words[] = {"ok",      "new",   "name", "none",     "no",     "changed", "low",
+    static const char *const names[] = {"ok",      "new",   "name", "none",     "no",     "changed", "low",
                                         "missing", "other", "bare", "amnesiac", "failed", "dropped", "lost"};
-    static_assert(sizeof(words) / sizeof(words[0]) == QUORUM_ANSWER_COUNT, "a word for each answer");
-    assert(answer < QUORUM_ANSWER_COUNT);
-    return words[answer];
+    static_assert(sizeof(names) / sizeof(names[0]) == QUORUM_RESULT_COUNT, "a word for each answer");
+    assert(result < QUORUM_RESULT_COUNT);
+    return names[result];
 }
 
 const char *quorum_node_state_word(enum quorum_node_state state)
 {
-    static const char *const words[] = {
-#define NODE_STATE(name, word) word,
+    static const char *const names[] = {
+#define NODE_STATE(name, text) text,
         QUORUM_NODE_STATES(NODE_STATE)
 #undef NODE_STATE
     };
     assert(state < QUORUM_NODE_STATE_COUNT);
-    return words[state];
+    return names[state];
 }

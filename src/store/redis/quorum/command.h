@@ -138,7 +138,7 @@ struct quorum_names {
     VERB(NODE_SCAN, "node_scan", false)
 
 enum quorum_verb {
-#define VERB(name, word, script) QUORUM_##name,
+#define VERB(name, text, script) QUORUM_##name,
     QUORUM_VERBS(VERB)
 #undef VERB
         QUORUM_VERB_COUNT
@@ -295,10 +295,10 @@ enum quorum_answer {
     QUORUM_FAILED,  /* the server refused (READONLY, LOADING, OOM, NOPERM, ...): nothing was changed */
     QUORUM_DROPPED, /* not sent, and never will be */
     QUORUM_LOST,    /* sent, and the connection ended: it may have run or may still run */
-    QUORUM_ANSWER_COUNT
+    QUORUM_RESULT_COUNT
 };
 
-const char *quorum_answer_word(enum quorum_answer answer); /* "amnesiac" */
+const char *quorum_answer_word(enum quorum_answer result); /* "amnesiac" */
 
 struct quorum_election {
     struct str kind;

@@ -11,16 +11,16 @@ struct quorum;
 
 /* FAULT(name): what the code does while it is true. */
 #define QUORUM_FAULTS(FAULT)                                                                                \
-    FAULT(resign_any_token)   /* resign without the token and owner that were given */                      \
-    FAULT(set_on_recovering)  /* SET, and count it, on recovering nodes */                                  \
-    FAULT(owner_stands_still) /* every operation of this agent has the same owner clock */                  \
-    FAULT(keep_without_look)  /* own name on q nodes counts as elected without a look */                    \
-    FAULT(give_back_adopted)  /* undo also what was adopted */                                              \
+    FAULT(resign_any_token)    /* resign without the token and owner that were given */                     \
+    FAULT(set_on_recovering)   /* SET, and count it, on recovering nodes */                                 \
+    FAULT(owner_clock_frozen)  /* every operation of this agent has the same owner clock */                 \
+    FAULT(adopt_without_renew) /* own name on q nodes counts as elected without a look */                   \
+    FAULT(undo_adopted)        /* undo also what was adopted */                                             \
     FAULT(                                                                                                  \
         final_with_floor) /* the final marker is written with the floor, the longest term not waited for */ \
     FAULT(any_owner_counts)    /* answers count under whatever owner */                                     \
     FAULT(past_ignored)        /* tenures with token <= past are adopted */                                 \
-    FAULT(expiry_not_put_back) /* what could not be proven keeps its new expiry */                          \
+    FAULT(renew_not_undone)    /* what could not be proven keeps its new expiry */                          \
     FAULT(validity_unchecked)  /* elected is answered although no validity is left */                       \
     FAULT(ceiling_not_raised)  /* tokens are sent above the ceiling, long terms above max_term */           \
     FAULT(fresh_when_quorum)   /* fresh as soon as q nodes know nothing, whatever the others know */        \

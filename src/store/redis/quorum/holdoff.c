@@ -12,7 +12,7 @@
 
 #define SHARED_TERM_MAX_MS INT64_C(60000) /* how much of one election's term delays the others */
 
-static int64_t longer(int64_t a, int64_t b)
+static int64_t max_ms(int64_t a, int64_t b)
 {
     return a > b ? a : b;
 }
@@ -20,15 +20,15 @@ static int64_t longer(int64_t a, int64_t b)
 /* A lower bound for the node's clock. */
 static int64_t node_now_ms(const struct quorum *q)
 {
-    int64_t passed_us = mono_sub(q->now.mono, q->nodes[0].clock_high);
+    int64_t passed_us = mono_sub(q->now.mono, q->nodes[0].clock_latest);
     return (q->nodes[0].clock_us + passed_us - passed_us / 100) / 1000;
 }
 
 int64_t quorum_holdoff_left_ms(const struct quorum_holdoff *holdoff, int64_t term_ms, int64_t node_ms)
 {
-    int64_t wait_ms = holdoff->factor * longer(holdoff->term_ms, term_ms);
+    int64_t wait_ms = holdoff->factor * max_ms(holdoff->term_ms, term_ms);
     int64_t end_ms = holdoff->start_ms + wait_ms + lease_drift_us(wait_ms) / 1000;
-    return holdoff->nonce != 0 ? longer(end_ms - node_ms, 0) : 0;
+    return holdoff->nonce != 0 ? max_ms(end_ms - node_ms, 0) : 0;
 }
 
 bool holdoff_is_active(const struct quorum *q)
@@ -44,7 +44,7 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
     /* The cap relies on each election's stored term, which can be evicted together with its lease. */
     bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
     term_ms = term_ms > SHARED_TERM_MAX_MS && capped ? SHARED_TERM_MAX_MS : term_ms;
-    return longer(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
+    return max_ms(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
 }
 
 static struct quorum_holdoff new_holdoff(const struct quorum *q)
@@ -54,7 +54,7 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
     int64_t now_ms = node_now_ms(q);
     struct quorum_holdoff next = {
         .nonce = node->marker.nonce,
-        .start_ms = node->read_us / 1000 + 1,
+        .start_ms = node->read_clock_us / 1000 + 1,
         .synced_ms = node->synced_ms,
         .term_ms = shared_term_ms(q, node->recent_term_ms),
         /* A former primary may renew leases for up to one more term. */
@@ -62,35 +62,35 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
     };
     if (quorum_holdoff_left_ms(previous, node->max_term_ms, now_ms) > 0 && !q->faults.holdoff_not_carried) {
         next.synced_ms = previous->synced_ms;
-        next.factor = longer(next.factor, previous->factor);
+        next.factor = max_ms(next.factor, previous->factor);
         if (quorum_holdoff_left_ms(previous, 0, now_ms) > 0) {
-            next.term_ms = longer(next.term_ms, previous->term_ms);
+            next.term_ms = max_ms(next.term_ms, previous->term_ms);
         }
     }
     /* Replies from before the loss may still be counted, and lost tokens may be ahead of the clock (I23). */
-    int64_t shortest_ms = longer(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
-    next.term_ms = longer(next.term_ms, shortest_ms / next.factor);
+    int64_t shortest_ms = max_ms(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
+    next.term_ms = max_ms(next.term_ms, shortest_ms / next.factor);
     return next;
 }
 
 /* The stored record, combined with what this agent knows. */
-static struct quorum_holdoff current(const struct quorum *q)
+static struct quorum_holdoff current_holdoff(const struct quorum *q)
 {
     const struct node *node = &q->nodes[0];
     struct quorum_holdoff holdoff = node->holdoff;
     if (holdoff_is_active(q)) {
         holdoff = holdoff.nonce == node->marker.nonce ? holdoff : new_holdoff(q);
-        holdoff.term_ms = longer(holdoff.term_ms, shared_term_ms(q, q->recent_term_ms));
+        holdoff.term_ms = max_ms(holdoff.term_ms, shared_term_ms(q, q->recent_term_ms));
     }
     if (q->faults.holdoff_restarts) {
-        holdoff.start_ms = node_now_ms(q) - mono_sub(q->now.mono, node->since) / 1000;
+        holdoff.start_ms = node_now_ms(q) - mono_sub(q->now.mono, node->recovering_since) / 1000;
     }
     return holdoff;
 }
 
 static int64_t left_ms(const struct quorum *q, int64_t term_ms)
 {
-    struct quorum_holdoff holdoff = current(q);
+    struct quorum_holdoff holdoff = current_holdoff(q);
     return quorum_holdoff_left_ms(&holdoff, term_ms, node_now_ms(q));
 }
 
@@ -107,7 +107,7 @@ bool holdoff_covers(const struct quorum *q, int64_t term_ms)
 const struct quorum_holdoff *holdoff_update(struct quorum *q)
 {
     const struct quorum_holdoff *stored = &q->nodes[0].holdoff;
-    q->holdoff = current(q);
+    q->holdoff = current_holdoff(q);
     return q->holdoff.nonce != stored->nonce || q->holdoff.term_ms > stored->term_ms ? &q->holdoff : NULL;
 }
 
@@ -118,8 +118,8 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
     struct election_request *request = a->request;
     const char *cause = q->nodes[0].evicted
                             ? "Redis evicted keys (each eviction restarts the wait; raise maxmemory)"
-                        : current(q).factor > 1 ? "Redis may have lost leases in a failover"
-                                                : "Redis may have lost leases";
+                        : current_holdoff(q).factor > 1 ? "Redis may have lost leases in a failover"
+                                                        : "Redis may have lost leases";
     q->holdoff_until = mono_max(q->holdoff_until, mono_add_ms(q->now.mono, wait_ms));
     attempt_fail(q, a, EA_UNAVAILABLE, NULL);
     election_request_block(request, BLOCK_HOLD_OFF, mono_add_ms(q->now.mono, wait_ms));
@@ -129,13 +129,13 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
             : arena_format(request->arena,
                            "hold-off: %s, so leases can be renewed but not granted; retry in %" PRId64 " s",
                            cause, wait_ms / 1000 + 1);
-    campaign_leave(q, a);
+    campaign_queue_leave(q, a);
 }
 
 /* The election's stored term could still matter, and has not been read for this hold-off. */
 static bool needs_term(const struct quorum *q, const struct attempt *a)
 {
-    return a->holdoff_nonce != current(q).nonce &&
+    return a->holdoff_nonce != current_holdoff(q).nonce &&
            left_ms(q, q->nodes[0].max_term_ms) > left_ms(q, a->term_ms);
 }
 
@@ -144,7 +144,7 @@ bool holdoff_confirms(struct quorum *q, struct attempt *a)
     if (q->n > 1 || q->faults.holdoff_adopts) {
         return true;
     }
-    int64_t wait_ms = left_ms(q, longer(q->faults.holdoff_no_request ? 0 : a->term_ms, a->stored_term_ms));
+    int64_t wait_ms = left_ms(q, max_ms(q->faults.holdoff_no_request ? 0 : a->term_ms, a->stored_term_ms));
     if (wait_ms > 0 || holdoff_is_active(q) || needs_term(q, a)) {
         reject(q, a, wait_ms);
         return false;
@@ -154,7 +154,7 @@ bool holdoff_confirms(struct quorum *q, struct attempt *a)
 
 bool holdoff_admits(struct quorum *q, struct attempt *a)
 {
-    struct slot *s = &a->slots[0];
+    struct attempt_slot *s = &a->slots[0];
     if (q->n > 1) {
         return true;
     }
@@ -167,24 +167,24 @@ bool holdoff_admits(struct quorum *q, struct attempt *a)
     }
     attempt_block(q, a, PHASE_QUEUED);
     a->awaits_term = true;
-    if (!s->out) {
+    if (!s->in_flight) {
         attempt_command(a, s, QUORUM_TERM, a->deadline);
-        attempt_send_aside(q, a, s);
+        attempt_send_uncounted(q, a, s);
     }
     return false;
 }
 
-void holdoff_note_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
+void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
 {
     if (reply->answer != QUORUM_OK) {
         a->awaits_term = false; /* it stays blocked until the node changes or the deadline passes */
         return;
     }
-    struct quorum_holdoff holdoff = current(q);
+    struct quorum_holdoff holdoff = current_holdoff(q);
     bool expired =
         reply->expires_ms >= 0 && reply->expires_ms < holdoff.synced_ms && !q->faults.holdoff_stale_terms;
     a->holdoff_nonce = holdoff.nonce;
     /* A renewal can have a longer term than the grant. */
-    int64_t term_ms = longer(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
+    int64_t term_ms = max_ms(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
     a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : term_ms;
 }

@@ -7,13 +7,13 @@
 
 #include "store/redis/quorum/internal.h"
 
-#define MAX_DEFAULT (1 << 20)
+#define KNOWN_LEASES_DEFAULT (1 << 20)
 
-void running_init(struct quorum *q)
+void known_leases_init(struct quorum *q)
 {
-    map_init(&q->running);
-    wheel_init(&q->ends, q->now.mono);
-    q->running_max = q->options.running_max != 0 ? q->options.running_max : MAX_DEFAULT;
+    map_init(&q->known_leases);
+    wheel_init(&q->known_lease_timers, q->now.mono);
+    q->known_leases_max = q->options.running_max != 0 ? q->options.running_max : KNOWN_LEASES_DEFAULT;
 }
 
 static uint64_t hash_of(const struct quorum *q, const struct quorum_names *names)
@@ -21,18 +21,18 @@ static uint64_t hash_of(const struct quorum *q, const struct quorum_names *names
     return names->hash ^ q->seed;
 }
 
-static bool is_of(const struct running *r, const struct quorum_names *names)
+static bool is_for_election(const struct known_lease *lease, const struct quorum_names *names)
 {
-    return str_eq(r->names.election, names->election) && str_eq(r->names.kind, names->kind);
+    return str_eq(lease->names.election, names->election) && str_eq(lease->names.kind, names->kind);
 }
 
-struct running *running_find(const struct quorum *q, const struct quorum_names *names)
+struct known_lease *known_leases_find(const struct quorum *q, const struct quorum_names *names)
 {
     uint64_t hash = hash_of(q, names);
-    for (struct map_node *n = map_first(&q->running, hash); n != NULL; n = map_next(n, hash)) {
-        struct running *r = CONTAINER_OF(n, struct running, node);
-        if (is_of(r, names)) {
-            return mono_before(q->now.mono, r->until) ? r : NULL;
+    for (struct map_node *n = map_first(&q->known_leases, hash); n != NULL; n = map_next(n, hash)) {
+        struct known_lease *lease = CONTAINER_OF(n, struct known_lease, node);
+        if (is_for_election(lease, names)) {
+            return mono_before(q->now.mono, lease->valid_until) ? lease : NULL;
         }
     }
     return NULL;
@@ -40,133 +40,138 @@ struct running *running_find(const struct quorum *q, const struct quorum_names *
 
 /* --- Which nodes lack it --- */
 
-static void thin_remove(struct quorum *q, struct running *r)
+static void under_replicated_remove(struct quorum *q, struct known_lease *lease)
 {
-    *(r->thin_prev != NULL ? &r->thin_prev->thin_next : &q->thin) = r->thin_next;
-    *(r->thin_next != NULL ? &r->thin_next->thin_prev : &q->thin_last) = r->thin_prev;
-    q->n_thin--;
+    *(lease->under_replicated_prev != NULL ? &lease->under_replicated_prev->under_replicated_next
+                                           : &q->under_replicated) = lease->under_replicated_next;
+    *(lease->under_replicated_next != NULL ? &lease->under_replicated_next->under_replicated_prev
+                                           : &q->under_replicated_last) = lease->under_replicated_prev;
+    q->n_under_replicated--;
 }
 
-static void thin_append(struct quorum *q, struct running *r)
+static void under_replicated_append(struct quorum *q, struct known_lease *lease)
 {
-    r->thin_next = NULL;
-    r->thin_prev = q->thin_last;
-    *(q->thin_last != NULL ? &q->thin_last->thin_next : &q->thin) = r;
-    q->thin_last = r;
-    q->n_thin++;
+    lease->under_replicated_next = NULL;
+    lease->under_replicated_prev = q->under_replicated_last;
+    *(q->under_replicated_last != NULL ? &q->under_replicated_last->under_replicated_next
+                                       : &q->under_replicated) = lease;
+    q->under_replicated_last = lease;
+    q->n_under_replicated++;
 }
 
-void running_lacks(struct quorum *q, struct running *r, uint32_t nodes)
+void known_lease_set_missing(struct quorum *q, struct known_lease *lease, uint32_t nodes)
 {
-    if (r->lacking != 0) {
-        thin_remove(q, r);
+    if (lease->missing_nodes != 0) {
+        under_replicated_remove(q, lease);
     }
-    r->lacking = nodes;
+    lease->missing_nodes = nodes;
     if (nodes != 0) {
-        thin_append(q, r);
+        under_replicated_append(q, lease);
     }
 }
 
-struct forgetful {
+struct lost_node {
     struct quorum *q;
     uint32_t node;
 };
 
-static void forget_one(struct map_node *node, void *arg)
+static void mark_missing(struct map_node *node, void *arg)
 {
-    const struct forgetful *f = arg;
-    struct running *r = CONTAINER_OF(node, struct running, node);
-    running_lacks(f->q, r, r->lacking | f->node);
+    const struct lost_node *lost = arg;
+    struct known_lease *lease = CONTAINER_OF(node, struct known_lease, node);
+    known_lease_set_missing(lost->q, lease, lease->missing_nodes | lost->node);
 }
 
-void running_lost(struct quorum *q, const struct node *node)
+void known_leases_mark_lost(struct quorum *q, const struct node *node)
 {
-    struct forgetful f = {q, UINT32_C(1) << node->index};
+    struct lost_node lost = {q, UINT32_C(1) << node->index};
     uint64_t cursor = 0;
     do {
-        cursor = map_scan(&q->running, cursor, forget_one, &f);
+        cursor = map_scan(&q->known_leases, cursor, mark_missing, &lost);
     } while (cursor != 0);
 }
 
 /* --- Coming and going --- */
 
-static void end(struct quorum *q, struct running *r)
+static void free_lease(struct quorum *q, struct known_lease *lease)
 {
-    running_lacks(q, r, 0);
-    wheel_stop(&q->ends, &r->timer);
-    map_remove(&q->running, &r->node);
-    mem_free(r);
+    known_lease_set_missing(q, lease, 0);
+    wheel_stop(&q->known_lease_timers, &lease->timer);
+    map_remove(&q->known_leases, &lease->node);
+    mem_free(lease);
 }
 
-void running_sweep(struct quorum *q)
+void known_leases_sweep(struct quorum *q)
 {
     struct wheel_entry *entry = NULL;
-    while ((entry = wheel_pop(&q->ends, q->now.mono)) != NULL) {
-        struct running *r = CONTAINER_OF(entry, struct running, timer);
-        if (mono_before(q->now.mono, r->until)) { /* it was extended meanwhile */
-            wheel_start(&q->ends, &r->timer, r->until);
+    while ((entry = wheel_pop(&q->known_lease_timers, q->now.mono)) != NULL) {
+        struct known_lease *lease = CONTAINER_OF(entry, struct known_lease, timer);
+        if (mono_before(q->now.mono, lease->valid_until)) { /* it was extended meanwhile */
+            wheel_start(&q->known_lease_timers, &lease->timer, lease->valid_until);
         } else {
-            end(q, r);
+            free_lease(q, lease);
         }
     }
 }
 
-static struct str keep(char **at, struct str name)
+static struct str copy_name(char **at, struct str name)
 {
-    struct str kept = {*at, name.n};
+    struct str copy = {*at, name.n};
     memcpy(*at, name.p, name.n);
     *at += name.n;
-    return kept;
+    return copy;
 }
 
-void running_put(struct quorum *q, const struct quorum_names *names, struct quorum_claim claim,
-                 struct mono until)
+void known_leases_put(struct quorum *q, const struct quorum_names *names, struct quorum_claim claim,
+                      struct mono valid_until)
 {
-    HOLDS(q, I19, claim.token != 0 && mono_before(q->now.mono, until));
+    HOLDS(q, I19, claim.token != 0 && mono_before(q->now.mono, valid_until));
     uint64_t hash = hash_of(q, names);
-    struct running *r = running_find(q, names);
-    if (r != NULL && r->claim.token == claim.token) { /* nothing that was promised gets shorter */
-        r->claim = claim;
-        r->until = mono_max(r->until, until); /* its timer follows when it fires: running_sweep() */
+    struct known_lease *lease = known_leases_find(q, names);
+    if (lease != NULL && lease->claim.token == claim.token) { /* nothing that was promised gets shorter */
+        lease->claim = claim;
+        lease->valid_until = mono_max(
+            lease->valid_until, valid_until); /* its timer follows when it fires: known_leases_sweep() */
         return;
     }
-    running_drop(q, names, (struct str){NULL, 0});
-    if (q->running.nodes >= q->running_max) {
+    known_leases_remove(q, names, (struct str){NULL, 0});
+    if (q->known_leases.nodes >= q->known_leases_max) {
         return;
     }
-    r = mem_zalloc(sizeof(*r) + names->kind.n + names->election.n + names->candidate.n);
-    char *at = r->bytes;
-    r->names.kind = keep(&at, names->kind);
-    r->names.election = keep(&at, names->election);
-    r->names.candidate = keep(&at, names->candidate);
-    r->names.hash = names->hash;
-    r->claim = claim;
-    r->until = until;
-    map_add(&q->running, &r->node, hash);
-    wheel_start(&q->ends, &r->timer, until);
+    lease = mem_zalloc(sizeof(*lease) + names->kind.n + names->election.n + names->candidate.n);
+    char *at = lease->bytes;
+    lease->names.kind = copy_name(&at, names->kind);
+    lease->names.election = copy_name(&at, names->election);
+    lease->names.candidate = copy_name(&at, names->candidate);
+    lease->names.hash = names->hash;
+    lease->claim = claim;
+    lease->valid_until = valid_until;
+    map_add(&q->known_leases, &lease->node, hash);
+    wheel_start(&q->known_lease_timers, &lease->timer, valid_until);
 }
 
-uint64_t running_token(const struct quorum *q, const struct quorum_names *names)
+uint64_t known_leases_token(const struct quorum *q, const struct quorum_names *names)
 {
-    const struct running *r = running_find(q, names);
-    return r != NULL && str_eq(r->names.candidate, names->candidate) ? r->claim.token : 0;
+    const struct known_lease *lease = known_leases_find(q, names);
+    return lease != NULL && str_eq(lease->names.candidate, names->candidate) ? lease->claim.token : 0;
 }
 
 struct mono quorum_runs(const struct quorum *q, struct str kind, struct str election, uint64_t token)
 {
     const struct quorum_names names = {
         .kind = kind, .election = election, .hash = str_hash(election, str_hash(kind, 0))};
-    const struct running *r = running_find(q, &names);
-    return r != NULL && r->claim.token == token ? r->until : (struct mono){0};
+    const struct known_lease *lease = known_leases_find(q, &names);
+    return lease != NULL && lease->claim.token == token ? lease->valid_until : (struct mono){0};
 }
 
-void running_drop(struct quorum *q, const struct quorum_names *names, struct str candidate)
+void known_leases_remove(struct quorum *q, const struct quorum_names *names, struct str candidate)
 {
     uint64_t hash = hash_of(q, names);
-    for (struct map_node *n = map_first(&q->running, hash); n != NULL; n = map_next(n, hash)) {
-        struct running *r = CONTAINER_OF(n, struct running, node);
-        if (is_of(r, names) && (candidate.n == 0 || str_eq(r->names.candidate, candidate))) {
-            end(q, r);
+    for (struct map_node *n = map_first(&q->known_leases, hash); n != NULL; n = map_next(n, hash)) {
+        struct known_lease *lease = CONTAINER_OF(n, struct known_lease, node);
+        if (is_for_election(lease, names) &&
+            (candidate.n == 0 || str_eq(lease->names.candidate, candidate))) {
+            free_lease(q, lease);
             return;
         }
     }
@@ -174,16 +179,16 @@ void running_drop(struct quorum *q, const struct quorum_names *names, struct str
 
 static void free_one(struct map_node *node, void *arg)
 {
-    end(arg, CONTAINER_OF(node, struct running, node));
+    free_lease(arg, CONTAINER_OF(node, struct known_lease, node));
 }
 
-void running_fini(struct quorum *q)
+void known_leases_fini(struct quorum *q)
 {
-    while (q->running.nodes > 0) {
+    while (q->known_leases.nodes > 0) {
         uint64_t cursor = 0;
         do {
-            cursor = map_scan(&q->running, cursor, free_one, q);
+            cursor = map_scan(&q->known_leases, cursor, free_one, q);
         } while (cursor != 0);
     }
-    map_fini(&q->running);
+    map_fini(&q->known_leases);
 }

@@ -6,21 +6,22 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define STALE_PART 32 /* of redis.operation_timeout */
-#define REFRESHES  3
+#define STALE_TIMEOUT_DIVISOR 32 /* of redis.operation_timeout */
+#define STALE_REREADS_MAX     3
 
-struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct slot *s)
+struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     int64_t best_ms = -1;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *one = &a->slots[i];
+        const struct attempt_slot *one = &a->slots[i];
         unsigned longer = 0;
         for (unsigned k = 0; k < q->n; k++) {
-            const struct slot *other = &a->slots[k];
-            bool named = slot_fresh(a, other) && other->answer == s->answer && other->name == s->name;
+            const struct attempt_slot *other = &a->slots[k];
+            bool named =
+                slot_is_current(a, other) && other->result == s->result && other->name_hash == s->name_hash;
             longer += named && other->left_ms >= one->left_ms ? 1 : 0;
         }
-        bool named = slot_fresh(a, one) && one->answer == s->answer && one->name == s->name;
+        bool named = slot_is_current(a, one) && one->result == s->result && one->name_hash == s->name_hash;
         if (named && longer >= q->majority && one->left_ms > best_ms) {
             best_ms = one->left_ms;
         }
@@ -30,89 +31,92 @@ struct mono leader_expires(const struct quorum *q, const struct attempt *a, cons
 }
 
 /* What was left when the node answered, it answered after it was asked and before now: so the lease ends between the two. */
-void leader_note(const struct quorum *q, const struct attempt *a, struct slot *s)
+void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct attempt_slot *s)
 {
     struct mono latest = mono_add_ms(q->now.mono, s->left_ms);
-    s->lease_at = q->now.mono;
-    if (s->left_ms < 0 || s->lease_of != s->name) {
-        s->prolonged = false;
-        s->lease_until = s->left_ms < 0 ? MONO_NEVER : latest;
-        s->lease_of = s->name;
+    s->tracked_at = q->now.mono;
+    if (s->left_ms < 0 || s->tracked_name_hash != s->name_hash) {
+        s->was_extended = false;
+        s->tracked_expires = s->left_ms < 0 ? MONO_NEVER : latest;
+        s->tracked_name_hash = s->name_hash;
         return;
     }
-    int64_t later_us = mono_sub(mono_add_ms(a->asked, s->left_ms), s->lease_until);
-    s->prolonged = s->prolonged || (s->round == a->round && later_us > lease_drift_us(s->left_ms));
-    s->lease_until = mono_min(s->lease_until, latest);
+    int64_t later_us = mono_sub(mono_add_ms(a->sent_at, s->left_ms), s->tracked_expires);
+    s->was_extended = s->was_extended || (s->round == a->round && later_us > lease_drift_us(s->left_ms));
+    s->tracked_expires = mono_min(s->tracked_expires, latest);
 }
 
 /* A campaign places a bare lease for operation_timeout at most. So a longer one is that of a leader by a foreign agent; and so
  * is one that was prolonged, where there are such agents: else it was taken back and set again. */
-static bool is_brief(const struct quorum *q, const struct attempt *a, const struct slot *s)
+static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a,
+                                 const struct attempt_slot *s)
 {
     struct mono expires = leader_expires(q, a, s);
-    unsigned prolonged = 0;
+    unsigned n_extended = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *other = &a->slots[i];
-        bool same = slot_fresh(a, other) && other->name == s->name;
-        prolonged += same && other->prolonged && q->options.shared ? 1 : 0;
+        const struct attempt_slot *other = &a->slots[i];
+        bool same = slot_is_current(a, other) && other->name_hash == s->name_hash;
+        n_extended += same && other->was_extended && q->options.shared ? 1 : 0;
     }
     return expires.us != 0 && mono_sub(expires, q->now.mono) <= q->options.operation_timeout_ms * 1000 &&
-           prolonged < q->majority;
+           n_extended < q->majority;
 }
 
 /* A node that hung has answered long after the others: what they said may be over. */
-static bool is_stale(const struct quorum *q, const struct attempt *a, const struct slot *s)
+static bool is_stale(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
-    int64_t most_us = q->options.operation_timeout_ms * 1000 / STALE_PART;
+    int64_t max_age_us = q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR;
     bool stale = false;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *other = &a->slots[i];
-        bool old = mono_sub(q->now.mono, other->lease_at) > most_us;
-        stale = stale || (slot_fresh(a, other) && other->name == s->name && old);
+        const struct attempt_slot *other = &a->slots[i];
+        bool old = mono_sub(q->now.mono, other->tracked_at) > max_age_us;
+        stale = stale || (slot_is_current(a, other) && other->name_hash == s->name_hash && old);
     }
     return stale;
 }
 
 const char leader_reason_unknown[] = "a lease is on too few Redis nodes to verify it; retry after it expires";
 
-enum verdict leader_judge(const struct quorum *q, struct attempt *a, const struct slot *s, uint64_t *token)
+enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, const struct attempt_slot *s,
+                                   uint64_t *token)
 {
     unsigned names = 0;
-    unsigned bare = 0;
-    unsigned most = 0;
+    unsigned n_uncommitted = 0;
+    unsigned max_count = 0;
     *token = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *other = &a->slots[i];
-        if (!slot_fresh(a, other) || other->answer != s->answer || other->name != s->name) {
+        const struct attempt_slot *other = &a->slots[i];
+        if (!slot_is_current(a, other) || other->result != s->result || other->name_hash != s->name_hash) {
             continue;
         }
         unsigned same = 0;
         names += 1;
-        bare += other->seen.token == 0 ? 1 : 0;
-        (void)attempt_same_name(q, a, other, &same);
-        if (other->seen.token != 0 && same > most) {
-            most = same;
+        n_uncommitted += other->seen.token == 0 ? 1 : 0;
+        (void)attempt_count_same_name(q, a, other, &same);
+        if (other->seen.token != 0 && same > max_count) {
+            max_count = same;
             *token = other->seen.token;
         }
     }
     if (names < q->majority) {
-        return VERDICT_NONE;
+        return LEADER_NO_MAJORITY;
     }
-    if (a->refreshed < REFRESHES && is_stale(q, a, s)) { /* not for ever: some nodes are always far away */
-        a->refreshed++;
-        return VERDICT_STANDING;
+    if (a->stale_rereads < STALE_REREADS_MAX &&
+        is_stale(q, a, s)) { /* not for ever: some nodes are always far away */
+        a->stale_rereads++;
+        return LEADER_UNSETTLED;
     }
-    if (most >= q->majority) {
+    if (max_count >= q->majority) {
         HOLDS(q, I26, *token != 0);
-        return VERDICT_LEADS;
+        return LEADER_CONFIRMED;
     }
     /* Two tokens are of two claims, and neither has won. */
-    if (most + bare < q->majority || is_brief(q, a, s)) {
-        return VERDICT_STANDING;
+    if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
+        return LEADER_UNSETTLED;
     }
     *token = 0;
-    if (most > 0 && most + attempt_pending(q, a) >= q->majority) {
-        return VERDICT_OPEN;
+    if (max_count > 0 && max_count + attempt_pending(q, a) >= q->majority) {
+        return LEADER_PENDING;
     }
-    return q->options.shared && bare >= q->majority ? VERDICT_LEADS : VERDICT_UNKNOWN;
+    return q->options.shared && n_uncommitted >= q->majority ? LEADER_CONFIRMED : LEADER_UNVERIFIABLE;
 }

@@ -34,7 +34,7 @@ unsigned node_count(const struct quorum *q, enum quorum_node_state state)
 }
 
 /* A deployment, or a slot, that nobody has used yet: no node remembers anything. It is declared fresh in a moment. */
-static bool may_be_fresh(const struct quorum *q)
+static bool may_be_new_deployment(const struct quorum *q)
 {
     bool blank = true;
     for (unsigned i = 0; i < q->n; i++) {
@@ -46,38 +46,39 @@ static bool may_be_fresh(const struct quorum *q)
 }
 
 /* It is being looked at, or gets its final marker just now. */
-static bool is_coming(const struct node *node, bool fresh)
+static bool is_joining(const struct node *node, bool is_new)
 {
-    bool final = node->out && node->cmd.verb == QUORUM_NODE_MARK && node->cmd.marker.nonce == 0;
+    bool final = node->in_flight && node->cmd.verb == QUORUM_NODE_MARK && node->cmd.marker.nonce == 0;
     return node_state(node) == QUORUM_NODE_CHECKING ||
-           (node_state(node) == QUORUM_NODE_RECOVERING && (final || fresh));
+           (node_state(node) == QUORUM_NODE_RECOVERING && (final || is_new));
 }
 
-bool nodes_are_coming(const struct quorum *q)
+bool nodes_are_joining(const struct quorum *q)
 {
-    bool fresh = may_be_fresh(q);
-    unsigned here = 0;
-    unsigned coming = 0;
+    bool is_new = may_be_new_deployment(q);
+    unsigned n_usable = 0;
+    unsigned n_joining = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        bool comes = is_coming(&q->nodes[i], fresh);
-        coming += comes ? 1 : 0;
-        here += !comes && node_usable(&q->nodes[i]) ? 1 : 0;
+        bool joins = is_joining(&q->nodes[i], is_new);
+        n_joining += joins ? 1 : 0;
+        n_usable += !joins && node_usable(&q->nodes[i]) ? 1 : 0;
     }
-    bool enough = here + coming >= q->majority || node_count(q, QUORUM_NODE_CHECKING) > 0;
-    return here < q->majority && coming > 0 && enough;
+    bool enough = n_usable + n_joining >= q->majority || node_count(q, QUORUM_NODE_CHECKING) > 0;
+    return n_usable < q->majority && n_joining > 0 && enough;
 }
 
 /* How often nodes are looked at: more often while one is on its way. */
 static void schedule_poll(struct quorum *q)
 {
-    unsigned coming = node_count(q, QUORUM_NODE_CHECKING) + node_count(q, QUORUM_NODE_RECOVERING);
-    bool any = coming + node_count(q, QUORUM_NODE_READY) > 0;
-    bool waiting = holdoff_is_active(q) && q->n_thin == 0 && holdoff_left_ms(q) > QUORUM_POLL_MS;
-    struct mono at = mono_add_ms(q->now.mono, coming > 0 && !waiting ? QUORUM_CENSUS_MS : QUORUM_POLL_MS);
-    wheel_start(&q->wheel, &q->poll, any ? at : MONO_NEVER);
+    unsigned n_joining = node_count(q, QUORUM_NODE_CHECKING) + node_count(q, QUORUM_NODE_RECOVERING);
+    bool any = n_joining + node_count(q, QUORUM_NODE_READY) > 0;
+    bool waiting = holdoff_is_active(q) && q->n_under_replicated == 0 && holdoff_left_ms(q) > QUORUM_POLL_MS;
+    struct mono at =
+        mono_add_ms(q->now.mono, n_joining > 0 && !waiting ? QUORUM_RECOVERY_POLL_MS : QUORUM_POLL_MS);
+    wheel_start(&q->wheel, &q->poll_timer, any ? at : MONO_NEVER);
 }
 
-void node_move(struct quorum *q, struct node *node, enum quorum_node_state state, const char *reason)
+void node_set_state(struct quorum *q, struct node *node, enum quorum_node_state state, const char *reason)
 {
     if (node_state(node) == state) {
         return;
@@ -86,18 +87,18 @@ void node_move(struct quorum *q, struct node *node, enum quorum_node_state state
     schedule_poll(q);
     q->was_ready = q->was_ready || state == QUORUM_NODE_READY;
     if (!node_usable(node)) {
-        restock_disturbed(q, node);
+        resync_abort(q, node);
     }
     if (q->hooks.node != NULL) {
         q->hooks.node(q->hooks.arg, node->index, state, reason);
     }
     if (node_usable(node)) {
-        attempt_owed(q, node->index);
-        q->comings++;
-        mend_running(q);
+        attempt_send_pending_undos(q, node->index);
+        q->node_generation++;
+        restore_known_leases(q);
     }
     if (state == QUORUM_NODE_READY) {
-        node_raise_ahead(q);
+        bounds_raise_ahead(q);
     }
     if (state != QUORUM_NODE_CHECKING) { /* what waited for it goes on, or finds that it waited in vain */
         attempt_unblock_all(q);
@@ -118,24 +119,24 @@ const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_evic
 
 void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hello)
 {
-    assert(node_state(node) == QUORUM_NODE_DOWN && !node->out);
+    assert(node_state(node) == QUORUM_NODE_DOWN && !node->in_flight);
     bool same_server = strcmp(node->hello.run_id, hello->run_id) == 0;
     node->hello = *hello;
     if (!same_server) {
         node->clock_us = 0; /* else a step while we were away is noticed by the next read */
-        running_lost(q, node);
+        known_leases_mark_lost(q, node);
     }
     bool later = mono_before(q->reachable_since, hello->since);
     q->reachable_since = later ? hello->since : q->reachable_since;
     const char *unfit = quorum_hello_unfit(hello, q->options.allow_eviction);
     if (unfit != NULL) {
-        node_move(q, node, QUORUM_NODE_UNFIT, unfit);
+        node_set_state(q, node, QUORUM_NODE_UNFIT, unfit);
         return;
     }
-    node_move(q, node, QUORUM_NODE_CHECKING,
-              hello->evicts ? "connected; eviction is permitted by redis.allow_eviction" : "connected");
-    node->want_read = true;
-    node_drive(q, node);
+    node_set_state(q, node, QUORUM_NODE_CHECKING,
+                   hello->evicts ? "connected; eviction is permitted by redis.allow_eviction" : "connected");
+    node->needs_read = true;
+    node_send_next(q, node);
 }
 
 /* What is under way may be answered by either server. The new one's memory is not proven: its answers are those
@@ -145,26 +146,26 @@ void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *
     assert(node_connected(node) && hello->master);
     node->hello = *hello;
     node->clock_us = 0;
-    node->stale = node->out;
-    node_unsure(node);
+    node->cmd_is_stale = node->in_flight;
+    bounds_reset_node(node);
     for (struct attempt *a = q->attempts; a != NULL; a = a->next) {
-        struct slot *s = &a->slots[node->index];
-        s->recovering = s->recovering || s->out;
+        struct attempt_slot *s = &a->slots[node->index];
+        s->was_recovering = s->was_recovering || s->in_flight;
     }
-    node_move(q, node, QUORUM_NODE_CHECKING, "slot moved to another server");
-    node->want_read = true;
-    node_drive(q, node);
+    node_set_state(q, node, QUORUM_NODE_CHECKING, "slot moved to another server");
+    node->needs_read = true;
+    node_send_next(q, node);
 }
 
 void node_down(struct quorum *q, struct node *node)
 {
-    assert(!node->out);
+    assert(!node->in_flight);
     for (const struct attempt *a = q->attempts; a != NULL; a = a->next) {
-        assert(!a->slots[node->index].out); /* all was handed back before */
+        assert(!a->slots[node->index].in_flight); /* all was handed back before */
     }
-    node->want_read = false;
-    node_move(q, node, QUORUM_NODE_DOWN, "connection closed");
-    admission_judge(q);
+    node->needs_read = false;
+    node_set_state(q, node, QUORUM_NODE_DOWN, "connection closed");
+    recovery_advance(q);
 }
 
 void node_suspect(struct quorum *q, struct node *node)
@@ -172,81 +173,81 @@ void node_suspect(struct quorum *q, struct node *node)
     if (node_state(node) != QUORUM_NODE_READY) {
         return;
     }
-    node_move(q, node, QUORUM_NODE_CHECKING, "a script detected possible data loss");
-    node->want_read = true;
-    node_drive(q, node);
+    node_set_state(q, node, QUORUM_NODE_CHECKING, "a script detected possible data loss");
+    node->needs_read = true;
+    node_send_next(q, node);
 }
 
 /* --- Commands --- */
 
 void node_send(struct quorum *q, struct node *node, enum quorum_verb verb)
 {
-    assert(!node->out && node_connected(node));
+    assert(!node->in_flight && node_connected(node));
     node->cmd.verb = verb;
     node->cmd.node = node->index;
     node->cmd.deadline = MONO_NEVER;
     node->cmd.sent = false;
     node->cmd.redirects = 0;
     node->cmd.names = NULL;
-    node->out = true;
-    node->asked = q->now.mono;
-    node->cmd_census = q->census;
+    node->in_flight = true;
+    node->sent_at = q->now.mono;
+    node->cmd_poll_number = q->poll_number;
     node->cmd_seq = ++q->seq;
     q->hooks.send(q->hooks.arg, &node->cmd);
 }
 
-void node_drive(struct quorum *q, struct node *node)
+void node_send_next(struct quorum *q, struct node *node)
 {
-    if (node->out || !node_connected(node)) {
+    if (node->in_flight || !node_connected(node)) {
         return;
     }
-    if (node->want_read) {
-        node->want_read = false;
+    if (node->needs_read) {
+        node->needs_read = false;
         node_send(q, node, QUORUM_NODE_READ);
         return;
     }
-    bool low = node->sure_ceiling < q->want_ceiling || node->sure_term_ms < q->want_term_ms;
+    bool low = node->confirmed_ceiling < q->wanted_ceiling || node->confirmed_term_ms < q->wanted_term_ms;
     if (node_state(node) == QUORUM_NODE_READY && low) {
-        node->cmd.ceiling = q->want_ceiling;
-        node->cmd.max_term_ms = q->want_term_ms;
+        node->cmd.ceiling = q->wanted_ceiling;
+        node->cmd.max_term_ms = q->wanted_term_ms;
         node_send(q, node, QUORUM_NODE_RAISE);
-    } else if (q->restock.due && q->restock.node == node->index) {
-        q->restock.due = false;
-        node->cmd.cursor = q->restock.cursor;
+    } else if (q->resync.scan_is_due && q->resync.node == node->index) {
+        q->resync.scan_is_due = false;
+        node->cmd.cursor = q->resync.cursor;
         node_send(q, node, QUORUM_NODE_SCAN);
     }
 }
 
 void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *reply)
 {
-    assert(node->out);
-    node->out = false;
-    if (node->stale) {
-        node->stale = false;
-        node_drive(q, node);
+    assert(node->in_flight);
+    node->in_flight = false;
+    if (node->cmd_is_stale) {
+        node->cmd_is_stale = false;
+        node_send_next(q, node);
         return;
     }
     if (node->cmd.verb == QUORUM_NODE_SCAN) {
-        restock_page(q, reply);
-        node_drive(q, node);
+        resync_handle_page(q, reply);
+        node_send_next(q, node);
         return;
     }
-    node->heard_seq = node->cmd.verb != QUORUM_NODE_RAISE ? node->cmd_seq : 0;
-    bool heard =
+    node->last_read_seq = node->cmd.verb != QUORUM_NODE_RAISE ? node->cmd_seq : 0;
+    bool has_reply =
         reply->answer != QUORUM_LOST && reply->answer != QUORUM_DROPPED && reply->answer != QUORUM_FAILED;
-    if (!heard) {
+    if (!has_reply) {
         return; /* the end of the connection, or the next poll asks again */
     }
     if (node->cmd.verb == QUORUM_NODE_RAISE) {
         if (reply->answer == QUORUM_OK) {
-            node_sure(q, node, reply->ceiling, reply->max_term_ms);
+            bounds_confirm(q, node, reply->ceiling, reply->max_term_ms);
         } else {
             node_suspect(q, node);
         }
     } else {
-        admission_read(q, node, reply);
+        recovery_handle_read(q, node, reply);
     }
-    node_drive(q, node);
+    node_send_next(q, node);
 }
 
 /* --- Raising ahead (I20) --- */
@@ -258,30 +259,32 @@ void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *
  * after the last confirmation: who remembers it then has not lost it before. From that moment on every set of
  * witnesses has a node that knows, as long as no majority forgets.
  */
-static unsigned ready_and_sure(const struct quorum *q, uint64_t ceiling, int64_t term_ms)
+static unsigned count_confirmed(const struct quorum *q, uint64_t ceiling, int64_t term_ms)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct node *node = &q->nodes[i];
-        bool sure = node->sure_ceiling >= ceiling && node->sure_term_ms >= term_ms;
-        n += node_state(node) == QUORUM_NODE_READY && sure ? 1 : 0;
+        bool confirmed = node->confirmed_ceiling >= ceiling && node->confirmed_term_ms >= term_ms;
+        n += node_state(node) == QUORUM_NODE_READY && confirmed ? 1 : 0;
     }
     return n;
 }
 
-static void attest(struct quorum *q)
+static void finish_verification(struct quorum *q)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        n += q->nodes[i].attests ? 1 : 0;
+        n += q->nodes[i].has_verified ? 1 : 0;
     }
     if (n < q->majority) {
         return;
     }
-    HOLDS(q, I20, q->proving && (q->proof_ceiling > 0 || q->proof_term_ms > 0));
-    q->proving = false;
-    q->stands_ceiling = q->proof_ceiling > q->stands_ceiling ? q->proof_ceiling : q->stands_ceiling;
-    q->stands_term_ms = q->proof_term_ms > q->stands_term_ms ? q->proof_term_ms : q->stands_term_ms;
+    HOLDS(q, I20, q->is_verifying && (q->verifying_ceiling > 0 || q->verifying_term_ms > 0));
+    q->is_verifying = false;
+    q->verified_ceiling =
+        q->verifying_ceiling > q->verified_ceiling ? q->verifying_ceiling : q->verified_ceiling;
+    q->verified_term_ms =
+        q->verifying_term_ms > q->verified_term_ms ? q->verifying_term_ms : q->verified_term_ms;
     attempt_unblock_all(q);
 }
 
@@ -289,137 +292,138 @@ static void attest(struct quorum *q)
  * At most N - q ready nodes may know less than what stands, since a node that comes back is told it. Where more do, a majority
  * has forgotten without our noticing: nothing stands, and has to be proven again.
  */
-static void doubt_what_stands(struct quorum *q)
+static void discard_if_majority_lost(struct quorum *q)
 {
-    unsigned less = 0;
+    unsigned n_below = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct node *node = &q->nodes[i];
-        bool sure = node_state(node) == QUORUM_NODE_READY && node->sure_ceiling > 0;
-        bool knows = node->sure_ceiling >= q->stands_ceiling && node->sure_term_ms >= q->stands_term_ms;
-        less += sure && !knows ? 1 : 0;
+        bool confirmed = node_state(node) == QUORUM_NODE_READY && node->confirmed_ceiling > 0;
+        bool stores_verified =
+            node->confirmed_ceiling >= q->verified_ceiling && node->confirmed_term_ms >= q->verified_term_ms;
+        n_below += confirmed && !stores_verified ? 1 : 0;
     }
-    if (less > q->n - q->majority) {
-        q->stands_ceiling = 0;
-        q->stands_term_ms = 0;
+    if (n_below > q->n - q->majority) {
+        q->verified_ceiling = 0;
+        q->verified_term_ms = 0;
     }
 }
 
-static uint64_t ceiling_to_prove(const struct quorum *q)
+static uint64_t ceiling_to_verify(const struct quorum *q)
 {
-    uint64_t most = 0;
+    uint64_t highest = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        uint64_t sure = q->nodes[i].sure_ceiling;
-        bool more = sure > q->stands_ceiling && sure > most;
-        most = more && ready_and_sure(q, sure, 0) >= q->majority ? sure : most;
+        uint64_t confirmed = q->nodes[i].confirmed_ceiling;
+        bool is_higher = confirmed > q->verified_ceiling && confirmed > highest;
+        highest = is_higher && count_confirmed(q, confirmed, 0) >= q->majority ? confirmed : highest;
     }
-    return most;
+    return highest;
 }
 
-static int64_t term_to_prove(const struct quorum *q)
+static int64_t term_to_verify(const struct quorum *q)
 {
-    int64_t most = 0;
+    int64_t highest = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        int64_t sure = q->nodes[i].sure_term_ms;
-        bool more = sure > q->stands_term_ms && sure > most;
-        most = more && ready_and_sure(q, 0, sure) >= q->majority ? sure : most;
+        int64_t confirmed = q->nodes[i].confirmed_term_ms;
+        bool is_higher = confirmed > q->verified_term_ms && confirmed > highest;
+        highest = is_higher && count_confirmed(q, 0, confirmed) >= q->majority ? confirmed : highest;
     }
-    return most;
+    return highest;
 }
 
 /* Looks for the most that q ready nodes have confirmed, and begins to prove it: of the two only what is news, for what
  * stands may have been said by others. */
-static void prove_more(struct quorum *q)
+static void start_verification(struct quorum *q)
 {
-    if (q->proving && ready_and_sure(q, q->proof_ceiling, q->proof_term_ms) >= q->majority) {
+    if (q->is_verifying && count_confirmed(q, q->verifying_ceiling, q->verifying_term_ms) >= q->majority) {
         return;
     }
-    q->proving = false;
-    doubt_what_stands(q);
-    uint64_t ceiling = ceiling_to_prove(q);
-    int64_t term_ms = term_to_prove(q);
-    if ((ceiling == 0 && term_ms == 0) || ready_and_sure(q, ceiling, term_ms) < q->majority) {
+    q->is_verifying = false;
+    discard_if_majority_lost(q);
+    uint64_t ceiling = ceiling_to_verify(q);
+    int64_t term_ms = term_to_verify(q);
+    if ((ceiling == 0 && term_ms == 0) || count_confirmed(q, ceiling, term_ms) < q->majority) {
         return;
     }
-    q->proving = true;
-    q->proof_ceiling = ceiling;
-    q->proof_term_ms = term_ms;
-    q->proof_seq = q->seq;
+    q->is_verifying = true;
+    q->verifying_ceiling = ceiling;
+    q->verifying_term_ms = term_ms;
+    q->verifying_seq = q->seq;
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        node->attests = false;
+        node->has_verified = false;
         if (node_state(node) == QUORUM_NODE_READY) {
-            node->want_read = true;
-            node_drive(q, node);
+            node->needs_read = true;
+            node_send_next(q, node);
         }
     }
 }
 
-void node_sure(struct quorum *q, struct node *node, uint64_t ceiling, int64_t max_term_ms)
+void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64_t max_term_ms)
 {
-    node->sure_ceiling = ceiling > node->sure_ceiling ? ceiling : node->sure_ceiling;
-    node->sure_term_ms = max_term_ms > node->sure_term_ms ? max_term_ms : node->sure_term_ms;
-    bool read = node->heard_seq > q->proof_seq;
-    if (q->proving && read && ceiling >= q->proof_ceiling && max_term_ms >= q->proof_term_ms) {
-        node->attests = true;
-        attest(q);
+    node->confirmed_ceiling = ceiling > node->confirmed_ceiling ? ceiling : node->confirmed_ceiling;
+    node->confirmed_term_ms = max_term_ms > node->confirmed_term_ms ? max_term_ms : node->confirmed_term_ms;
+    bool read = node->last_read_seq > q->verifying_seq;
+    if (q->is_verifying && read && ceiling >= q->verifying_ceiling && max_term_ms >= q->verifying_term_ms) {
+        node->has_verified = true;
+        finish_verification(q);
     }
-    prove_more(q);
+    start_verification(q);
 }
 
-void node_unsure(struct node *node)
+void bounds_reset_node(struct node *node)
 {
-    node->sure_ceiling = 0;
-    node->sure_term_ms = 0;
-    node->attests = false;
+    node->confirmed_ceiling = 0;
+    node->confirmed_term_ms = 0;
+    node->has_verified = false;
 }
 
-void node_unsure_all(struct quorum *q)
+void bounds_reset(struct quorum *q)
 {
-    q->proving = false;
-    q->stands_ceiling = 0;
-    q->stands_term_ms = 0;
+    q->is_verifying = false;
+    q->verified_ceiling = 0;
+    q->verified_term_ms = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        node_unsure(&q->nodes[i]);
+        bounds_reset_node(&q->nodes[i]);
     }
 }
 
-static void drive_all(struct quorum *q)
+static void send_to_all_nodes(struct quorum *q)
 {
     for (unsigned i = 0; i < q->n; i++) {
-        node_drive(q, &q->nodes[i]);
+        node_send_next(q, &q->nodes[i]);
     }
 }
 
-static void want_ceiling(struct quorum *q, uint64_t token)
+static void request_ceiling(struct quorum *q, uint64_t token)
 {
-    uint64_t most = HLC_LIMIT - 1;
-    uint64_t ahead = token < most - QUORUM_AHEAD_US ? token + QUORUM_AHEAD_US : most;
-    if (ahead > q->want_ceiling) {
-        q->want_ceiling = ahead;
+    uint64_t highest = HLC_LIMIT - 1;
+    uint64_t ahead = token < highest - QUORUM_AHEAD_US ? token + QUORUM_AHEAD_US : highest;
+    if (ahead > q->wanted_ceiling) {
+        q->wanted_ceiling = ahead;
     }
-    drive_all(q);
+    send_to_all_nodes(q);
 }
 
-bool node_raised_ceiling(struct quorum *q, uint64_t token)
+bool bounds_cover_token(struct quorum *q, uint64_t token)
 {
-    if (q->faults.ceiling_not_raised || token <= q->stands_ceiling) {
+    if (q->faults.ceiling_not_raised || token <= q->verified_ceiling) {
         return true;
     }
-    want_ceiling(q, token);
+    request_ceiling(q, token);
     return false;
 }
 
-bool node_raised_term(struct quorum *q, int64_t term_ms)
+bool bounds_cover_term(struct quorum *q, int64_t term_ms)
 {
-    if (q->faults.ceiling_not_raised || term_ms <= q->stands_term_ms) {
+    if (q->faults.ceiling_not_raised || term_ms <= q->verified_term_ms) {
         return true;
     }
-    q->want_term_ms = term_ms > q->want_term_ms ? term_ms : q->want_term_ms;
-    drive_all(q);
+    q->wanted_term_ms = term_ms > q->wanted_term_ms ? term_ms : q->wanted_term_ms;
+    send_to_all_nodes(q);
     return false;
 }
 
-bool node_remembered_term(const struct quorum *q, int64_t term_ms)
+bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < q->n; i++) {
@@ -429,31 +433,31 @@ bool node_remembered_term(const struct quorum *q, int64_t term_ms)
 }
 
 /* Before a grant has to wait for it. */
-void node_raise_ahead(struct quorum *q)
+void bounds_raise_ahead(struct quorum *q)
 {
     if (node_count(q, QUORUM_NODE_READY) < q->majority) {
         return;
     }
     uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
     uint64_t next = q->hlc.last + 1 > wall ? q->hlc.last + 1 : wall;
-    if (next < HLC_LIMIT - QUORUM_AHEAD_US && next + QUORUM_AHEAD_US / 2 > q->stands_ceiling) {
-        want_ceiling(q, next);
+    if (next < HLC_LIMIT - QUORUM_AHEAD_US && next + QUORUM_AHEAD_US / 2 > q->verified_ceiling) {
+        request_ceiling(q, next);
     }
 }
 
 void node_poll(struct quorum *q)
 {
     schedule_poll(q);
-    node_raise_ahead(q);
+    bounds_raise_ahead(q);
     for (unsigned i = 0; i < q->n && q->n_undos > 0; i++) {
         if (node_usable(&q->nodes[i])) {
-            attempt_owed(q, i);
+            attempt_send_pending_undos(q, i);
         }
     }
-    running_sweep(q);
-    mend_running(q);
-    restock_poll(q);
-    if (admission_census_over(q)) {
-        admission_census(q);
+    known_leases_sweep(q);
+    restore_known_leases(q);
+    resync_poll(q);
+    if (recovery_poll_is_done(q)) {
+        recovery_start_poll(q);
     }
 }

@@ -10,13 +10,13 @@
 
 #define UNDOS_DEFAULT 65536
 
-void quorum_fail(const struct quorum *q, const char *what)
+void quorum_fail(const struct quorum *q, const char *message)
 {
     if (q->faults.broken != NULL) {
-        *q->faults.broken = *q->faults.broken != NULL ? *q->faults.broken : what;
+        *q->faults.broken = *q->faults.broken != NULL ? *q->faults.broken : message;
         return;
     }
-    (void)fprintf(stderr, "quorum invariant violated: %s\n", what);
+    (void)fprintf(stderr, "quorum invariant violated: %s\n", message);
     abort(); /* leases end by themselves: that is safe, and going on is not */
 }
 
@@ -25,25 +25,25 @@ bool quorum_observe(struct quorum *q, uint64_t value)
     return hlc_observe(&q->hlc, value);
 }
 
-bool quorum_bears(uint64_t value)
+bool quorum_is_in_range(uint64_t value)
 {
     return value < HLC_SEEN_LIMIT;
 }
 
-bool quorum_believes(const struct quorum *q, uint64_t token)
+bool quorum_is_plausible_token(const struct quorum *q, uint64_t token)
 {
     uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
-    return token <= wall + (uint64_t)QUORUM_PAST_US;
+    return token <= wall + (uint64_t)QUORUM_CLIENT_TOKEN_AHEAD_US;
 }
 
-uint64_t quorum_clock(struct quorum *q)
+uint64_t quorum_clock_next(struct quorum *q)
 {
     return hlc_next(&q->hlc, q->now.wall);
 }
 
 struct quorum_owner quorum_owner_new(struct quorum *q)
 {
-    uint64_t clock = q->faults.owner_stands_still ? 1 : quorum_clock(q);
+    uint64_t clock = q->faults.owner_clock_frozen ? 1 : quorum_clock_next(q);
     HOLDS(q, I3, clock == 0 || clock == q->hlc.last); /* above all owners that were read */
     return clock != 0 ? (struct quorum_owner){clock, q->options.agent} : (struct quorum_owner){0};
 }
@@ -64,12 +64,12 @@ struct quorum *quorum_new(const struct quorum_options *options, struct quorum_no
     q->seed = rng_next(&q->rng);
     wheel_init(&q->wheel, now.mono);
     attempts_init(q);
-    map_init(&q->heads);
-    map_init(&q->joins);
-    q->starts_end = &q->starts;
-    q->answered_end = &q->answered;
-    q->census = 1; /* no node was heard in it */
-    running_init(q);
+    map_init(&q->queue_heads);
+    map_init(&q->coalescable);
+    q->startable_end = &q->startable;
+    q->completed_end = &q->completed;
+    q->poll_number = 1; /* no node was heard in it */
+    known_leases_init(q);
     for (unsigned i = 0; i < q->n; i++) {
         node_init(q, i);
     }
@@ -84,13 +84,13 @@ void quorum_free(struct quorum *q)
     while (q->attempts != NULL) {
         attempt_free(q, q->attempts);
     }
-    map_fini(&q->heads);
-    map_fini(&q->joins);
+    map_fini(&q->queue_heads);
+    map_fini(&q->coalescable);
     slab_fini(&q->small);
     slab_fini(&q->large);
-    mends_fini(q);
-    restock_fini(q);
-    running_fini(q);
+    restores_fini(q);
+    resync_fini(q);
+    known_leases_fini(q);
     mem_free(q);
 }
 
@@ -101,55 +101,55 @@ void quorum_set_faults(struct quorum *q, const struct quorum_faults *faults)
 
 /* --- The end of every call --- */
 
-static void run_starts(struct quorum *q)
+static void start_queued_campaigns(struct quorum *q)
 {
-    while (q->starts != NULL) {
-        struct attempt *a = q->starts;
-        q->starts = a->waiter_next;
-        if (q->starts == NULL) {
-            q->starts_end = &q->starts;
+    while (q->startable != NULL) {
+        struct attempt *a = q->startable;
+        q->startable = a->waiter_next;
+        if (q->startable == NULL) {
+            q->startable_end = &q->startable;
         }
         a->waiter_next = NULL;
-        a->queued = false;
+        a->is_queued = false;
         if (a->request != NULL) {
             a->ops->start(q, a);
         }
-        attempt_settle(q, a);
+        attempt_release_if_done(q, a);
     }
 }
 
-static void free_dead(struct quorum *q)
+static void free_finished(struct quorum *q)
 {
-    while (q->dead != NULL) {
-        struct attempt *a = q->dead;
-        q->dead = a->waiter_next;
+    while (q->finished != NULL) {
+        struct attempt *a = q->finished;
+        q->finished = a->waiter_next;
         attempt_free(q, a);
     }
 }
 
 /* Attempts whose turn has come begin, answers go out. `done` may call in again: that call leaves it to this one. */
-static void leave(struct quorum *q)
+static void leave_call(struct quorum *q)
 {
-    if (q->answering) {
+    if (q->is_completing) {
         return;
     }
-    q->answering = true;
-    run_starts(q);
-    while (q->answered != NULL) {
-        struct election_request *request = q->answered;
-        q->answered = request->next;
-        if (q->answered == NULL) {
-            q->answered_end = &q->answered;
+    q->is_completing = true;
+    start_queued_campaigns(q);
+    while (q->completed != NULL) {
+        struct election_request *request = q->completed;
+        q->completed = request->next;
+        if (q->completed == NULL) {
+            q->completed_end = &q->completed;
         }
         request->next = NULL;
         request->done(request);
-        run_starts(q);
+        start_queued_campaigns(q);
     }
-    free_dead(q);
-    q->answering = false;
+    free_finished(q);
+    q->is_completing = false;
 }
 
-static void enter(struct quorum *q, struct quorum_now now)
+static void enter_call(struct quorum *q, struct quorum_now now)
 {
     assert(!mono_before(now.mono, q->now.mono));
     q->now = now;
@@ -157,7 +157,7 @@ static void enter(struct quorum *q, struct quorum_now now)
 
 /* --- Requests --- */
 
-static void refuse(struct quorum *q, struct election_request *request, const char *reason)
+static void reject(struct quorum *q, struct election_request *request, const char *reason)
 {
     HOLDS(q, I25, request->next == NULL);
     request->err = EA_UNAVAILABLE;
@@ -166,8 +166,8 @@ static void refuse(struct quorum *q, struct election_request *request, const cha
     request->lease = (struct election_lease){0};
     request->decided = q->now.mono;
     request->next = NULL;
-    *q->answered_end = request;
-    q->answered_end = &request->next;
+    *q->completed_end = request;
+    q->completed_end = &request->next;
 }
 
 static const struct attempt_ops *ops_of(enum election_op op)
@@ -176,7 +176,7 @@ static const struct attempt_ops *ops_of(enum election_op op)
     case OP_CAMPAIGN:
         return &campaign_ops;
     case OP_RENEW:
-        return &extend_ops;
+        return &renew_ops;
     case OP_RESIGN:
         return &resign_ops;
     case OP_HANDOVER:
@@ -195,35 +195,35 @@ static void submit(struct quorum *q, struct election_request *request)
     assert(ops != NULL && request->done != NULL);
     request->next = NULL;
     if (q->stopped) {
-        refuse(q, request, "the store is shutting down");
+        reject(q, request, "the store is shutting down");
         return;
     }
     /* S5: what comes too late changes nothing. */
     if (!mono_before(mono_add_us(q->now.mono, QUORUM_TIMER_US), request->deadline)) {
-        refuse(q, request, "deadline expired before the request was sent to Redis");
+        reject(q, request, "deadline expired before the request was sent to Redis");
         return;
     }
-    bool joinable = ops == &read_ops || ops == &extend_ops;
-    if (joinable && join_equal(q, request)) {
+    bool is_coalescable = ops == &read_ops || ops == &renew_ops;
+    if (is_coalescable && coalesce_request(q, request)) {
         return;
     }
     struct attempt *a = attempt_new(q, request, ops);
     if (ops == &campaign_ops) {
-        campaign_enter(q, a);
+        campaign_queue_enter(q, a);
         return;
     }
-    if (joinable) {
-        join_open(q, a);
+    if (is_coalescable) {
+        coalesce_open(q, a);
     }
     ops->start(q, a);
-    attempt_settle(q, a);
+    attempt_release_if_done(q, a);
 }
 
 void quorum_submit(struct quorum *q, struct quorum_now now, struct election_request *request)
 {
-    enter(q, now);
+    enter_call(q, now);
     submit(q, request);
-    leave(q);
+    leave_call(q);
 }
 
 /* --- Nodes --- */
@@ -231,54 +231,54 @@ void quorum_submit(struct quorum *q, struct quorum_now now, struct election_requ
 void quorum_reply(struct quorum *q, struct quorum_now now, struct quorum_command *command,
                   const struct quorum_reply *reply)
 {
-    enter(q, now);
-    assert(command->node < q->n && reply->answer < QUORUM_ANSWER_COUNT);
+    enter_call(q, now);
+    assert(command->node < q->n && reply->answer < QUORUM_RESULT_COUNT);
     struct node *node = &q->nodes[command->node];
     if (command == &node->cmd) {
         node_reply(q, node, reply);
     } else {
-        struct slot *s = CONTAINER_OF(command, struct slot, cmd);
-        struct slot *first = s - command->node;
+        struct attempt_slot *s = CONTAINER_OF(command, struct attempt_slot, cmd);
+        struct attempt_slot *first = s - command->node;
         struct attempt *a = CONTAINER_OF(first, struct attempt, slots[0]);
-        assert(s->out);
+        assert(s->in_flight);
         attempt_reply(q, a, s, reply);
     }
-    leave(q);
+    leave_call(q);
 }
 
 void quorum_node_up(struct quorum *q, struct quorum_now now, unsigned index, const struct quorum_hello *hello)
 {
-    enter(q, now);
+    enter_call(q, now);
     assert(index < q->n);
     node_up(q, &q->nodes[index], hello);
-    leave(q);
+    leave_call(q);
 }
 
 void quorum_node_moved(struct quorum *q, struct quorum_now now, unsigned index,
                        const struct quorum_hello *hello)
 {
-    enter(q, now);
+    enter_call(q, now);
     assert(index < q->n);
     node_moved(q, &q->nodes[index], hello);
-    leave(q);
+    leave_call(q);
 }
 
 void quorum_node_renewed(struct quorum *q, struct quorum_now now, unsigned index,
                          const struct quorum_hello *hello)
 {
-    enter(q, now);
+    enter_call(q, now);
     struct node *node = &q->nodes[index];
     assert(index < q->n && hello->original && strcmp(node->hello.run_id, hello->run_id) == 0);
     node->hello = *hello;
-    leave(q);
+    leave_call(q);
 }
 
 void quorum_node_down(struct quorum *q, struct quorum_now now, unsigned index)
 {
-    enter(q, now);
+    enter_call(q, now);
     assert(index < q->n);
     node_down(q, &q->nodes[index]);
-    leave(q);
+    leave_call(q);
 }
 
 /* --- Time --- */
@@ -290,16 +290,16 @@ void quorum_set_rejecting(struct quorum *q, bool rejecting)
 
 void quorum_timer(struct quorum *q, struct quorum_now now)
 {
-    enter(q, now);
+    enter_call(q, now);
     struct wheel_entry *entry = NULL;
     while ((entry = wheel_pop(&q->wheel, now.mono)) != NULL) {
-        if (entry == &q->poll) {
+        if (entry == &q->poll_timer) {
             node_poll(q);
         } else {
             attempt_timer(q, CONTAINER_OF(entry, struct attempt, timer));
         }
     }
-    leave(q);
+    leave_call(q);
 }
 
 struct mono quorum_next(const struct quorum *q)
@@ -309,24 +309,24 @@ struct mono quorum_next(const struct quorum *q)
 
 void quorum_stop(struct quorum *q, struct quorum_now now)
 {
-    enter(q, now);
+    enter_call(q, now);
     q->stopped = true;
     for (struct attempt *a = q->attempts; a != NULL; a = a->next) {
         if (a->request != NULL) {
-            a->ops->expired(q, a);
-            attempt_settle(q, a);
+            a->ops->time_out(q, a);
+            attempt_release_if_done(q, a);
         }
     }
-    leave(q);
+    leave_call(q);
 }
 
 bool quorum_idle(const struct quorum *q)
 {
-    bool out = false;
+    bool in_flight = false;
     for (unsigned i = 0; i < q->n; i++) {
-        out = out || q->nodes[i].out;
+        in_flight = in_flight || q->nodes[i].in_flight;
     }
-    return q->n_attempts == 0 && q->answered == NULL && !out;
+    return q->n_attempts == 0 && q->completed == NULL && !in_flight;
 }
 
 /* --- Status --- */
@@ -344,13 +344,13 @@ void quorum_status(const struct quorum *q, struct quorum_status *out)
         .retries = q->retries,
         .claims_low = q->claims_low,
         .repairs = q->repairs,
-        .thin = q->n_thin,
+        .thin = q->n_under_replicated,
         .holding_off = holdoff_is_active(q),
         .wait_ms =
             mono_before(q->now.mono, q->holdoff_until) ? mono_sub(q->holdoff_until, q->now.mono) / 1000 : 0,
     };
     for (unsigned i = 0; i < q->n; i++) {
-        int64_t wait_ms = admission_wait_ms(q, &q->nodes[i]);
+        int64_t wait_ms = recovery_wait_ms(q, &q->nodes[i]);
         out->wait_ms = wait_ms > out->wait_ms ? wait_ms : out->wait_ms;
     }
 }

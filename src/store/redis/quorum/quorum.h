@@ -51,7 +51,7 @@ struct quorum_now {
     NODE_STATE(UNFIT, "unfit")
 
 enum quorum_node_state {
-#define NODE_STATE(name, word) QUORUM_NODE_##name,
+#define NODE_STATE(name, text) QUORUM_NODE_##name,
     QUORUM_NODE_STATES(NODE_STATE)
 #undef NODE_STATE
         QUORUM_NODE_STATE_COUNT

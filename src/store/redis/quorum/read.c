@@ -7,130 +7,131 @@
 #include "store/redis/quorum/internal.h"
 
 static const char *const reason_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
-static const char *const reason_no_time = "timed out waiting for a majority of Redis nodes";
+static const char *const reason_timeout = "timed out waiting for a majority of Redis nodes";
 
 static void read_start(struct quorum *q, struct attempt *a)
 {
-    if (nodes_are_coming(q)) {
+    if (nodes_are_joining(q)) {
         attempt_block(q, a, PHASE_QUEUED);
         return;
     }
-    attempt_round(q, a, PHASE_ASK);
+    attempt_start_round(q, a, PHASE_EXECUTE);
 }
 
-static void read_ask(struct quorum *q, struct attempt *a, struct slot *s)
+static void read_send(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    if (attempt_phase(a) != PHASE_ASK) {
+    if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
     /* The second time a node says, too, whether it has its memory: one that was flushed a moment ago has no say. */
-    attempt_command(a, s, QUORUM_READ, a->deadline)->exact = a->request->op == OP_INFO || a->looked_again;
+    attempt_command(a, s, QUORUM_READ, a->deadline)->exact = a->request->op == OP_INFO || a->repeated_round;
     attempt_send(q, a, s);
 }
 
-static void read_note(struct quorum *q, struct attempt *a, struct slot *s, const struct quorum_reply *reply)
+static void read_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
+                        const struct quorum_reply *reply)
 {
-    bool sane = quorum_observe(q, reply->token);
-    s->answered = true;
-    s->answer = reply->answer;
-    s->recovering = s->recovering || reply->answer == QUORUM_AMNESIAC;
-    s->name = reply->answer == QUORUM_NAME ? attempt_name(q, reply->name) : 0;
-    s->seen.token = sane && reply->answer == QUORUM_NAME ? reply->token : 0;
+    bool is_valid = quorum_observe(q, reply->token);
+    s->has_reply = true;
+    s->result = reply->answer;
+    s->was_recovering = s->was_recovering || reply->answer == QUORUM_AMNESIAC;
+    s->name_hash = reply->answer == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
+    s->seen.token = is_valid && reply->answer == QUORUM_NAME ? reply->token : 0;
     s->left_ms = reply->answer == QUORUM_NAME ? reply->left_ms : -1;
-    leader_note(q, a, s);
+    leader_track_expiry(q, a, s);
 }
 
 static void finish(struct quorum *q, struct attempt *a, enum err err, const char *reason,
-                   const struct election_lease *tenure)
+                   const struct election_lease *lease)
 {
     a->request->elected = false;
     /* Nobody leads, and whatever else is remembered of the election is not ours to know. */
-    a->request->lease = *tenure;
-    attempt_answer(q, a, err, reason);
+    a->request->lease = *lease;
+    attempt_complete(q, a, err, reason);
 }
 
-static unsigned same(const struct quorum *q, const struct attempt *a, uint64_t name)
+static unsigned count_name(const struct quorum *q, const struct attempt *a, uint64_t name)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        n += slot_fresh(a, &a->slots[i]) && a->slots[i].name == name && name != 0 ? 1 : 0;
+        n += slot_is_current(a, &a->slots[i]) && a->slots[i].name_hash == name && name != 0 ? 1 : 0;
     }
     return n;
 }
 
 /* No name can have a quorum, whatever the nodes hold that have not answered or have no memory. */
-static bool nobody(const struct quorum *q, const struct attempt *a)
+static bool has_no_leader(const struct quorum *q, const struct attempt *a)
 {
-    unsigned known = 0;
-    unsigned most = 0;
+    unsigned n_reliable = 0;
+    unsigned max_count = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *s = &a->slots[i];
+        const struct attempt_slot *s = &a->slots[i];
         /* Without its memory it may have forgotten one, also where somebody has set a lease since. */
-        bool told =
-            slot_fresh(a, s) && ((s->answer == QUORUM_NAME && (s->seen.token != 0 || !s->recovering)) ||
-                                 (s->answer == QUORUM_NONE && !s->recovering));
-        known += told ? 1 : 0;
-        unsigned n = same(q, a, s->name);
-        most = told && n > most ? n : most;
+        bool is_reliable = slot_is_current(a, s) &&
+                           ((s->result == QUORUM_NAME && (s->seen.token != 0 || !s->was_recovering)) ||
+                            (s->result == QUORUM_NONE && !s->was_recovering));
+        n_reliable += is_reliable ? 1 : 0;
+        unsigned n = count_name(q, a, s->name_hash);
+        max_count = is_reliable && n > max_count ? n : max_count;
     }
-    return most + (q->n - known) < q->majority;
+    return max_count + (q->n - n_reliable) < q->majority;
 }
 
 /* "Nobody" is said after a second look alone. Nodes are read one after the other, and a tenure whose node fails is refilled on
  * another meanwhile; and a node that was flushed a moment ago says in an exact read that it has no say. */
 static bool read_again(struct quorum *q, struct attempt *a)
 {
-    if (a->looked_again) {
+    if (a->repeated_round) {
         return false;
     }
-    a->looked_again = true;
-    attempt_round(q, a, PHASE_ASK);
+    a->repeated_round = true;
+    attempt_start_round(q, a, PHASE_EXECUTE);
     return true;
 }
 
-static void read_judge(struct quorum *q, struct attempt *a, struct slot *just,
-                       const struct quorum_reply *reply)
+static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
+                          const struct quorum_reply *reply)
 {
-    if (attempt_phase(a) != PHASE_ASK) {
+    if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
     static const struct election_lease none;
     uint64_t token = 0;
-    bool named = just != NULL && slot_fresh(a, just) && just->answer == QUORUM_NAME;
-    enum verdict verdict = named ? leader_judge(q, a, just, &token) : VERDICT_NONE;
-    if (verdict == VERDICT_STANDING) {
-        attempt_ask_later(q, a);
-    } else if (verdict == VERDICT_OPEN) {
+    bool named = latest != NULL && slot_is_current(a, latest) && latest->result == QUORUM_NAME;
+    enum leader_status status = named ? leader_evaluate(q, a, latest, &token) : LEADER_NO_MAJORITY;
+    if (status == LEADER_UNSETTLED) {
+        attempt_retry_soon(q, a);
+    } else if (status == LEADER_PENDING) {
         return;
-    } else if (verdict == VERDICT_UNKNOWN) {
+    } else if (status == LEADER_UNVERIFIABLE) {
         finish(q, a, EA_UNAVAILABLE, leader_reason_unknown, &none);
-    } else if (verdict == VERDICT_LEADS) {
-        struct election_lease tenure = {
+    } else if (status == LEADER_CONFIRMED) {
+        struct election_lease lease = {
             .leader = reply->name,
             .token = token,
-            .expires = leader_expires(q, a, just),
+            .expires = leader_expires(q, a, latest),
         };
-        finish(q, a, EA_OK, NULL, &tenure);
-    } else if (nobody(q, a) && !read_again(q, a)) {
+        finish(q, a, EA_OK, NULL, &lease);
+    } else if (has_no_leader(q, a) && !read_again(q, a)) {
         finish(q, a, EA_NOT_FOUND, NULL, &none);
     } else if (a->request != NULL && attempt_pending(q, a) == 0) {
         finish(q, a, EA_UNAVAILABLE, reason_no_quorum, &none);
     }
 }
 
-static void read_after(struct quorum *q, struct attempt *a, struct slot *s) {}
+static void read_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s) {}
 
-static void read_expired(struct quorum *q, struct attempt *a)
+static void read_time_out(struct quorum *q, struct attempt *a)
 {
     static const struct election_lease none;
-    finish(q, a, EA_UNAVAILABLE, reason_no_time, &none);
+    finish(q, a, EA_UNAVAILABLE, reason_timeout, &none);
 }
 
 const struct attempt_ops read_ops = {
     .start = read_start,
-    .ask = read_ask,
-    .note = read_note,
-    .judge = read_judge,
-    .after = read_after,
-    .expired = read_expired,
+    .send = read_send,
+    .record = read_record,
+    .evaluate = read_evaluate,
+    .clean_up = read_clean_up,
+    .time_out = read_time_out,
 };

@@ -27,8 +27,8 @@
 #include "store/redis/quorum/internal.h"
 
 /* Who did not write the marker leaves it to who did for so long. */
-#define PATIENCE_LEAST_US INT64_C(10000000)
-#define PATIENCE_MOST_US  INT64_C(20000000)
+#define TAKEOVER_DELAY_MIN_US INT64_C(10000000)
+#define TAKEOVER_DELAY_MAX_US INT64_C(20000000)
 
 static uint64_t max_token(uint64_t a, uint64_t b)
 {
@@ -46,18 +46,18 @@ static int64_t wait_us(int64_t term_ms)
     return term_ms * 1000 + lease_drift_us(term_ms);
 }
 
-static bool has_its_id(const struct node *node, const struct quorum_marker *marker)
+static bool has_current_replication_id(const struct node *node, const struct quorum_marker *marker)
 {
     return strcmp(marker->replication_id, node->hello.replication_id) == 0;
 }
 
-static bool of_this_server(const struct node *node, const struct quorum_marker *marker)
+static bool is_for_this_server(const struct node *node, const struct quorum_marker *marker)
 {
     return quorum_marker_is_of(marker, node->hello.run_id, marker->nonce) &&
-           (has_its_id(node, marker) || node->hello.original);
+           (has_current_replication_id(node, marker) || node->hello.original);
 }
 
-static struct quorum_marker marker_of(const struct node *node, uint64_t nonce, bool blank)
+static struct quorum_marker make_marker(const struct node *node, uint64_t nonce, bool blank)
 {
     struct quorum_marker marker = {.there = true, .blank = blank, .nonce = nonce};
     memcpy(marker.run_id, node->hello.run_id, sizeof(marker.run_id));
@@ -67,8 +67,8 @@ static struct quorum_marker marker_of(const struct node *node, uint64_t nonce, b
     return marker;
 }
 
-static void mark(struct quorum *q, struct node *node, struct quorum_marker next, uint64_t floor,
-                 uint64_t ceiling, int64_t max_term_ms)
+static void write_marker(struct quorum *q, struct node *node, struct quorum_marker next, uint64_t floor,
+                         uint64_t ceiling, int64_t max_term_ms)
 {
     node->cmd.marker_old = node->marker;
     node->cmd.marker = next;
@@ -80,7 +80,7 @@ static void mark(struct quorum *q, struct node *node, struct quorum_marker next,
 }
 
 /* Tells all agents, by a random nonce. Until it stands the node is of no use. */
-static void mark_recovering(struct quorum *q, struct node *node, const char *reason)
+static void start_recovery(struct quorum *q, struct node *node, const char *reason)
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.there || node->marker.blank);
@@ -88,11 +88,11 @@ static void mark_recovering(struct quorum *q, struct node *node, const char *rea
     uint64_t nonce = rng_next(&q->rng);
     if (!node->evicted || node->marker.nonce == 0 ||
         node_state(node) != QUORUM_NODE_RECOVERING) { /* renewals continue while it keeps evicting */
-        node_move(q, node, QUORUM_NODE_CHECKING, reason);
+        node_set_state(q, node, QUORUM_NODE_CHECKING, reason);
     }
-    node_unsure(node);
-    node->nonce = nonce != 0 ? nonce : 1;
-    mark(q, node, marker_of(node, node->nonce, blank), 0, 0, 0);
+    bounds_reset_node(node);
+    node->own_nonce = nonce != 0 ? nonce : 1;
+    write_marker(q, node, make_marker(node, node->own_nonce, blank), 0, 0, 0);
 }
 
 /* --- Its clock --- */
@@ -104,17 +104,17 @@ static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
         return false;
     }
     bool stepped = false;
-    int64_t least_us = mono_sub(node->asked, node->clock_high); /* as little time may have passed, */
-    int64_t most_us = mono_sub(q->now.mono, node->clock_low);   /* or as much */
+    int64_t min_us = mono_sub(node->sent_at, node->clock_latest); /* as little time may have passed, */
+    int64_t max_us = mono_sub(q->now.mono, node->clock_earliest); /* or as much */
     if (node->clock_us != 0) {
         int64_t passed_us = node_us - node->clock_us;
-        stepped = passed_us < least_us - least_us / 100 - QUORUM_STEP_SLACK_US ||
-                  passed_us > most_us + most_us / 100 + QUORUM_STEP_SLACK_US;
+        stepped = passed_us < min_us - min_us / 100 - QUORUM_STEP_SLACK_US ||
+                  passed_us > max_us + max_us / 100 + QUORUM_STEP_SLACK_US;
     }
-    if (node->clock_us == 0 || stepped || least_us >= QUORUM_POLL_MS * 1000) {
+    if (node->clock_us == 0 || stepped || min_us >= QUORUM_POLL_MS * 1000) {
         node->clock_us = node_us;
-        node->clock_low = node->asked;
-        node->clock_high = q->now.mono;
+        node->clock_earliest = node->sent_at;
+        node->clock_latest = q->now.mono;
     }
     return stepped;
 }
@@ -128,27 +128,28 @@ static const char reason_holdoff[] = "may have lost data; no lease is granted un
 static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
 /* As long as it takes when all goes well; then the longest term, unless what runs can be put back after all. */
-int64_t admission_wait_ms(const struct quorum *q, const struct node *node)
+int64_t recovery_wait_ms(const struct quorum *q, const struct node *node)
 {
     if (holdoff_is_active(q)) {
         return holdoff_left_ms(q);
     }
-    int64_t passed_ms = mono_sub(q->now.mono, node->since) / 1000;
-    int64_t soon_ms = 2 * q->options.operation_timeout_ms;
-    int64_t wait_ms = passed_ms < soon_ms ? soon_ms / 2 : wait_us(node->wait_ms) / 1000;
+    int64_t passed_ms = mono_sub(q->now.mono, node->recovering_since) / 1000;
+    int64_t usual_ms = 2 * q->options.operation_timeout_ms;
+    int64_t wait_ms = passed_ms < usual_ms ? usual_ms / 2 : wait_us(node->wait_ms) / 1000;
     return node_state(node) != QUORUM_NODE_RECOVERING ? 0 : wait_ms > passed_ms ? wait_ms - passed_ms : 0;
 }
 
 /* It takes longer: said once, with the time. */
-static void tell_wait(struct quorum *q, struct node *node)
+static void report_delay(struct quorum *q, struct node *node)
 {
     char reason[200];
-    int64_t wait_ms = admission_wait_ms(q, node);
-    bool late = mono_sub(q->now.mono, node->since) / 1000 >= 2 * q->options.operation_timeout_ms;
-    if (q->n == 1 || node->told || !late || node->whole || wait_ms == 0 || q->hooks.node == NULL) {
+    int64_t wait_ms = recovery_wait_ms(q, node);
+    bool late = mono_sub(q->now.mono, node->recovering_since) / 1000 >= 2 * q->options.operation_timeout_ms;
+    if (q->n == 1 || node->delay_reported || !late || node->is_resynced || wait_ms == 0 ||
+        q->hooks.node == NULL) {
         return;
     }
-    node->told = true;
+    node->delay_reported = true;
     (void)snprintf(reason, sizeof(reason),
                    "may have lost data, and too few nodes are reachable to restore active leases; rejoins "
                    "the quorum in %" PRId64 " s at the latest",
@@ -156,135 +157,136 @@ static void tell_wait(struct quorum *q, struct node *node)
     q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, reason);
 }
 
-static void now_recovering(struct quorum *q, struct node *node, bool same_nonce)
+static void note_recovering(struct quorum *q, struct node *node, bool same_nonce)
 {
     if (!same_nonce || node_state(node) != QUORUM_NODE_RECOVERING) {
-        bool kept = same_nonce && node->since.us != 0;
-        if (!kept) {
-            node->since = q->now.mono;
-            node->since_census = q->census;
-            running_lost(q, node);
-            node->proven = false;
-            node->whole = false;
-            node->of_majority = false;
-            node->told = false;
-            node->nonce_ours = node->marker.nonce == node->nonce;
-            node->patience_us = rng_range(&q->rng, PATIENCE_LEAST_US, PATIENCE_MOST_US);
+        bool continues = same_nonce && node->recovering_since.us != 0;
+        if (!continues) {
+            node->recovering_since = q->now.mono;
+            node->recovering_since_poll = q->poll_number;
+            known_leases_mark_lost(q, node);
+            node->has_bounds = false;
+            node->is_resynced = false;
+            node->in_majority_loss = false;
+            node->delay_reported = false;
+            node->wrote_nonce = node->marker.nonce == node->own_nonce;
+            node->takeover_delay_us = rng_range(&q->rng, TAKEOVER_DELAY_MIN_US, TAKEOVER_DELAY_MAX_US);
         }
-        node_unsure(node);
+        bounds_reset_node(node);
     }
     if (node_state(node) == QUORUM_NODE_READY) {
-        node_move(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
+        node_set_state(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
     }
-    node_move(q, node, QUORUM_NODE_RECOVERING,
-              node->evicted ? reason_evicted
-              : q->n == 1   ? reason_holdoff
-                            : quorum_reason_recovering);
+    node_set_state(q, node, QUORUM_NODE_RECOVERING,
+                   node->evicted ? reason_evicted
+                   : q->n == 1   ? reason_holdoff
+                                 : quorum_reason_recovering);
 }
 
 /* The marker names the replication's id, which is another one by now. Who reads it may know the id of a moment ago, and
  * another agent the present one: so the second look counts, by when both know. */
-static void follow_id(struct quorum *q, struct node *node)
+static void update_replication_id(struct quorum *q, struct node *node)
 {
-    bool other = !has_its_id(node, &node->marker);
-    if (other && node->other_id && !node->out) {
-        mark(q, node, marker_of(node, 0, false), 0, 0, 0);
+    bool differs = !has_current_replication_id(node, &node->marker);
+    if (differs && node->replication_id_differs && !node->in_flight) {
+        write_marker(q, node, make_marker(node, 0, false), 0, 0, 0);
     }
-    node->other_id = other;
+    node->replication_id_differs = differs;
 }
 
-void admission_read(struct quorum *q, struct node *node, const struct quorum_reply *reply)
+void recovery_handle_read(struct quorum *q, struct node *node, const struct quorum_reply *reply)
 {
     if (reply->floor >= HLC_LIMIT || reply->ceiling >= HLC_LIMIT || reply->max_term_ms < 0) {
         return; /* out of range: it stays as it was, and is asked again */
     }
     bool stepped = clock_stepped(q, node, reply->node_us);
-    bool same = quorum_marker_is(&node->marker, &reply->marker);
+    bool same_marker = quorum_marker_is(&node->marker, &reply->marker);
     node->marker = reply->marker;
     node->floor = reply->floor;
     node->ceiling = reply->ceiling;
-    node->read_us = reply->node_us;
+    node->read_clock_us = reply->node_us;
     node->recent_term_ms = reply->recent_term_ms;
     node->synced_ms = reply->synced_ms;
     node->holdoff = reply->holdoff;
-    bool longer = reply->max_term_ms > node->max_term_ms;
+    bool has_longer_term = reply->max_term_ms > node->max_term_ms;
     node->max_term_ms = reply->max_term_ms;
     q->seen_term_ms = max_term(q->seen_term_ms, reply->max_term_ms);
-    node->census = node->cmd_census;
-    bool ours = of_this_server(node, &reply->marker);
-    bool final = ours && reply->marker.nonce == 0;
-    node->evicted = ours && (reply->evicted || (node->evicted && !final));
-    if (!ours) {
-        mark_recovering(
+    node->poll_number = node->cmd_poll_number;
+    bool is_this_server = is_for_this_server(node, &reply->marker);
+    bool final = is_this_server && reply->marker.nonce == 0;
+    node->evicted = is_this_server && (reply->evicted || (node->evicted && !final));
+    if (!is_this_server) {
+        start_recovery(
             q, node, reply->marker.there ? "server restarted or failed over" : "server has no election data");
-    } else if (stepped && (final || same)) {
-        mark_recovering(q, node, "server clock jumped; leases may have expired early");
+    } else if (stepped && (final || same_marker)) {
+        start_recovery(q, node, "server clock jumped; leases may have expired early");
     } else if (reply->evicted) {
-        mark_recovering(q, node, reason_evicted);
+        start_recovery(q, node, reason_evicted);
     } else if (final) {
         q->recent_term_ms = reply->recent_term_ms;
-        node_move(
+        node_set_state(
             q, node, QUORUM_NODE_READY,
             q->memory_was_lost
                 ? "ready after a majority may have lost data; fencing token order depends on agent clocks"
                 : "ready");
-        node_unsure(node); /* it may have forgotten since, and been declared ready by another agent */
-        node_sure(q, node, reply->ceiling, reply->max_term_ms);
-        node_raise_ahead(q);
-        follow_id(q, node);
+        bounds_reset_node(node); /* it may have forgotten since, and been declared ready by another agent */
+        bounds_confirm(q, node, reply->ceiling, reply->max_term_ms);
+        bounds_raise_ahead(q);
+        update_replication_id(q, node);
     } else {
-        now_recovering(q, node, same);
+        note_recovering(q, node, same_marker);
     }
-    if (longer) {
+    if (has_longer_term) {
         attempt_unblock_all(q);
     }
-    admission_judge(q);
+    recovery_advance(q);
 }
 
 /* --- The census --- */
 
-bool admission_census_over(const struct quorum *q)
+bool recovery_poll_is_done(const struct quorum *q)
 {
-    bool heard = true;
+    bool all_replied = true;
     for (unsigned i = 0; i < q->n; i++) {
-        heard = heard && (!node_connected(&q->nodes[i]) || q->nodes[i].census == q->census);
+        all_replied =
+            all_replied && (!node_connected(&q->nodes[i]) || q->nodes[i].poll_number == q->poll_number);
     }
-    return heard || mono_sub(q->now.mono, q->census_at) >= q->options.operation_timeout_ms * 1000;
+    return all_replied || mono_sub(q->now.mono, q->poll_started_at) >= q->options.operation_timeout_ms * 1000;
 }
 
-void admission_census(struct quorum *q)
+void recovery_start_poll(struct quorum *q)
 {
-    q->census++;
-    q->census_at = q->now.mono;
+    q->poll_number++;
+    q->poll_started_at = q->now.mono;
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
         if (node_connected(node)) {
-            node->want_read = true;
-            node_drive(q, node);
+            node->needs_read = true;
+            node_send_next(q, node);
         }
     }
 }
 
-struct census {
+struct poll_summary {
     unsigned ready;
     unsigned recovering;
     unsigned blank;
-    bool settled;         /* no recovering node's nonce is younger than the census */
-    bool complete;        /* every connected node was read in it */
-    bool all;             /* and every node is connected */
-    uint64_t ready_floor; /* maxima over the ready ones: of floor and ceiling */
+    bool nonces_predate_poll; /* no recovering node's nonce is younger than the census */
+    bool complete;            /* every connected node was read in it */
+    bool all_connected;       /* and every node is connected */
+    uint64_t ready_floor;     /* maxima over the ready ones: of floor and ceiling */
     int64_t ready_term_ms;
     uint64_t any_floor; /* over all */
     int64_t any_term_ms;
 };
 
-static struct census count_census(const struct quorum *q)
+static struct poll_summary summarize_poll(const struct quorum *q)
 {
-    struct census c = {.settled = true, .complete = true, .all = true};
+    struct poll_summary c = {.nonces_predate_poll = true, .complete = true, .all_connected = true};
     for (unsigned i = 0; i < q->n; i++) {
         const struct node *node = &q->nodes[i];
-        bool read = node_usable(node) && node->census == q->census;
-        c.all = c.all && node_connected(node);
+        bool read = node_usable(node) && node->poll_number == q->poll_number;
+        c.all_connected = c.all_connected && node_connected(node);
         c.complete = c.complete && (read || !node_connected(node));
         if (!read) {
             continue;
@@ -299,52 +301,52 @@ static struct census count_census(const struct quorum *q)
         } else {
             c.recovering++;
             c.blank += node->marker.blank ? 1 : 0;
-            c.settled = c.settled && node->since_census < q->census;
+            c.nonces_predate_poll = c.nonces_predate_poll && node->recovering_since_poll < q->poll_number;
         }
     }
     return c;
 }
 
 /* I22: by our own clock, from when we saw the nonce. */
-static bool waited(const struct quorum *q, const struct node *node, int64_t term_ms)
+static bool has_waited(const struct quorum *q, const struct node *node, int64_t term_ms)
 {
-    return mono_sub(q->now.mono, node->since) >= wait_us(term_ms);
+    return mono_sub(q->now.mono, node->recovering_since) >= wait_us(term_ms);
 }
 
 /* One step for a recovering node whose lost memory the ready ones can vouch for. */
-static void bring_on(struct quorum *q, struct node *node, const struct census *c)
+static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
 {
-    struct quorum_marker final = marker_of(node, 0, false);
-    if (!node->proven) {
+    struct quorum_marker final = make_marker(node, 0, false);
+    if (!node->has_bounds) {
         if (c->ready < q->witnesses) {
             return;
         }
-        bool stands = node->floor >= c->ready_floor && node->ceiling >= c->ready_floor &&
-                      node->max_term_ms >= c->ready_term_ms;
-        if (!stands) {
-            struct quorum_marker kept = q->faults.final_with_floor ? final : node->marker;
-            mark(q, node, kept, c->ready_floor, c->ready_floor, c->ready_term_ms);
+        bool stores_bounds = node->floor >= c->ready_floor && node->ceiling >= c->ready_floor &&
+                             node->max_term_ms >= c->ready_term_ms;
+        if (!stores_bounds) {
+            struct quorum_marker next = q->faults.final_with_floor ? final : node->marker;
+            write_marker(q, node, next, c->ready_floor, c->ready_floor, c->ready_term_ms);
             return;
         }
-        HOLDS(q, I21, node->since_census < node->census && c->ready >= q->witnesses);
-        node->proven = true;
+        HOLDS(q, I21, node->recovering_since_poll < node->poll_number && c->ready >= q->witnesses);
+        node->has_bounds = true;
         node->wait_ms = c->ready_term_ms;
     }
-    if (node->whole || waited(q, node, node->wait_ms) || q->faults.final_with_floor) {
-        HOLDS(q, I22, node->whole || waited(q, node, node->wait_ms));
-        mark(q, node, final, 0, 0, 0);
+    if (node->is_resynced || has_waited(q, node, node->wait_ms) || q->faults.final_with_floor) {
+        HOLDS(q, I22, node->is_resynced || has_waited(q, node, node->wait_ms));
+        write_marker(q, node, final, 0, 0, 0);
     }
 }
 
 /* One step for a node of a majority that has no memory: nobody can vouch. */
-static void bring_on_unvouched(struct quorum *q, struct node *node, const struct census *c)
+static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
 {
-    bool patient =
-        c->all || mono_sub(q->now.mono, q->reachable_since) >= q->options.operation_timeout_ms * 1000;
-    bool fresh =
-        !q->was_ready && c->ready == 0 && c->blank == c->recovering && c->blank >= q->majority && patient;
-    fresh = fresh || (q->faults.fresh_when_quorum && c->blank >= q->majority);
-    int64_t longest_ms = max_term(max_term(q->want_term_ms, q->seen_term_ms), c->any_term_ms);
+    bool waited_for_nodes = c->all_connected || mono_sub(q->now.mono, q->reachable_since) >=
+                                                    q->options.operation_timeout_ms * 1000;
+    bool is_new_deployment = !q->was_ready && c->ready == 0 && c->blank == c->recovering &&
+                             c->blank >= q->majority && waited_for_nodes;
+    is_new_deployment = is_new_deployment || (q->faults.fresh_when_quorum && c->blank >= q->majority);
+    int64_t longest_ms = max_term(max_term(q->wanted_term_ms, q->seen_term_ms), c->any_term_ms);
     int64_t wait_ms = max_term(longest_ms, q->options.operation_timeout_ms);
     /* The last raise may be among what was lost: tokens may have been given out up to so far ahead of the clocks. */
     uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
@@ -352,65 +354,69 @@ static void bring_on_unvouched(struct quorum *q, struct node *node, const struct
     clock = clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US ? clock + QUORUM_AHEAD_US : clock;
     uint64_t floor = max_token(c->any_floor, clock);
     bool unrecorded = holdoff_is_active(q) && holdoff_update(q) != NULL;
-    bool over = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0 : node->whole || waited(q, node, wait_ms);
+    bool is_done = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0
+                             : node->is_resynced || has_waited(q, node, wait_ms);
     node->wait_ms = wait_ms;
-    if (fresh) {
+    if (is_new_deployment) {
         HOLDS(q, I21, c->ready == 0 && c->blank == c->recovering && node->marker.blank);
-        mark(q, node, marker_of(node, 0, false), 0, 0, 0);
-    } else if (over) {
+        write_marker(q, node, make_marker(node, 0, false), 0, 0, 0);
+    } else if (is_done) {
         HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
         q->memory_was_lost = true;
-        mark(q, node, marker_of(node, 0, false), floor, floor, c->any_term_ms);
+        write_marker(q, node, make_marker(node, 0, false), floor, floor, c->any_term_ms);
     } else if (unrecorded ||
                node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
-        mark(q, node, node->marker, 0, 0, longest_ms);
+        write_marker(q, node, node->marker, 0, 0, longest_ms);
     }
 }
 
 /* All connected nodes have answered, but a nonce that was written during this census is not covered by it: the next one begins
  * at once. One is enough. */
-static void hurry(struct quorum *q)
+static void repoll_if_nonce_is_new(struct quorum *q)
 {
-    bool young = false;
+    bool has_new_nonce = false;
     for (unsigned i = 0; i < q->n; i++) {
         const struct node *node = &q->nodes[i];
-        young = young || (node_state(node) == QUORUM_NODE_RECOVERING && node->since_census == q->census);
-        if (node_connected(node) && (node->census != q->census || !node_usable(node))) {
+        has_new_nonce = has_new_nonce || (node_state(node) == QUORUM_NODE_RECOVERING &&
+                                          node->recovering_since_poll == q->poll_number);
+        if (node_connected(node) && (node->poll_number != q->poll_number || !node_usable(node))) {
             return;
         }
     }
-    if (young) {
-        admission_census(q);
+    if (has_new_nonce) {
+        recovery_start_poll(q);
     }
 }
 
-void admission_judge(struct quorum *q)
+void recovery_advance(struct quorum *q)
 {
     if (node_count(q, QUORUM_NODE_RECOVERING) == 0) {
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {
-        tell_wait(q, &q->nodes[i]);
+        report_delay(q, &q->nodes[i]);
     }
-    hurry(q);
-    struct census c = count_census(q);
-    bool majority_in_doubt = c.recovering > q->n - q->majority;
-    bool conclusive = c.complete && c.settled && c.recovering + c.ready >= q->majority;
-    if (majority_in_doubt) {
-        node_unsure_all(q);
+    repoll_if_nonce_is_new(q);
+    struct poll_summary c = summarize_poll(q);
+    bool majority_is_recovering = c.recovering > q->n - q->majority;
+    bool conclusive = c.complete && c.nonces_predate_poll && c.recovering + c.ready >= q->majority;
+    if (majority_is_recovering) {
+        bounds_reset(q);
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
         if (node_state(node) != QUORUM_NODE_RECOVERING) {
             continue;
         }
-        node->of_majority = node->of_majority || (majority_in_doubt && conclusive);
-        if (majority_in_doubt || (node->of_majority && !node->proven && c.ready < q->witnesses)) {
-            if (conclusive && !node->out) {
-                bring_on_unvouched(q, node, &c);
+        node->in_majority_loss = node->in_majority_loss || (majority_is_recovering && conclusive);
+        if (majority_is_recovering ||
+            (node->in_majority_loss && !node->has_bounds && c.ready < q->witnesses)) {
+            if (conclusive && !node->in_flight) {
+                recover_without_witnesses(q, node, &c);
             }
-        } else if (node->census == q->census && !node->out && node->since_census < q->census) {
-            bring_on(q, node, &c);
+        } else if (node->poll_number == q->poll_number && !node->in_flight &&
+                   node->recovering_since_poll < q->poll_number) {
+            recover_with_witnesses(q, node, &c);
         }
     }
 }

@@ -5,7 +5,7 @@
  */
 #include "store/redis/quorum/internal.h"
 
-void look_ask(struct quorum *q, struct attempt *a, struct slot *s)
+void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_LOOK, a->deadline);
     cmd->token = 0;
@@ -14,9 +14,10 @@ void look_ask(struct quorum *q, struct attempt *a, struct slot *s)
     attempt_send(q, a, s);
 }
 
-static void note_tenure(struct quorum *q, struct attempt *a, struct slot *s, const struct quorum_reply *reply)
+static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slot *s,
+                         const struct quorum_reply *reply)
 {
-    s->own = true;
+    s->has_own_lease = true;
     s->committed = true;
     s->seen = (struct quorum_claim){reply->token, reply->owner};
     s->expect = s->seen;
@@ -26,81 +27,84 @@ static void note_tenure(struct quorum *q, struct attempt *a, struct slot *s, con
     if (attempt_tried(a, reply->token)) {
         return;
     }
-    s->had_tenure = true;
-    s->held = q->faults.give_back_adopted ? HELD_SURE : HELD_NONE; /* I10 */
-    if (q->faults.give_back_adopted && a->n_tried < QUORUM_CLAIMS_MAX) {
+    s->had_earlier_lease = true;
+    s->written = q->faults.undo_adopted ? WRITE_CONFIRMED : WRITE_NONE; /* I10 */
+    if (q->faults.undo_adopted && a->n_tried < QUORUM_CLAIMS_MAX) {
         a->tried[a->n_tried++] = s->seen;
     }
     /* What the latest look found, even if our first one wrote it: another operation may have promised it in between. */
-    s->put_back = s->seen;
-    s->put_back_ms = reply->expires_ms;
+    s->renewed_grant = s->seen;
+    s->previous_expires_ms = reply->expires_ms;
 }
 
-void look_note(struct quorum *q, struct attempt *a, struct slot *s, const struct quorum_reply *reply)
+void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
+                        const struct quorum_reply *reply)
 {
-    bool sane = quorum_observe(q, reply->token) && quorum_bears(reply->fence) &&
-                quorum_observe(q, reply->owner.clock);
-    s->answered = true;
-    s->answer = sane ? reply->answer : QUORUM_FAILED;
+    bool is_valid = quorum_observe(q, reply->token) && quorum_is_in_range(reply->fence) &&
+                    quorum_observe(q, reply->owner.clock);
+    s->has_reply = true;
+    s->result = is_valid ? reply->answer : QUORUM_FAILED;
     s->fence = reply->fence;
     s->seen = (struct quorum_claim){.token = reply->token};
-    switch (s->answer) {
+    switch (s->result) {
     case QUORUM_OK:
-        note_tenure(q, a, s, reply);
+        record_grant(q, a, s, reply);
         break;
     case QUORUM_BARE:
-        s->own = true;
+        s->has_own_lease = true;
         s->committed = false;
-        s->had_tenure |= s->held == HELD_NONE; /* not set by this attempt: a foreign agent's, perhaps (I10) */
+        s->had_earlier_lease |=
+            s->written == WRITE_NONE; /* not set by this attempt: a foreign agent's, perhaps (I10) */
         s->expect = (struct quorum_claim){0};
         break;
     case QUORUM_MISSING:
     case QUORUM_AMNESIAC:
-        s->own = false;
-        s->name = 0;
-        s->held = HELD_NONE; /* nothing of ours stands there */
+        s->has_own_lease = false;
+        s->name_hash = 0;
+        s->written = WRITE_NONE; /* nothing of ours stands there */
         break;
     case QUORUM_OTHER:
-        s->own = false;
+        s->has_own_lease = false;
         s->committed = reply->committed;
-        s->name = attempt_name(q, reply->name);
+        s->name_hash = attempt_hash_name(q, reply->name);
         s->left_ms = reply->left_ms;
-        leader_note(q, a, s);
-        s->held = HELD_NONE;
+        leader_track_expiry(q, a, s);
+        s->written = WRITE_NONE;
         break;
     default:
         break;
     }
 }
 
-static bool counts(const struct quorum *q, const struct attempt *a, const struct slot *s, uint64_t token)
+static bool holds_token(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s,
+                        uint64_t token)
 {
-    if (s->refill == REFILL_DONE && a->known == token) {
+    if (s->refill == REFILL_DONE && a->expected_token == token) {
         return true;
     }
-    return slot_fresh(a, s) && s->answer == QUORUM_OK && s->seen.token == token &&
+    return slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token == token &&
            (quorum_owner_is(s->seen.owner, a->claim.owner) || q->faults.any_owner_counts);
 }
 
-unsigned look_count(const struct quorum *q, const struct attempt *a, uint64_t token)
+unsigned renew_round_count(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     unsigned n = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        n += counts(q, a, &a->slots[i], token) ? 1 : 0;
+        n += holds_token(q, a, &a->slots[i], token) ? 1 : 0;
     }
     return n;
 }
 
-uint64_t look_best(const struct quorum *q, const struct attempt *a, unsigned *count)
+uint64_t renew_round_best_token(const struct quorum *q, const struct attempt *a, unsigned *count)
 {
     uint64_t best = 0;
     *count = 0;
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *s = &a->slots[i];
-        if (!slot_fresh(a, s) || s->answer != QUORUM_OK) {
+        const struct attempt_slot *s = &a->slots[i];
+        if (!slot_is_current(a, s) || s->result != QUORUM_OK) {
             continue;
         }
-        unsigned n = look_count(q, a, s->seen.token);
+        unsigned n = renew_round_count(q, a, s->seen.token);
         if (n > *count || (n == *count && s->seen.token > best)) {
             best = s->seen.token;
             *count = n;
@@ -109,11 +113,11 @@ uint64_t look_best(const struct quorum *q, const struct attempt *a, unsigned *co
     return best;
 }
 
-bool look_met_greater(const struct quorum *q, const struct attempt *a)
+bool renew_round_saw_newer_owner(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *s = &a->slots[i];
-        if (slot_fresh(a, s) && s->answer == QUORUM_OK &&
+        const struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->result == QUORUM_OK &&
             quorum_owner_cmp(s->seen.owner, a->claim.owner) > 0) {
             return true;
         }
@@ -121,44 +125,44 @@ bool look_met_greater(const struct quorum *q, const struct attempt *a)
     return false;
 }
 
-bool look_again(struct quorum *q, struct attempt *a)
+bool renew_round_repeat(struct quorum *q, struct attempt *a)
 {
-    if (a->looked_again) {
+    if (a->repeated_round) {
         return false;
     }
-    a->looked_again = true;
+    a->repeated_round = true;
     a->claim.owner = quorum_owner_new(q); /* above all that was read */
     if (a->claim.owner.clock == 0) {
         return false;
     }
-    attempt_round(q, a, PHASE_LOOK);
+    attempt_start_round(q, a, PHASE_RENEW);
     return true;
 }
 
-void look_put_back(struct quorum *q, struct attempt *a, struct slot *s)
+void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     /* I11, scenario 22: what can't be proven must not live as long as somebody asks. Only while the owner is ours:
      * an answer that was given meanwhile, by whomever, keeps what it promised. */
-    bool ours = s->put_back.token != 0 && quorum_owner_is(s->put_back.owner, a->claim.owner);
-    if (!ours || q->faults.expiry_not_put_back) {
+    bool ours = s->renewed_grant.token != 0 && quorum_owner_is(s->renewed_grant.owner, a->claim.owner);
+    if (!ours || q->faults.renew_not_undone) {
         return;
     }
     HOLDS(q, I11, !a->won);
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RESTORE_EXPIRY, MONO_NEVER);
-    cmd->token = s->put_back.token;
-    cmd->owner = s->put_back.owner;
-    cmd->expires_ms = s->put_back_ms;
-    s->put_back = (struct quorum_claim){0};
-    attempt_send_aside(q, a, s);
+    cmd->token = s->renewed_grant.token;
+    cmd->owner = s->renewed_grant.owner;
+    cmd->expires_ms = s->previous_expires_ms;
+    s->renewed_grant = (struct quorum_claim){0};
+    attempt_send_uncounted(q, a, s);
 }
 
 /* I15. The node's last answer shows that it lacks our tenure, and a repair can help. Over another's bare lease it cannot. */
-static bool lacks(const struct attempt *a, const struct slot *s)
+static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
 {
-    if (!s->answered || s->refill == REFILL_DONE) {
+    if (!s->has_reply || s->refill == REFILL_DONE) {
         return false;
     }
-    switch (s->answer) {
+    switch (s->result) {
     case QUORUM_MISSING:
     case QUORUM_AMNESIAC:
     case QUORUM_NONE:
@@ -177,17 +181,17 @@ static bool lacks(const struct attempt *a, const struct slot *s)
     }
 }
 
-void look_repair(struct quorum *q, struct attempt *a, struct slot *s)
+void attempt_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     const struct node *node = &q->nodes[s->cmd.node];
-    if (s->repaired || !mono_before(q->now.mono, a->valid_until) || !lacks(a, s)) {
+    if (s->repair_sent || !mono_before(q->now.mono, a->valid_until) || !needs_repair(a, s)) {
         return;
     }
     HOLDS(q, I15, a->won && a->claim.token != 0);
-    s->repaired = true;
+    s->repair_sent = true;
     q->repairs++;
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_REPAIR, a->valid_until);
     cmd->force = true;
     cmd->nonce = node_state(node) == QUORUM_NODE_RECOVERING ? node->marker.nonce : 0;
-    attempt_send_aside(q, a, s);
+    attempt_send_uncounted(q, a, s);
 }

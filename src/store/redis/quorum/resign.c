@@ -19,26 +19,26 @@ static struct quorum_owner owner_of(const struct attempt *a)
     return (struct quorum_owner){.clock = version.at, .agent = version.by};
 }
 
-static bool names_owner(const struct attempt *a)
+static bool has_owner_condition(const struct attempt *a)
 {
     return a->claim.owner.clock != 0;
 }
 
 static void resign_start(struct quorum *q, struct attempt *a)
 {
-    a->known = a->request->token;
+    a->expected_token = a->request->token;
     a->claim.owner = owner_of(a);
-    if (nodes_are_coming(q)) {
+    if (nodes_are_joining(q)) {
         attempt_block(q, a, PHASE_QUEUED);
         return;
     }
-    attempt_round(q, a, PHASE_ASK);
+    attempt_start_round(q, a, PHASE_EXECUTE);
 }
 
-static void fill(const struct quorum *q, struct attempt *a, struct slot *s, bool force)
+static void prepare_command(const struct quorum *q, struct attempt *a, struct attempt_slot *s, bool force)
 {
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RESIGN, a->deadline);
-    cmd->token = a->known;
+    cmd->token = a->expected_token;
     cmd->force = force;
     cmd->owner = a->claim.owner;
     if (q->faults.resign_any_token) {
@@ -47,48 +47,49 @@ static void fill(const struct quorum *q, struct attempt *a, struct slot *s, bool
     }
 }
 
-static bool names_it(const struct attempt *a, const struct quorum_command *cmd)
+static bool targets_requested_grant(const struct attempt *a, const struct quorum_command *cmd)
 {
     return cmd->token >= a->request->token && quorum_owner_is(cmd->owner, owner_of(a));
 }
 
-static void ask(struct quorum *q, struct attempt *a, struct slot *s, bool force)
+static void send_resign(struct quorum *q, struct attempt *a, struct attempt_slot *s, bool force)
 {
-    fill(q, a, s, force);
-    HOLDS(q, I12, names_it(a, &s->cmd) && (!force || a->confirmed));
+    prepare_command(q, a, s, force);
+    HOLDS(q, I12, targets_requested_grant(a, &s->cmd) && (!force || a->token_confirmed));
     attempt_send(q, a, s);
 }
 
-static void resign_ask(struct quorum *q, struct attempt *a, struct slot *s)
+static void resign_send(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    ask(q, a, s, a->confirmed && !names_owner(a));
+    send_resign(q, a, s, a->token_confirmed && !has_owner_condition(a));
 }
 
-static void resign_note(struct quorum *q, struct attempt *a, struct slot *s, const struct quorum_reply *reply)
+static void resign_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
+                          const struct quorum_reply *reply)
 {
-    bool sane = quorum_observe(q, reply->token);
-    s->answered = true;
-    s->answer = reply->answer;
+    bool is_valid = quorum_observe(q, reply->token);
+    s->has_reply = true;
+    s->result = reply->answer;
     s->seen.token = reply->token;
-    s->ended = s->ended || reply->answer == QUORUM_OK;
-    if (reply->answer == QUORUM_OK && sane && reply->token > 0) {
-        a->known = reply->token > a->known ? reply->token : a->known;
-        a->confirmed = true;
+    s->released = s->released || reply->answer == QUORUM_OK;
+    if (reply->answer == QUORUM_OK && is_valid && reply->token > 0) {
+        a->expected_token = reply->token > a->expected_token ? reply->token : a->expected_token;
+        a->token_confirmed = true;
     }
-    s->own = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);
+    s->has_own_lease = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);
 }
 
 /* The tenure is gone there, and the fence is above it. */
-static bool is_closed(const struct attempt *a, const struct slot *s)
+static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
 {
-    return s->answer == QUORUM_OK && (s->cmd.force || !names_owner(a));
+    return s->result == QUORUM_OK && (s->cmd.force || !has_owner_condition(a));
 }
 
 /* The demand raises the fence there. */
-static bool obeys(const struct attempt *a, const struct slot *s)
+static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool others = s->answer == QUORUM_NO && !s->own && s->seen.token == 0;
-    return s->answer == QUORUM_NONE || others || (s->answer == QUORUM_OK && !is_closed(a, s));
+    bool other_is_uncommitted = s->result == QUORUM_NO && !s->has_own_lease && s->seen.token == 0;
+    return s->result == QUORUM_NONE || other_is_uncommitted || (s->result == QUORUM_OK && !is_fenced(a, s));
 }
 
 /*
@@ -96,59 +97,65 @@ static bool obeys(const struct attempt *a, const struct slot *s)
  * stands. The own name without a tenure settles nothing: the claim for it may still be under way to this node. Nor
  * does another's name without a tenure, which is taken back when that candidate loses.
  */
-static bool is_settled(const struct attempt *a, const struct slot *s)
+static bool is_settled(const struct attempt *a, const struct attempt_slot *s)
 {
-    bool later = s->answer == QUORUM_NO && s->seen.token > a->known;
-    bool told = obeys(a, s) && s->cmd.force && s->cmd.token >= a->known;
-    return is_closed(a, s) || later || told;
+    bool later = s->result == QUORUM_NO && s->seen.token > a->expected_token;
+    bool was_forced = force_raises_fence(a, s) && s->cmd.force && s->cmd.token >= a->expected_token;
+    return is_fenced(a, s) || later || was_forced;
 }
 
 /* What the nodes have said by now. */
-struct tally {
-    unsigned ended;   /* it stood there, and does no more */
-    unsigned settled; /* and cannot come back, wherever it stood */
-    unsigned kept;    /* it stands there for another owner */
-    unsigned none;    /* it did not stand there, or does so for another owner */
+struct resign_counts {
+    unsigned released;    /* it stood there, and does no more */
+    unsigned settled;     /* and cannot come back, wherever it stood */
+    unsigned other_owner; /* it stands there for another owner */
+    unsigned not_found;   /* it did not stand there, or does so for another owner */
 };
 
-static struct tally tally_slots(const struct quorum *q, const struct attempt *a)
+static struct resign_counts count_replies(const struct quorum *q, const struct attempt *a)
 {
-    struct tally t = {0};
+    struct resign_counts counts = {0};
     for (unsigned i = 0; i < q->n; i++) {
-        const struct slot *s = &a->slots[i];
-        t.ended += s->ended ? 1 : 0;
-        if (!slot_fresh(a, s)) {
+        const struct attempt_slot *s = &a->slots[i];
+        counts.released += s->released ? 1 : 0;
+        if (!slot_is_current(a, s)) {
             continue;
         }
-        t.settled += is_settled(a, s) ? 1 : 0;
-        t.kept += s->answer == QUORUM_NO && s->own && s->seen.token == a->known && a->known != 0 ? 1 : 0;
+        counts.settled += is_settled(a, s) ? 1 : 0;
+        counts.other_owner += s->result == QUORUM_NO && s->has_own_lease &&
+                                      s->seen.token == a->expected_token && a->expected_token != 0
+                                  ? 1
+                                  : 0;
         /* What a recovering node does not hold, it may have forgotten. */
-        t.none += (s->answer == QUORUM_NONE || s->answer == QUORUM_NO) && !s->recovering ? 1 : 0;
+        counts.not_found +=
+            (s->result == QUORUM_NONE || s->result == QUORUM_NO) && !s->was_recovering ? 1 : 0;
     }
-    return t;
+    return counts;
 }
 
 /* No other owner counts the tenure, nor will: no fence keeps it from getting a node back. An answer under way may say that one
  * does. */
-static bool may_tell(const struct quorum *q, const struct attempt *a)
+static bool may_force_fence(const struct quorum *q, const struct attempt *a)
 {
-    struct tally t = tally_slots(q, a);
-    bool open = names_owner(a) && a->request != NULL && attempt_pending(q, a) > 0;
-    return a->confirmed && (t.ended >= q->majority || (t.kept == 0 && !open));
+    struct resign_counts counts = count_replies(q, a);
+    bool awaits_replies = has_owner_condition(a) && a->request != NULL && attempt_pending(q, a) > 0;
+    return a->token_confirmed &&
+           (counts.released >= q->majority || (counts.other_owner == 0 && !awaits_replies));
 }
 
-static void tell_token(struct quorum *q, struct attempt *a)
+static void force_fences(struct quorum *q, struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
-        struct slot *s = &a->slots[i];
-        bool unsettled = slot_fresh(a, s) && obeys(a, s) && !is_settled(a, s) && !s->out;
+        struct attempt_slot *s = &a->slots[i];
+        bool unsettled =
+            slot_is_current(a, s) && force_raises_fence(a, s) && !is_settled(a, s) && !s->in_flight;
         if (unsettled && node_usable(&q->nodes[i])) {
-            ask(q, a, s, true);
+            send_resign(q, a, s, true);
         }
     }
 }
 
-static void resigned(struct quorum *q, struct attempt *a)
+static void succeed(struct quorum *q, struct attempt *a)
 {
     struct election_event event = {
         .at = q->now.wall,
@@ -156,32 +163,32 @@ static void resigned(struct quorum *q, struct attempt *a)
         .kind = a->names.kind,
         .election = a->names.election,
         .leader = a->names.candidate,
-        .token = a->known,
+        .token = a->expected_token,
     };
-    running_drop(q, &a->names, a->names.candidate);
+    known_leases_remove(q, &a->names, a->names.candidate);
     a->request->lease = (struct election_lease){0};
-    attempt_answer(q, a, EA_OK, NULL);
+    attempt_complete(q, a, EA_OK, NULL);
     if (q->hooks.event != NULL) {
         q->hooks.event(q->hooks.arg, &event);
     }
 }
 
-static void resign_judge(struct quorum *q, struct attempt *a, struct slot *just,
-                         const struct quorum_reply *reply)
+static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
+                            const struct quorum_reply *reply)
 {
-    if (attempt_phase(a) != PHASE_ASK) {
+    if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    if (may_tell(q, a)) {
-        tell_token(q, a);
+    if (may_force_fence(q, a)) {
+        force_fences(q, a);
     }
-    struct tally t = tally_slots(q, a);
-    if (t.ended > 0 && t.settled >= q->majority) {
-        resigned(q, a);
-    } else if (t.kept >= q->majority) {
+    struct resign_counts counts = count_replies(q, a);
+    if (counts.released > 0 && counts.settled >= q->majority) {
+        succeed(q, a);
+    } else if (counts.other_owner >= q->majority) {
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
-    } else if (t.ended == 0 && t.none >= q->majority) {
-        running_drop(q, &a->names, a->names.candidate);
+    } else if (counts.released == 0 && counts.not_found >= q->majority) {
+        known_leases_remove(q, &a->names, a->names.candidate);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (attempt_pending(q, a) == 0) {
         attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
@@ -189,25 +196,25 @@ static void resign_judge(struct quorum *q, struct attempt *a, struct slot *just,
 }
 
 /* The answer did not need this node; a repair under way to it must find a fence all the same (scenario 11). */
-static void resign_after(struct quorum *q, struct attempt *a, struct slot *s)
+static void resign_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    bool unsettled = s->answered && obeys(a, s) && !is_settled(a, s);
-    if (unsettled && mono_before(q->now.mono, a->deadline) && may_tell(q, a)) {
-        fill(q, a, s, true);
-        attempt_send_aside(q, a, s);
+    bool unsettled = s->has_reply && force_raises_fence(a, s) && !is_settled(a, s);
+    if (unsettled && mono_before(q->now.mono, a->deadline) && may_force_fence(q, a)) {
+        prepare_command(q, a, s, true);
+        attempt_send_uncounted(q, a, s);
     }
 }
 
-static void resign_expired(struct quorum *q, struct attempt *a)
+static void resign_time_out(struct quorum *q, struct attempt *a)
 {
     attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
 }
 
 const struct attempt_ops resign_ops = {
     .start = resign_start,
-    .ask = resign_ask,
-    .note = resign_note,
-    .judge = resign_judge,
-    .after = resign_after,
-    .expired = resign_expired,
+    .send = resign_send,
+    .record = resign_record,
+    .evaluate = resign_evaluate,
+    .clean_up = resign_clean_up,
+    .time_out = resign_time_out,
 };

@@ -9,141 +9,142 @@
 
 #include "store/redis/quorum/internal.h"
 
-#define AGAIN_LEAST_US 500000 /* what could not be decided, or a node that left: from the beginning */
-#define AGAIN_MOST_US  1500000
+#define RETRY_MIN_US 500000 /* what could not be decided, or a node that left: from the beginning */
+#define RETRY_MAX_US 1500000
 
 /* An answer of before may be counted for so long. */
-static bool is_settled(const struct quorum *q, const struct node *node)
+static bool may_start(const struct quorum *q, const struct node *node)
 {
-    int64_t us = q->options.operation_timeout_ms * 1000 + (node->nonce_ours ? 0 : node->patience_us);
-    return mono_sub(q->now.mono, node->since) >= us;
+    int64_t us = q->options.operation_timeout_ms * 1000 + (node->wrote_nonce ? 0 : node->takeover_delay_us);
+    return mono_sub(q->now.mono, node->recovering_since) >= us;
 }
 
 /* Elections that were mended already: most are on all nodes. */
-static bool is_news(struct quorum *q, const struct quorum_election *e)
+static bool mark_seen(struct quorum *q, const struct quorum_election *e)
 {
     uint64_t hash = str_hash(e->election, str_hash(e->kind, q->seed));
-    if (map_first(&q->restock.heard, hash) != NULL) {
+    if (map_first(&q->resync.seen, hash) != NULL) {
         return false;
     }
-    map_add(&q->restock.heard, slab_alloc(&q->restock.nodes), hash);
+    map_add(&q->resync.seen, slab_alloc(&q->resync.seen_nodes), hash);
     return true;
 }
 
-static void forget_heard(struct map_node *node, void *arg)
+static void free_seen(struct map_node *node, void *arg)
 {
-    struct restock *restock = arg;
-    map_remove(&restock->heard, node);
-    slab_free(&restock->nodes, node);
+    struct resync *resync = arg;
+    map_remove(&resync->seen, node);
+    slab_free(&resync->seen_nodes, node);
 }
 
-void restock_fini(struct quorum *q)
+void resync_fini(struct quorum *q)
 {
-    while (q->restock.heard.nodes > 0) {
+    while (q->resync.seen.nodes > 0) {
         uint64_t cursor = 0;
         do {
-            cursor = map_scan(&q->restock.heard, cursor, forget_heard, &q->restock);
+            cursor = map_scan(&q->resync.seen, cursor, free_seen, &q->resync);
         } while (cursor != 0);
     }
-    map_fini(&q->restock.heard);
-    if (q->restock.nodes.object_bytes != 0) {
-        slab_fini(&q->restock.nodes);
-        q->restock.nodes = (struct slab){0};
+    map_fini(&q->resync.seen);
+    if (q->resync.seen_nodes.object_bytes != 0) {
+        slab_fini(&q->resync.seen_nodes);
+        q->resync.seen_nodes = (struct slab){0};
     }
 }
 
 static void finish(struct quorum *q)
 {
-    struct restock *restock = &q->restock;
-    restock->on = false;
-    restock_fini(q);
-    if (restock->failed) {
-        restock->next_at = mono_add_us(q->now.mono, rng_range(&q->rng, AGAIN_LEAST_US, AGAIN_MOST_US));
+    struct resync *resync = &q->resync;
+    resync->is_active = false;
+    resync_fini(q);
+    if (resync->failed) {
+        resync->retry_at = mono_add_us(q->now.mono, rng_range(&q->rng, RETRY_MIN_US, RETRY_MAX_US));
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        node->whole = node->whole || (node_state(node) == QUORUM_NODE_RECOVERING && node->restocked != 0 &&
-                                      node->restocked == node->marker.nonce);
+        node->is_resynced =
+            node->is_resynced || (node_state(node) == QUORUM_NODE_RECOVERING && node->resync_nonce != 0 &&
+                                  node->resync_nonce == node->marker.nonce);
     }
 }
 
 /* The next page, or the next node's first. */
-static void go_on(struct quorum *q)
+static void scan_next_page(struct quorum *q)
 {
-    struct restock *restock = &q->restock;
-    if (restock->cursor == 0) {
+    struct resync *resync = &q->resync;
+    if (resync->cursor == 0) {
         do {
-            restock->node++;
-        } while (restock->node < q->n && !node_usable(&q->nodes[restock->node]));
+            resync->node++;
+        } while (resync->node < q->n && !node_usable(&q->nodes[resync->node]));
     }
-    if (restock->node >= q->n || restock->failed) {
+    if (resync->node >= q->n || resync->failed) {
         finish(q);
         return;
     }
-    restock->due = true;
-    node_drive(q, &q->nodes[restock->node]);
+    resync->scan_is_due = true;
+    node_send_next(q, &q->nodes[resync->node]);
 }
 
-void restock_page(struct quorum *q, const struct quorum_reply *reply)
+void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
 {
-    struct restock *restock = &q->restock;
-    if (!restock->on) {
+    struct resync *resync = &q->resync;
+    if (!resync->is_active) {
         return;
     }
-    restock->failed = restock->failed || reply->answer != QUORUM_OK;
-    restock->cursor = reply->answer == QUORUM_OK ? reply->cursor : 0;
-    restock->open = 1; /* this function */
+    resync->failed = resync->failed || reply->answer != QUORUM_OK;
+    resync->cursor = reply->answer == QUORUM_OK ? reply->cursor : 0;
+    resync->n_pending = 1; /* this function */
     for (size_t i = 0; reply->answer == QUORUM_OK && i < reply->n_elections; i++) {
-        if (is_news(q, &reply->elections[i])) {
-            restock->open++;
-            mend_restocked(q, reply->elections[i].kind, reply->elections[i].election);
+        if (mark_seen(q, &reply->elections[i])) {
+            resync->n_pending++;
+            restore_for_resync(q, reply->elections[i].kind, reply->elections[i].election);
         }
     }
-    restock_mended(q, true);
+    resync_restore_done(q, true);
 }
 
-void restock_mended(struct quorum *q, bool proven)
+void resync_restore_done(struct quorum *q, bool succeeded)
 {
-    struct restock *restock = &q->restock;
-    restock->failed = restock->failed || !proven;
-    if (--restock->open == 0) {
-        go_on(q);
+    struct resync *resync = &q->resync;
+    resync->failed = resync->failed || !succeeded;
+    if (--resync->n_pending == 0) {
+        scan_next_page(q);
     }
 }
 
-void restock_disturbed(struct quorum *q, const struct node *node)
+void resync_abort(struct quorum *q, const struct node *node)
 {
-    struct restock *restock = &q->restock;
-    restock->failed = true;
-    if (restock->on && restock->due && restock->node == node->index) {
-        restock->due = false;
+    struct resync *resync = &q->resync;
+    resync->failed = true;
+    if (resync->is_active && resync->scan_is_due && resync->node == node->index) {
+        resync->scan_is_due = false;
         finish(q);
     }
 }
 
-void restock_poll(struct quorum *q)
+void resync_poll(struct quorum *q)
 {
-    struct restock *restock = &q->restock;
+    struct resync *resync = &q->resync;
     bool wanted = false;
     unsigned ready = node_count(q, QUORUM_NODE_READY);
     unsigned recovering = node_count(q, QUORUM_NODE_RECOVERING);
-    bool heard = ready >= q->witnesses || ready + recovering == q->n;
-    if (q->n == 1 || restock->on || !heard || mono_before(q->now.mono, restock->next_at)) {
+    bool has_enough_nodes = ready >= q->witnesses || ready + recovering == q->n;
+    if (q->n == 1 || resync->is_active || !has_enough_nodes || mono_before(q->now.mono, resync->retry_at)) {
         return;
     }
     for (unsigned i = 0; i < q->n; i++) {
         struct node *node = &q->nodes[i];
-        bool settled = node_state(node) == QUORUM_NODE_RECOVERING && !node->whole && is_settled(q, node);
-        node->restocked = settled ? node->marker.nonce : 0;
-        wanted = wanted || settled;
+        bool is_due = node_state(node) == QUORUM_NODE_RECOVERING && !node->is_resynced && may_start(q, node);
+        node->resync_nonce = is_due ? node->marker.nonce : 0;
+        wanted = wanted || is_due;
     }
     if (!wanted) {
         return;
     }
-    *restock = (struct restock){.on = true};
-    map_init(&restock->heard);
-    slab_init(&restock->nodes, sizeof(struct map_node), 0);
-    restock->node = UINT_MAX; /* the first comes behind it */
-    go_on(q);
+    *resync = (struct resync){.is_active = true};
+    map_init(&resync->seen);
+    slab_init(&resync->seen_nodes, sizeof(struct map_node), 0);
+    resync->node = UINT_MAX; /* the first comes behind it */
+    scan_next_page(q);
 }

@@ -315,10 +315,10 @@ static void an_own_name_on_a_quorum_is_no_tenure_until_it_was_looked_at(void **s
     rig_free(rig);
 }
 
-static void the_fault_keep_without_look_elects_what_nobody_proved(void **state)
+static void the_fault_adopt_without_renew_elects_what_nobody_proved(void **state)
 {
     struct rig *rig = rig_new(3);
-    const struct quorum_faults faults = {.keep_without_look = true};
+    const struct quorum_faults faults = {.adopt_without_renew = true};
     rig_set_faults(rig, &faults);
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
@@ -468,10 +468,10 @@ static void what_was_adopted_is_never_given_back(void **state)
     rig_free(rig);
 }
 
-static void the_fault_give_back_adopted_undoes_a_tenure_that_was_there_before(void **state)
+static void the_fault_undo_adopted_undoes_a_tenure_that_was_there_before(void **state)
 {
     struct rig *rig = rig_new(3);
-    const struct quorum_faults faults = {.give_back_adopted = true};
+    const struct quorum_faults faults = {.undo_adopted = true};
     rig_set_faults(rig, &faults);
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
@@ -826,7 +826,7 @@ int main(void)
         cmocka_unit_test(a_claim_that_met_another_tenure_of_its_name_looks),
         cmocka_unit_test(a_leader_that_campaigns_again_keeps_its_token),
         cmocka_unit_test(an_own_name_on_a_quorum_is_no_tenure_until_it_was_looked_at),
-        cmocka_unit_test(the_fault_keep_without_look_elects_what_nobody_proved),
+        cmocka_unit_test(the_fault_adopt_without_renew_elects_what_nobody_proved),
         cmocka_unit_test(what_was_given_up_is_not_adopted_but_claimed_anew),
         cmocka_unit_test(a_new_token_is_above_past_unless_past_is_far_ahead_of_the_clock),
         cmocka_unit_test(a_tenure_without_a_quorum_is_replaced_only_with_proof),
@@ -835,7 +835,7 @@ int main(void)
         cmocka_unit_test(a_tenure_that_a_silent_node_may_complete_is_left_alone),
         cmocka_unit_test(an_unprovable_tenure_keeps_its_old_expiry),
         cmocka_unit_test(what_was_adopted_is_never_given_back),
-        cmocka_unit_test(the_fault_give_back_adopted_undoes_a_tenure_that_was_there_before),
+        cmocka_unit_test(the_fault_undo_adopted_undoes_a_tenure_that_was_there_before),
         cmocka_unit_test(an_answer_with_a_greater_owner_is_not_counted_and_looked_at_once_more),
         cmocka_unit_test(a_leader_known_here_needs_one_round_trip),
         cmocka_unit_test(a_known_leader_whose_tenure_is_gone_begins_as_everybody_does),
