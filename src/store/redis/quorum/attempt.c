@@ -1,14 +1,16 @@
 /*
- * One operation under way. It asks nodes in rounds, judges after every answer, answers its request once, and
- * lives on until nothing that it placed on a node is in doubt.
+ * The machinery that all operations share. An attempt sends commands to the nodes in rounds, evaluates the
+ * result after every reply, and completes its request exactly once. It then stays alive until its repairs and
+ * undos have finished. Its phases are:
  *
- *   queued ──► blocked ──► set ──► claim ──► over          a campaign; look also comes first, for a leader
- *     │           ▲ │       │ ▲      │ ▲ low               that we know
- *     │           └─┼───────┤ │      ▼ │
- *     │             │       ├─┼──► look┘
- *     │             │       ▼ │      │
- *     │             │      wait ◄────┘ (split vote: undo, 10-50 ms)
- *     └──► look ──► over (extend)      └──► ask ──► over (resign, handover, read)
+ *   queued   not started yet; a campaign may be waiting behind another one for the same election
+ *   blocked  waiting for nodes to become ready, or to store a higher token ceiling or longest term
+ *   set      a campaign reserves the lease
+ *   renew    a renewal or campaign extends the candidate's existing grant and reads its token
+ *   claim    a campaign or renewal commits the lease with a new token
+ *   execute  the round of a resignation, handover, read or restore
+ *   wait     pausing before a retry, while a campaign undoes its writes
+ *   done     the request is complete
  */
 #include <assert.h>
 #include <string.h>
@@ -16,8 +18,9 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define REREAD_DELAY_US   1000 /* and a little longer each time */
-#define STALL_MS          50 /* a node that is this far behind the majority is reported as lacking the lease */
+#define REREAD_DELAY_US 1000 /* the nth call of attempt_retry_soon() waits n times this long */
+/* a node that is this far behind the majority is reported as lacking the lease */
+#define STALL_MS          50
 #define SMALL_NAMES_BYTES 192
 #define LARGE_NAMES_BYTES (KIND_BYTES_MAX + 3 * NAME_BYTES_MAX)
 
@@ -39,7 +42,7 @@ const struct sm_state attempt_phases[PHASE_COUNT] = {
     [PHASE_DONE] = {"over", 0, .final = true},
 };
 
-/* --- Memory --- */
+/* --- Allocation --- */
 
 static size_t slots_bytes(const struct quorum *q)
 {
@@ -62,7 +65,7 @@ static struct str copy_name(char **at, struct str name)
     return copy;
 }
 
-/* The client's slices end with its request; commands live longer. */
+/* Copies the names into the attempt, because its commands can outlive the request that owns the originals. */
 static void copy_names(struct quorum *q, struct attempt *a, const struct election_request *request)
 {
     char *at = (char *)&a->slots[q->n];
@@ -127,7 +130,8 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
     a->priority = request->priority;
     a->resigned_token = request->past;
     a->deadline = mono_min(request->deadline, mono_add_ms(q->now.mono, q->options.operation_timeout_ms));
-    a->deadline.us -= QUORUM_TIMER_US; /* I25: answers are never late, timers are */
+    /* Timers can fire late, so time out slightly early to complete the request by its deadline (I25). */
+    a->deadline.us -= QUORUM_TIMER_US;
     for (unsigned i = 0; i < q->n; i++) {
         a->slots[i].cmd.node = i;
     }
@@ -144,7 +148,7 @@ void attempt_free(struct quorum *q, struct attempt *a)
     slab_free(a->is_small ? &q->small : &q->large, a);
 }
 
-/* --- What is owed --- */
+/* --- Pending undos and release --- */
 
 static bool has_pending_undo(const struct quorum *q, const struct attempt *a)
 {
@@ -156,7 +160,10 @@ static bool has_pending_undo(const struct quorum *q, const struct attempt *a)
     return false;
 }
 
-/* Undos that can't be delivered are kept up to a bound: what stands on a node ends by itself. */
+/*
+ * Gives up the oldest undo that could not be delivered, to bound memory use. This is safe, because the lease
+ * that it would have removed expires anyway.
+ */
 static void forget_oldest_undo(struct quorum *q)
 {
     for (struct attempt *a = q->attempts; a != NULL; a = a->next) {
@@ -170,7 +177,10 @@ static void forget_oldest_undo(struct quorum *q)
     }
 }
 
-/* Records which nodes have confirmed what was won. */
+/*
+ * After a successful request, records which nodes did not confirm the lease, so that restore.c can repair
+ * them later.
+ */
 static void record_missing_nodes(struct quorum *q, const struct attempt *a)
 {
     uint32_t missing_nodes = 0;
@@ -180,7 +190,7 @@ static void record_missing_nodes(struct quorum *q, const struct attempt *a)
         missing_nodes |= holds || s->repair_accepted || s->refill == REFILL_DONE ? 0 : UINT32_C(1) << i;
     }
     if (!a->won || a->round == 0 || (missing_nodes == 0 && q->n_under_replicated == 0)) {
-        return; /* nobody was asked (it shares another's success), or all is as it should be */
+        return; /* nothing to record: the attempt failed, shared another's result, or reached every node */
     }
     struct known_lease *lease = known_leases_find(q, &a->names);
     if (lease != NULL && lease->claim.token == a->claim.token && lease->missing_nodes != missing_nodes) {
@@ -197,7 +207,7 @@ void attempt_release_if_done(struct quorum *q, struct attempt *a)
         if (!a->is_finished) {
             record_missing_nodes(q, a);
         }
-        if (!a->is_finished) { /* freed at the end of the call: others may be walking the list */
+        if (!a->is_finished) { /* defer the free, because a caller may be iterating over the attempts */
             a->is_finished = true;
             a->waiter_next = q->finished;
             q->finished = a;
@@ -231,7 +241,7 @@ void attempt_send_pending_undos(struct quorum *q, unsigned node)
     }
 }
 
-/* --- Asking --- */
+/* --- Sending --- */
 
 void attempt_set_phase(struct attempt *a, enum phase phase)
 {
@@ -321,7 +331,7 @@ void attempt_unblock_all(struct quorum *q)
     }
 }
 
-/* --- Hearing --- */
+/* --- Replies and timers --- */
 
 void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                    const struct quorum_reply *reply)
@@ -340,7 +350,10 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
     if (a->won || (a->request == NULL && q->faults.undo_before_reply)) {
         s->written = WRITE_NONE;
     }
-    /* An undo that a server refuses is tried again with the next look at the node, not at once. */
+    /*
+     * If an undo fails, the next poll retries it. Retrying immediately would loop on a server that rejects
+     * writes.
+     */
     bool undo_failed =
         (s->cmd.verb == QUORUM_UNDO || s->cmd.verb == QUORUM_RESTORE) && s->written != WRITE_NONE;
     if (a->request != NULL && !undo_failed && needs_command(q, a, s)) {
@@ -360,7 +373,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
 void attempt_timer(struct quorum *q, struct attempt *a)
 {
     if (a->request == NULL) {
-        record_missing_nodes(q, a); /* a node has stalled */
+        record_missing_nodes(q, a); /* the request succeeded, but a node has not replied within STALL_MS */
         return;
     }
     if (!mono_before(q->now.mono, a->deadline)) {
@@ -372,7 +385,7 @@ void attempt_timer(struct quorum *q, struct attempt *a)
     attempt_release_if_done(q, a);
 }
 
-/* --- Counting --- */
+/* --- Counting replies --- */
 
 bool attempt_is_unsent(const struct quorum *q, const struct attempt *a)
 {
@@ -423,9 +436,12 @@ void attempt_retry_soon(struct quorum *q, struct attempt *a)
     attempt_start_round(q, a, PHASE_WAIT);
 }
 
-/* --- Answering --- */
+/* --- Completing the request --- */
 
-/* Those that joined get the first one's answer. The leader it names may lie in the memory of the first. */
+/*
+ * Copies the first request's result to the requests that were coalesced with it. If the leader is the
+ * request's own candidate, the name must point into that request, because the first one may be freed earlier.
+ */
 static void share_result(struct election_request *first)
 {
     for (struct election_request *r = first->next; r != NULL; r = r->next) {
@@ -437,7 +453,10 @@ static void share_result(struct election_request *first)
     }
 }
 
-/* Without a quorum, a timeout or a split vote is only the symptom. */
+/*
+ * Returns the reason why there is no quorum, if that is the case, since a timeout or split vote is then only
+ * a symptom. Otherwise returns `reason`.
+ */
 static const char *root_cause(const struct quorum *q, const char *reason)
 {
     bool no_quorum = q->rejecting || node_count(q, QUORUM_NODE_READY) < q->majority;
@@ -457,11 +476,14 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
     wheel_stop(&q->wheel, &a->timer);
     unblock(q, a);
     attempt_set_phase(a, PHASE_DONE);
-    while (request != NULL) { /* and those that joined */
+    while (request != NULL) { /* includes the coalesced requests */
         struct election_request *next = request->next;
         request->err = err;
         request->reason = str_of(reason);
-        /* A client reads before its first campaign, and must be able to tell a hold-off from an outage. */
+        /*
+         * A client reads before its first campaign, and must be able to distinguish a hold-off from an
+         * outage.
+         */
         if (err == EA_UNAVAILABLE && (request->op == OP_GET || request->op == OP_INFO) &&
             holdoff_is_active(q)) {
             election_request_block(request, BLOCK_HOLD_OFF, mono_add_ms(q->now.mono, holdoff_left_ms(q)));
@@ -494,7 +516,10 @@ void attempt_fail_held(struct quorum *q, struct attempt *a, struct str leader, u
     attempt_complete(q, a, EA_HELD, NULL);
 }
 
-/* Counted once more, by what stands in the slots alone. */
+/*
+ * Counts the nodes that hold this token under the attempt's owner. It repeats the operation's own count, as
+ * an independent check before a lease is granted.
+ */
 static unsigned count_holders(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     unsigned n = 0;
@@ -511,14 +536,15 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
     assert(token > 0 && token < HLC_LIMIT);
     struct election_request *request = a->request;
-    assert(request != NULL && !a->won);                                       /* I25 */
-    HOLDS(q, I2, a->round == 0 || count_holders(q, a, token) >= q->majority); /* and I3 */
+    assert(request != NULL && !a->won); /* I25: a request completes only once */
+    /* I3 requires the same of a renewal */
+    HOLDS(q, I2, a->round == 0 || count_holders(q, a, token) >= q->majority);
     HOLDS(q, I6, mono_before(q->now.mono, a->valid_until));
     HOLDS(q, I7, request->op != OP_CAMPAIGN || token > a->resigned_token || attempt_tried(a, token));
     a->won = true;
     a->claim.token = token;
     for (unsigned i = 0; i < q->n; i++) {
-        a->slots[i].written = WRITE_NONE; /* I10: what a quorum holds is never taken back */
+        a->slots[i].written = WRITE_NONE; /* I10: a lease that a majority holds is never undone */
     }
     request->elected = request->op == OP_CAMPAIGN;
     request->lease = (struct election_lease){

@@ -1,6 +1,12 @@
 /*
- * Campaigns. Round 1 sets the bare lease where nothing stands; round 2 claims it with a token, or looks where the name was
- * there already. Those for one election stand in line: campaign_queue.c.
+ * Campaigns. A campaign normally takes two rounds:
+ *
+ *   1. SET reserves the lease on each node where it is free. This uncommitted lease has a short TTL.
+ *   2. If a majority was reserved, CLAIM commits it with a new token that is above every fence.
+ *
+ * If the candidate's name is already on some nodes, a RENEW round comes before CLAIM. The campaign adopts the
+ * existing grant if a majority has it. If another candidate leads, the campaign loses. If no candidate gets a
+ * majority, the campaign undoes its writes and retries after a random delay.
  */
 #include <assert.h>
 
@@ -36,7 +42,10 @@ static void lose_one(struct quorum *q, struct attempt *a, const struct election_
     attempt_complete(q, a, EA_OK, NULL);
 }
 
-/* True if `s` is the answer that makes it certain: another leads; or if that will be known in a moment. */
+/*
+ * Checks whether the reply in `s` shows another candidate on a majority of nodes. Returns true if this
+ * function has completed the campaign or scheduled a retry for that reason.
+ */
 static bool handle_loss(struct quorum *q, struct attempt *a, const struct attempt_slot *s,
                         const struct quorum_reply *reply)
 {
@@ -76,9 +85,9 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
     return true;
 }
 
-/* --- Asking --- */
+/* --- Sending --- */
 
-/* How long what round 1 places stands at most. */
+/* Returns the TTL of the uncommitted lease that the first round sets. */
 static int64_t set_ms(const struct quorum *q, const struct attempt *a)
 {
     int64_t most_ms = q->options.operation_timeout_ms;
@@ -90,7 +99,11 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
     bool ready = node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY || q->faults.set_on_recovering;
     struct quorum_command *cmd = attempt_command(a, s, ready ? QUORUM_SET : QUORUM_PEEK, a->deadline);
     HOLDS(q, I4, !ready || node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY);
-    if (ready) { /* I4, scenario 5: what a node without memory lets us set is no evidence */
+    /*
+     * A recovering node is only read. A successful SET there would prove nothing, since the node may have
+     * lost the current lease (I4, scenario 5).
+     */
+    if (ready) {
         cmd->term_ms = set_ms(q, a);
         s->written_before = s->written;
         s->written = WRITE_POSSIBLE;
@@ -99,20 +112,23 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
     s->was_recovering = s->was_recovering && !ready;
 }
 
-/* Another attempt's claim for this token is there, or may still be taken there. */
+/* Returns true if this node has accepted another attempt's claim for `token`, or could still accept it. */
 static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
 {
     if (s->has_own_lease && s->expect.token == token) {
         return true;
     }
-    bool held_by_other = s->name_hash != 0 && !s->has_own_lease &&
-                         s->committed; /* a bare one may be taken back before the claim arrives */
+    /*
+     * Only a committed lease rules out the claim. An uncommitted one may be undone before the claim arrives.
+     */
+    bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
     return !held_by_other && !s->was_recovering && s->fence < token;
 }
 
 /*
- * I8: a tenure of the candidate's own, on too few nodes to count, may be another attempt's whose other claims are under
- * way. It is replaced only when it can't get a quorum any more: our claims on the other nodes close them to it.
+ * Returns true if this node's grant must not be replaced yet (I8). The grant belongs to the same candidate
+ * and is on a minority, but a concurrent attempt may still be claiming it on other nodes. It may be replaced
+ * once this attempt's own claims have made a majority for it impossible.
  */
 static bool must_defer_claim(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
@@ -131,7 +147,8 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
 {
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
     bool has_other_owner = s->expect.token != 0 && !quorum_owner_is(s->expect.owner, a->claim.owner);
-    bool greater = s->expect.token >= a->claim.token; /* it has come since ours was drawn */
+    /* a later token arrived after this attempt chose its own */
+    bool greater = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
         greater || must_defer_claim(q, a, s)) {
         return;
@@ -150,7 +167,11 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
     }
     HOLDS(q, I10, !a->won && !(s->written == WRITE_CONFIRMED && s->had_earlier_lease));
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO, MONO_NEVER);
-    /* What is not known to be ours may be what it leads with, perhaps since a moment ago: a bare lease is left, and ends soon (I10). */
+    /*
+     * If the outcome of the SET is unknown, an uncommitted lease there may be one that the candidate leads
+     * with. A term of 0 makes UNDO leave it in place. If this attempt did set it, it expires soon anyway
+     * (I10).
+     */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : set_ms(q, a);
     cmd->n_tried = a->n_tried;
     for (unsigned i = 0; i < a->n_tried; i++) {
@@ -179,7 +200,7 @@ static void campaign_send(struct quorum *q, struct attempt *a, struct attempt_sl
     }
 }
 
-/* --- Noting --- */
+/* --- Recording replies --- */
 
 static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                        const struct quorum_reply *reply)
@@ -204,7 +225,10 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
         s->name_hash = attempt_hash_name(q, reply->name);
         leader_track_expiry(q, a, s);
         s->has_own_lease = str_eq(reply->name, a->names.candidate);
-        /* A lease in our own name may be left from an earlier try, whose undo has not arrived yet. */
+        /*
+         * A lease with the candidate's own name may be left over from an earlier try, so an undo that was
+         * pending is still needed.
+         */
         s->written = set && !s->has_own_lease ? WRITE_NONE : set ? s->written_before : s->written;
         break;
     case QUORUM_LOST:
@@ -243,7 +267,7 @@ static void record_claim(struct quorum *q, struct attempt *a, struct attempt_slo
         }
         s->written = s->written_before;
         break;
-    default: /* changed: somebody else's tenure; an undo would pass it by */
+    default: /* the claim wrote nothing, for example because the grant had changed */
         s->written = s->written_before;
         break;
     }
@@ -276,8 +300,10 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
 
 /* --- Deciding --- */
 
-/* Also answers queued campaigns of the same candidate, if they came before our commands left and asked for no longer a term than
- * was written (I24). True if there are any: then what was won is theirs, too. */
+/*
+ * Also completes queued campaigns of the same candidate, if they arrived before this one sent its commands
+ * and their term is no longer (I24). Returns true if any campaign shares the win.
+ */
 static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
     bool shared = false;
@@ -287,7 +313,8 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
         if (equal) {
             w->valid_until = lease_valid_until(w->request->start, w->term_ms);
         }
-        if (equal && mono_before(q->now.mono, w->valid_until)) { /* I6 */
+        /* I6: never succeed after the lease deadline */
+        if (equal && mono_before(q->now.mono, w->valid_until)) {
             HOLDS(q, I24, w->term_ms <= a->term_ms && w->round == 0);
             w->request->renewed = true;
             w->claim.owner = a->claim.owner;
@@ -301,7 +328,7 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claimed)
 {
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        fail(q, a, EA_UNAVAILABLE, reason_late); /* I6; scenario 16 */
+        fail(q, a, EA_UNAVAILABLE, reason_late); /* I6, scenario 16: the lease deadline has passed */
         return;
     }
     if (!holdoff_confirms(q, a)) {
@@ -315,16 +342,20 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
         .leader = a->names.candidate,
         .token = token,
     };
-    struct election_request *request = a->request; /* its caller's, until the end of this call */
+    /* attempt_win() clears a->request, but the request stays valid during this call */
+    struct election_request *request = a->request;
     bool led = a->may_have_led;
-    request->renewed =
-        !claimed && !attempt_tried(a, token); /* what it claimed in an earlier try is its own */
+    /* A token that this attempt claimed in an earlier try still counts as a new lease, not a renewal. */
+    request->renewed = !claimed && !attempt_tried(a, token);
     attempt_win(q, a, token);
     if (claimed && q->hooks.event != NULL) {
         q->hooks.event(q->hooks.arg, &event);
     }
-    /* What others were told of, too, is given back by nobody: who waited for the same, or who led by a tenure that a foreign agent has
-     * taken from its lease. */
+    /*
+     * The version lets the agent resign a lease that it could not deliver. That is unsafe if another request
+     * shares the lease, or if the candidate may already have been leading through another implementation.
+     * Return a version that matches no grant in those cases.
+     */
     if (share_win(q, a, token) || (claimed && led)) {
         request->lease.version = (struct lease_version){.at = 1};
     }
@@ -343,18 +374,23 @@ static void wait_and_retry(struct quorum *q, struct attempt *a)
     attempt_start_round(q, a, PHASE_WAIT);
 }
 
-/* A new token must be above `past`, or its own client would not lead with it: after a majority's memory was lost
- * clocks alone order tokens, and they differ. A client's number may move our clock a minute ahead of the wall
- * and no further: it can't use up the range (T5). */
+/*
+ * Advances the hybrid clock past the token that the client last gave up, since the client would reject a
+ * lower one. This matters after a majority has lost data, when only the agents' clocks order tokens. A value
+ * more than a minute ahead of the wall clock is ignored, so a client cannot exhaust the token range (T5).
+ */
 static void observe_resigned_token(struct quorum *q, const struct attempt *a)
 {
     if (quorum_is_plausible_token(q, a->resigned_token)) {
-        bool observed = quorum_observe(q, a->resigned_token); /* not beyond the range */
+        bool observed = quorum_observe(q, a->resigned_token); /* an out-of-range value is ignored */
         (void)observed;
     }
 }
 
-/* The candidate's name stands on some node, and not by this attempt: it may lead, without a tenure if by a foreign agent. */
+/*
+ * Returns true if some node has a lease for the candidate that this attempt did not write. The candidate may
+ * then be leading already, possibly through another implementation that writes no tokens.
+ */
 static bool may_have_led(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
@@ -373,12 +409,12 @@ static void start_claim(struct quorum *q, struct attempt *a)
         wait_and_retry(q, a);
         return;
     }
-    uint64_t token = quorum_clock_next(q); /* I1: above every fence that was read */
+    uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every fence that was read */
     if (token == 0) {
         fail(q, a, EA_UNAVAILABLE, reason_clock);
         return;
     }
-    if (!bounds_cover_token(q, token)) { /* I20 */
+    if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
         attempt_block(q, a, PHASE_CLAIM);
         return;
     }
@@ -390,7 +426,7 @@ static void start_claim(struct quorum *q, struct attempt *a)
     attempt_start_round(q, a, PHASE_CLAIM);
 }
 
-/* Starts the first round of a try. Campaigns that are queued by now share what comes of it. */
+/* Starts the first round of a try. Campaigns that are already queued may share its result. */
 static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
     for (struct attempt *w = a->waiters; w != NULL; w = w->waiter_next) {
@@ -404,8 +440,11 @@ static void start_set(struct quorum *q, struct attempt *a)
     start_round(q, a, PHASE_SET);
 }
 
-/* While this campaign has set nothing, and the answers that are missing can still show one leader on q nodes. Else a loser
- * would try again after the first of two answers whenever a node is down. */
+/*
+ * Returns true if this campaign holds no lease, and the outstanding replies could still show one leader on a
+ * majority. Without this check, a losing campaign would retry after the first of two replies whenever a node
+ * is down.
+ */
 static bool may_still_find_leader(const struct quorum *q, const struct attempt *a, unsigned n_own)
 {
     unsigned max_count = 0;
@@ -441,11 +480,14 @@ static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slo
         }
     } else if (n_new + n_existing + attempt_pending(q, a) < q->majority &&
                !may_still_find_leader(q, a, n_new + n_existing)) {
-        wait_and_retry(q, a); /* without a claim, which would raise fences for nothing */
+        wait_and_retry(q, a); /* a majority is impossible, and a claim would only raise the fences */
     }
 }
 
-/* I5: whether q nodes with memory answered without this token: then it has no quorum. */
+/*
+ * Whether a token is proven not to have a majority. That requires a majority of ready nodes that replied
+ * without it (I5).
+ */
 enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
 
 static enum absence_proof prove_absent(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -496,7 +538,10 @@ bool campaign_can_claim(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        /* I8: a node may have answered before a tenure that another tells of came there. The known one has won long ago. */
+        /*
+         * An unexpected grant may still be gaining a majority, since other nodes may have replied before it
+         * reached them (I8). This does not apply to the expected token, which won earlier.
+         */
         bool is_unexpected =
             slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;
         if (is_unexpected && must_defer_claim(q, a, s)) {
@@ -506,7 +551,7 @@ bool campaign_can_claim(const struct quorum *q, const struct attempt *a)
     return count_claimable(q, a) >= q->majority && prove_all_absent(q, a) == PROOF_COMPLETE;
 }
 
-/* No tenure can be adopted any more. */
+/* Decides the next step after a RENEW round has found no grant that can be adopted. */
 static void evaluate_claimable(struct quorum *q, struct attempt *a)
 {
     enum absence_proof proof = prove_all_absent(q, a);
@@ -517,7 +562,7 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
         start_claim(q, a);
     } else if (n + attempt_pending(q, a) >= q->majority) {
         return;
-    } else if (a->started_with_renew) { /* there is nothing to adopt: begin as everybody does */
+    } else if (a->started_with_renew) { /* the known lease is gone, so start an ordinary campaign */
         a->started_with_renew = false;
         start_set(q, a);
     } else if (attempt_pending(q, a) == 0 || proof == PROOF_COMPLETE) {
@@ -530,7 +575,8 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
 {
     unsigned best = 0;
     uint64_t token = renew_round_best_token(q, a, &best);
-    bool is_adoptable = token > a->resigned_token || q->faults.past_ignored; /* I7; scenario 17 */
+    /* I7, scenario 17: never adopt a token that the client gave up */
+    bool is_adoptable = token > a->resigned_token || q->faults.past_ignored;
     if (best >= q->majority && is_adoptable) {
         win(q, a, token, false);
         return;
@@ -547,7 +593,10 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
     evaluate_claimable(q, a);
 }
 
-/* Sends the claims that need not be held back any more (I8). Returns how many still are. */
+/*
+ * Sends the deferred claims that have become safe (see must_defer_claim()). Returns how many are still
+ * deferred.
+ */
 static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 {
     unsigned n_deferred = 0;
@@ -563,8 +612,11 @@ static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
     return n_deferred;
 }
 
-/* I23. Too many refused the token: the next one is above what they said. One that refuses alone (its floor is ahead of all
- * tokens since it recovered) gets the tenure by a repair, and moves no clock. */
+/*
+ * Advances the clock past the fences of the nodes that rejected the token, so that the next token is higher.
+ * This runs only if the rejections prevented a majority. A single recovered node, whose floor is ahead of all
+ * tokens, is repaired instead and does not move the clock (I23).
+ */
 static void observe_fences(struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
@@ -588,7 +640,7 @@ static void evaluate_claim(struct quorum *q, struct attempt *a, struct attempt_s
             changed |= s->result == QUORUM_CHANGED;
         }
     }
-    if (ok >= q->majority) { /* I2 */
+    if (ok >= q->majority) { /* I2: a majority accepted the same token in one round */
         win(q, a, a->claim.token, true);
         return;
     }
@@ -628,7 +680,7 @@ static void campaign_evaluate(struct quorum *q, struct attempt *a, struct attemp
     }
 }
 
-/* --- Beginning, going on, ending --- */
+/* --- Starting, retrying and cleaning up --- */
 
 static void begin_campaign(struct quorum *q, struct attempt *a)
 {
@@ -660,7 +712,7 @@ static void retry(struct quorum *q, struct attempt *a)
         clean = clean && !a->slots[i].in_flight && a->slots[i].written == WRITE_NONE;
     }
     if (clean) {
-        a->n_tried = 0; /* nothing of them is left anywhere */
+        a->n_tried = 0; /* all earlier claims have been undone */
     }
     if (ready < q->majority || a->n_tried == QUORUM_CLAIMS_MAX) {
         wait_and_retry(q, a);
@@ -706,7 +758,7 @@ static void campaign_clean_up(struct quorum *q, struct attempt *a, struct attemp
     s->written = WRITE_NONE;
     if (is_uncommitted && a->n_tried > 0 && node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY &&
         mono_before(q->now.mono, a->valid_until)) {
-        /* Its set was answered after the election was won. */
+        /* This node's SET reply arrived after the campaign had won, so commit the lease there too. */
         s->repair_sent = true;
         attempt_command(a, s, QUORUM_CLAIM, a->valid_until);
         attempt_send_uncounted(q, a, s);

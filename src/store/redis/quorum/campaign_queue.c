@@ -1,7 +1,7 @@
 /*
- * The line before an election. Campaigns for one election inside this agent are served in order: the head of the line works,
- * the others wait. If they came before its commands were sent they share its loss, and its success if they are
- * of the same candidate.
+ * Runs the campaigns for one election in order, within one worker thread. Only the head of the queue sends
+ * commands. A waiting campaign that arrived before those commands were sent shares the head's loss, or its
+ * win if both have the same candidate.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -31,8 +31,10 @@ static void become_head(struct quorum *q, struct attempt *a)
     q->startable_end = &a->waiter_next;
 }
 
-/* I24: it is in its first round (sets; looks, if it may lead already), or the first of another try, and nothing of that
- * can have reached a node yet. */
+/*
+ * Returns true if a new campaign may share the head's result (I24). The head must be in the first round of a
+ * try, and none of that round's commands can have reached a node.
+ */
 static bool can_share_result(const struct quorum *q, const struct attempt *head)
 {
     enum phase phase = attempt_phase(head);
@@ -68,7 +70,8 @@ void campaign_queue_leave(struct quorum *q, struct attempt *a)
     struct attempt *next = a->waiters;
     struct attempt *last = a->waiters_last;
     a->waiters = NULL;
-    while (next != NULL && next->request == NULL) { /* answered while it waited */
+    /* skip campaigns that completed while they were waiting */
+    while (next != NULL && next->request == NULL) {
         struct attempt *gone = next;
         next = gone->waiter_next;
         gone->is_queued = false;

@@ -1,4 +1,7 @@
-/* What must hold of a quorum between two calls, for tests: it walks through everything. The numbers are those of DESIGN.md. */
+/*
+ * Checks the quorum's internal invariants between calls. It visits every attempt, lease and node, so only the
+ * simulation uses it. The numbers refer to src/store/redis/quorum/DESIGN.md.
+ */
 #include "store/redis/quorum/internal.h"
 
 static void check_slot(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)

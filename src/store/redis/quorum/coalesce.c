@@ -1,18 +1,23 @@
 /*
- * Equal questions are asked once: a read or an extend that comes while an equal one has not been sent yet joins it. The
- * answer is of a moment after both were asked, and a term that was written then covers both. Who extends takes ownership
- * in the script that he counts (I3): one script under one owner does that for all who joined.
+ * Serves identical reads or renewals with one attempt. A request is attached to an identical one whose
+ * commands have not been sent yet. The shared result then reflects a moment after both requests arrived, and
+ * a renewed term covers both. A single RENEW round takes ownership of the grant on behalf of all of them
+ * (I3).
  */
 #include "store/redis/quorum/internal.h"
 
-#define DEADLINE_DIFFERENCE_MAX_US 100000 /* deadlines that differ by more are not served by one attempt */
+/* requests whose deadlines differ by more than this are not coalesced */
+#define DEADLINE_DIFFERENCE_MAX_US 100000
 
 static uint64_t coalesce_hash(const struct quorum *q, const struct election_request *request)
 {
     return str_hash(request->election, str_hash(request->kind, q->seed)) + (uint64_t)request->op;
 }
 
-/* In the first round only: by the second a node may hold a refill whose term began before the new request. */
+/*
+ * Only the first round can be shared. In a later round, the attempt may count a node that it refilled before
+ * the new request arrived.
+ */
 static bool can_share_result(const struct quorum *q, const struct attempt *a)
 {
     return a->round <= 1 && attempt_is_unsent(q, a);
@@ -48,11 +53,11 @@ bool coalesce_request(struct quorum *q, struct election_request *request)
         if (!is_equal(a->request, request)) {
             continue;
         }
-        if (!can_share_result(q, a)) { /* I24 */
+        if (!can_share_result(q, a)) { /* I24: the result could predate this request */
             coalesce_close(q, a);
             return false;
         }
-        /* The one attempt ends by its own deadline, which must suit both. */
+        /* The attempt's deadline must not be later than this request's, or much earlier. */
         struct mono latest = mono_add_ms(q->now.mono, q->options.operation_timeout_ms);
         int64_t later_us = mono_sub(mono_min(request->deadline, latest), a->deadline) - QUORUM_TIMER_US;
         if (later_us < 0 || later_us > DEADLINE_DIFFERENCE_MAX_US) {

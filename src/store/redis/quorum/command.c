@@ -1,4 +1,4 @@
-/* Words of the contract: see command.h. */
+/* Marker comparisons, and the names of commands, results and node states. */
 #include "store/redis/quorum/command.h"
 
 #include <assert.h>

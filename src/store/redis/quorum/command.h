@@ -1,25 +1,24 @@
 /*
- * What a node can be asked, and what it answers: the contract between the protocol (store/redis/quorum), who carries
- * it out on real servers (store/redis) and who plays servers in the simulation (tests/sim/quorum). DESIGN.md
- * says why.
+ * The commands that the quorum sends to a Redis node, and their replies. store/redis implements this contract
+ * with real servers, and tests/sim/quorum with simulated ones. Only the quorum's worker thread uses these
+ * types.
  *
- * The life of a command. It is the quorum's memory. It is given to hooks->send, and handed back with
- * quorum_reply() exactly once, whatever happens; what it points at stays until then. Who sends sets `sent`
- * when the command may reach the server from now on (when it is encoded into the connection's output).
+ * Ownership. The quorum owns each command. It passes the command to hooks.send, and the sender must return it
+ * with quorum_reply() exactly once. Everything that the command points to stays valid until then. The sender
+ * sets `sent` when it encodes the command into the connection's output.
  *
- * Order. Commands to one node run in the order in which they were given to hooks->send, never another: there
- * are no priorities, since that order is relied upon (an undo runs behind the set it takes back). Between
- * nodes there is no order. A command is never repeated by who sends it, on no connection; but one that a server
- * of a cluster redirected (MOVED, ASK, TRYAGAIN) was not executed, and may be sent where it belongs. Then
- * commands of other attempts may pass it, as those of another agent may: between attempts no order is relied
- * upon, and an attempt has one command under way per node (I9).
+ * Order. Commands for one node must run in the order in which they were passed to hooks.send, so that an undo
+ * runs after the write that it reverts. There is no order between nodes. The sender never repeats a command,
+ * even on a new connection. The exception is a command that a cluster redirected (MOVED, ASK, TRYAGAIN),
+ * since it was not executed. Commands of other operations may then overtake it. That is safe, because one
+ * operation has at most one command in flight per node (I9).
  *
- * Deadline. A command that is not `sent` when its deadline has come is not sent any more and answered
- * QUORUM_DROPPED. One that was sent is waited for until the connection ends.
+ * Deadline. A command that is not `sent` by its deadline is completed with QUORUM_DROPPED. A command that was
+ * sent is awaited until the connection closes.
  *
- * The end of a connection. All its commands are answered QUORUM_LOST (sent) or QUORUM_DROPPED (not sent),
- * then quorum_node_down() is called. What was sent may have run, or may still run later, at any time. The
- * next connection tries to kill the old one (CLIENT KILL ID), but safety does not depend on that.
+ * Connection loss. The sender completes each command with QUORUM_LOST if it was sent and QUORUM_DROPPED if
+ * not, and then calls quorum_node_down(). A lost command may have run, or may still run at any later time.
+ * The next connection tries to kill the old one (CLIENT KILL ID), but safety does not depend on that.
  */
 #pragma once
 
@@ -30,8 +29,10 @@
 #include "base/str.h"
 
 /*
- * Who an operation belongs to. The order is (clock, agent), which is the order of the strings
- * "%016llu.%016llx" as well; no owner is {0, 0}. clock < 2^53; agent is random per start and not 0.
+ * Identifies one operation of one agent. A node stores the greatest owner that has written a lease, so that a
+ * delayed undo from an older operation cannot remove it. Owners are ordered by (clock, agent), like their
+ * stored form "%016llu.%016llx". `clock` is below 2^53, `agent` is a nonzero random ID, and {0, 0} means no
+ * owner.
  */
 struct quorum_owner {
     uint64_t clock;
@@ -51,31 +52,37 @@ static inline int quorum_owner_cmp(struct quorum_owner a, struct quorum_owner b)
     return a.agent == b.agent ? 0 : a.agent < b.agent ? -1 : 1;
 }
 
-/* A token (0: none, else below 2^53), and under which owner it was, or must be, written. */
+/* A fencing token, and the owner that wrote it or is about to. Tokens are below 2^53, and 0 means none. */
 struct quorum_claim {
     uint64_t token;
     struct quorum_owner owner;
 };
 
 /*
- * The marker of a node (cluster: of a slot): whose memory this is. Final when `nonce` is 0. `blank` may be
- * set only with a nonce: when this marker was first written the node had no marker, floor, ceiling or
- * max_term, so nothing is known to have been lost. As text one line of printable ASCII; a marker that can't
- * be read is {.there = true} with empty ids. Two markers are equal if all fields are.
+ * A marker is a value on each node (in cluster mode, each slot) that names the server process whose data is
+ * trusted. A missing marker, or one for another process, reveals data loss. The marker has a nonzero `nonce`
+ * while the node recovers, and is "final" when the nonce is 0.
+ *
+ * `blank` is set only during recovery. It means that the node had no quorum state at all when recovery
+ * started, so it may simply be new. The stored form is one line of printable ASCII. A marker that cannot be
+ * parsed is reported as existing, with empty IDs.
  */
 #define QUORUM_ID_BYTES 41 /* 40 characters and a terminator */
 
 struct quorum_marker {
-    bool there; /* false: the key is missing, the other fields are zero */
+    bool there; /* if false, the key is missing and the other fields are zero */
     bool blank;
     uint64_t nonce;
-    char run_id[QUORUM_ID_BYTES];         /* the server's (cluster: of the master that owns the slot) */
-    char replication_id[QUORUM_ID_BYTES]; /* its master_replid */
+    char run_id[QUORUM_ID_BYTES]; /* the server's run_id; in cluster mode, that of the slot's primary */
+    char replication_id[QUORUM_ID_BYTES]; /* the server's master_replid */
 };
 
 bool quorum_marker_is(const struct quorum_marker *a, const struct quorum_marker *b);
 
-/* It was written for that process, under that nonce (0: it is final). */
+/*
+ * Returns true if the marker exists and has this run ID and nonce. Pass a nonce of 0 to test for a final
+ * marker.
+ */
 bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
 
 /* The last possible data loss of a deployment's only node (holdoff.c). Times are on the node's clock. */
@@ -87,37 +94,41 @@ struct quorum_holdoff {
     int64_t factor;    /* how many terms to wait: 2 after a promotion, otherwise 1 */
 };
 
-/* The names of an attempt: the election is addressed by (kind, election). Each at most NAME_BYTES_MAX bytes
- * (kind: KIND_BYTES_MAX), see core/names.h. `hash` is of (kind, election), the same in every agent and
- * release: in sharding mode it picks the shard. */
+/*
+ * The names that an operation refers to. Their lengths are limited by KIND_BYTES_MAX and NAME_BYTES_MAX
+ * (core/names.h). `hash` covers the kind and the election. It selects the shard in sharding mode, so it must
+ * be the same in every agent and release.
+ */
 struct quorum_names {
     struct str kind;
     struct str election;
-    struct str candidate; /* campaign, extend, resign: whose; handover: the new one; read: empty */
-    struct str from;      /* handover: the present holder it asks for; empty: any */
+    struct str candidate; /* the caller, or the successor in a handover; empty for a read */
+    struct str from;      /* the leader that a handover must replace, or empty for any leader */
     uint64_t hash;
-    struct str metadata; /* the request's own memory, so empty once it has completed */
+    struct str metadata; /* points into the request, and is cleared when the request completes */
 };
 
-/* How many claims one attempt makes at most, and so how many tokens an undo names. */
+/* The maximum number of tokens that one campaign tries, and therefore the number that an UNDO can list. */
 #define QUORUM_CLAIMS_MAX 4
 
 /*
- * Words of the comments below.
- *   lease     the holder's plain name, with an expiry.
- *   tenure    "<token> <owner> <name>" (after a handover also what it replaced), always written together
- *             with the lease and with the same expiry.
- *   T         the tenure, if it names the lease's holder and both keys have the same remaining time (read
- *             in the script); else none. A lease with T is *committed*, one without is *bare*.
- *   F         max(fence, floor), a missing one counting as 0.
- *   amnesiac  the node's marker is not one of its run id (that of the hello facts of the connection that carries
- *             the command) without a nonce. The replication's id is not looked at: it changes when a first replica comes.
- *             A node is also amnesiac if it has evicted a key since a new nonce was last written.
- *   write(name, t, owner): lease = name, tenure = (t, owner, name), both with PX = max(term_ms, what is
- *             left of this name's own lease).
- *   refresh:  the fence expires 7 days after the lease again.
+ * The commands, as VERB(NAME, metric label, is_script). A script runs atomically on its node.
  *
- * VERB(NAME, word, script): a script runs in one piece on its node; others are plain commands.
+ * The specification below uses these terms:
+ *
+ *   lease       The key that holds the leader's name, with an expiry.
+ *   grant       The key `tenure`, which holds "<token> <owner> <name>" and, after a handover, the lease that
+ *               it replaced. It is always written together with the lease, with the same expiry.
+ *   T           The grant, provided that it names the lease's holder and expires with the lease. A lease
+ *               with T is committed. A lease without T is uncommitted.
+ *   fence       The highest token that the node has accepted for the election.
+ *   F           The greater of the fence and the node's floor. A missing value counts as 0.
+ *   recovering  The node has no final marker for the run ID that this connection reported, or has evicted
+ *               a key since a nonce was last written. The replication ID is ignored, because it changes
+ *               when the first replica attaches. Scripts report this state as `amnesiac`.
+ *   write(name, token, owner)
+ *               Sets the lease and the grant. Their TTL is term_ms, or the remaining TTL of this name's
+ *               existing lease if that is longer.
  */
 #define QUORUM_VERBS(VERB)                       \
     VERB(SET, "set", false)                      \
@@ -144,137 +155,163 @@ enum quorum_verb {
         QUORUM_VERB_COUNT
 };
 
-const char *quorum_verb_word(enum quorum_verb verb); /* "claim" */
+const char *quorum_verb_word(enum quorum_verb verb); /* returns the metric label, such as "claim" */
 
 /*
- * Elections. Each verb: what it does; `->` its answers, besides DROPPED, LOST and FAILED, with what of the
- * reply is set. `fence` in a reply is F.
+ * The specification of each command. `->` lists its results and the reply fields that each result sets. Any
+ * command can also end with DROPPED, LOST or FAILED. In a reply, `fence` is F.
  *
- * SET            Campaign, round 1. SET lease candidate PX set_ms NX GET; and directly behind it, in the
- *                same write, fence, tenure and what is left of the lease are read. Not asked of recovering nodes. One native
- *                write command on servers from 7.0, a script with the same effect on older ones. Whether
- *                the node is amnesiac is not looked at.
- *                -> NEW fence; NAME name, token, fence, left_ms (-1: not known): somebody's, perhaps the
- *                candidate's own; untouched.
- *                `fence` may be the fence key alone (the floor is learnt with the marker). `token` is for
- *                display: the tenure's if it names the holder, else 0.
- * PEEK           The same without setting, for recovering nodes.
- *                -> NONE fence; NAME name, token, fence, left_ms.
- * CLAIM          (candidate, token, owner, expect) lease is not candidate's: NO. T is not `expect` (token
- *                and owner; token 0: T is none): CHANGED. F >= token: LOW, strictly, nothing is written.
- *                Amnesiac: AMNESIAC. Else write(candidate, token, owner), fence = token, and the fence of before is
- *                kept with the tenure until the next write: OK.
- *                -> OK; NO; CHANGED; LOW fence; AMNESIAC.
- * LOOK           (candidate, owner) no lease: MISSING, or AMNESIAC on an amnesiac node. Another's: OTHER.
- *                Own, T none: BARE. Else write(candidate, T's token, max(T's owner, owner)), refresh: OK.
- *                An amnesiac node answers OTHER, BARE and OK as any other, but with `exact`, a node without
- *                its final marker always answers AMNESIAC.
- *                -> OK token, owner (as it is now), fence, expires_ms (of the lease *before* this look);
- *                MISSING fence; OTHER name, committed, token (T's, 0 if bare), left_ms, fence; BARE
- *                fence; AMNESIAC.
- * REPAIR         (candidate, token, owner, force, nonce) F (with force: the fence key alone, not the floor) > token:
- *                LOW. A lease is there, and it is neither this very tenure (candidate and token) nor, with force,
- *                candidate's and bare, or committed with a lower token: OTHER; another's bare lease is never
- *                overwritten. Amnesiac, and not (force and nonce is not 0 and the marker is of the run id and that
- *                nonce): AMNESIAC. Else write(candidate, token, max(T's owner if it is this tenure, owner)), fence =
- *                max(the same, token): OK. With token 0 it only keeps others out: on the very marker of `nonce`, where no
- *                lease is, lease = candidate with PX = term_ms: OK, as where it is candidate's already.
- *                -> OK; LOW fence; OTHER; AMNESIAC.
- * UNDO           (candidate, tried[], nonce) nonce is not 0, and the marker is not of the run id and that nonce:
- *                nothing. Lease is candidate's, and no tenure names it and no more than term_ms (a set's) is left of
- *                it, or one whose (token, owner) is one of tried[]: delete lease and tenure; and if the fence is that
- *                token, it is again what it was before the claim: a token that nobody was granted must not keep a
- *                running tenure away. Else nothing. Here a tenure need not expire with its lease: a foreign agent may
- *                have prolonged that. Never dropped: its deadline is MONO_NEVER.
- *                -> OK in both cases.
- * RESIGN         (candidate, owner or none, token or 0, force) lease is candidate's and (no owner given or
- *                T's owner is equal) and (no token given or T's token is equal): delete both, and, unless an owner
- *                is given without force, fence = max(fence, T's token + 1): OK. A bare lease is deleted if neither
- *                was given: OK, token 0. No lease: NONE; else: NO. In both cases, unless the lease is candidate's
- *                or has T, if force: fence = max(fence, token + 1). Amnesiac nodes do the same.
- *                `force` is set only when another node has confirmed the token: one that a client made up must not
- *                move fences.
- *                -> OK token; NONE; NO name, token.
- * HANDOVER       (candidate, token, owner, from.{name, token, owner}) amnesiac: AMNESIAC. A condition is
- *                given and does not hold: NO (names.from: the holder, by T: a bare lease, which may be a
- *                loser's for a moment, is nobody's tenure; expect.token: T's; expect.owner: T's is no
- *                greater, so that nobody was told of it since; with any of them T must be there).
- *                F >= token: LOW. Else lease = candidate,
- *                tenure = (token, owner, candidate) and in it the old lease, old tenure as it stood and old
- *                expiry; PX = max(term_ms, what is left of the old lease, whosever it is), fence = token:
- *                OK.
- *                -> OK name (of the old holder, empty if none), token (T's, or 0); NO name, token; LOW
- *                fence; AMNESIAC.
- * RESTORE        (candidate, token, owner) lease is candidate's and T is (token, owner): put back what the
- *                tenure says it replaced, with its old expiry; if that is over, or there was nothing,
- *                delete both. Else nothing. Never dropped.
- *                -> OK in both cases.
- * RESTORE_EXPIRY (candidate, token, owner, expires_ms) lease is candidate's and T is (token, owner): lease
- *                and tenure expire at expires_ms (deleted if that is over). Else nothing. Never dropped.
- *                -> OK in both cases.
- * READ           Lease and tenure; a plain read, many may travel as one. `token` as with SET; where `exact`
- *                is set it is T's, by the rule of equal remaining times, and owner (T's), F and the fence key alone
- *                are known.
- *                -> NONE fence, fence_alone; NAME name, token, left_ms (-1: not known), owner, fence, fence_alone;
- *                AMNESIAC fence, fence_alone: if exact, by an amnesiac node where no T is: also where a bare lease is, which
- *                may have been set since it forgot.
- * TERM           -> OK max_term_ms (the term of the election's last grant, or 0), expires_ms (the end of its last
- *                lease; -1: unknown).
+ * Commands for one election:
  *
- * Nodes (cluster: the slot of this quorum object). Never more than one of these is under way per node.
+ * SET: The first round of a campaign. It runs SET lease candidate PX term_ms NX GET, and reads the fence,
+ * grant and TTL in the same pipeline. Servers before 7.0 use an equivalent script. It does not check for
+ * recovery, so the quorum does not send it to a recovering node. `fence` may exclude the floor, which the
+ * quorum reads with the marker. `token` is that of the grant if it names the holder, and otherwise 0.
+ *   -> NEW fence
+ *   -> NAME name, token, fence, left_ms (-1 if unknown): a lease exists, possibly the candidate's own
  *
- * NODE_READ      -> OK marker, floor, ceiling, max_term_ms (a missing one is 0), node_us (the server's
- *                clock, TIME), evicted. A single node also returns holdoff, synced_ms (the time of the last
- *                NODE_RAISE) and recent_term_ms (at least every term that was running then or written since).
- * NODE_MARK      (marker_old, marker, floor, ceiling, max_term_ms) the marker is not exactly marker_old:
- *                CHANGED, and nothing is written. Else floor, ceiling and max_term become at least the
- *                given (0: left alone) and the marker is `marker`, unless equal; none of the four expires:
- *                OK. `holdoff` is stored too, if given.
- *                -> as NODE_READ, with the values as they are now, both for OK and for CHANGED.
- * NODE_RAISE     (ceiling, max_term_ms) amnesiac: AMNESIAC. Else both become at least the given: OK.
- *                -> OK ceiling, max_term_ms as they are now; AMNESIAC.
- * NODE_SCAN      (cursor) some of the elections that have a tenure key there, whosever it is; who begins with cursor 0
- *                and goes on with the one that was answered until that is 0 again has heard of all that were there all
- *                the time, of some perhaps twice.
- *                -> OK cursor, elections, n_elections.
+ * PEEK: Like SET, but only reads. It is used for recovering nodes.
+ *   -> NONE fence; NAME name, token, fence, left_ms
+ *
+ * CLAIM (candidate, token, owner, expect): Commits the candidate's lease with a new token. It runs
+ * write(candidate, token, owner) and sets the fence to the token. The previous fence is saved in the grant
+ * until the next write, for UNDO. It writes nothing in the other cases:
+ *   -> OK
+ *   -> NO: the lease is not the candidate's
+ *   -> CHANGED: T differs from `expect` in token or owner; an expected token of 0 requires no T
+ *   -> LOW fence: F >= token
+ *   -> RECOVERING
+ *
+ * RENEW (candidate, owner), implemented by look.lua: If the candidate has a committed lease, runs
+ * write(candidate, T's token, max(T's owner, owner)) and keeps the fence until 7 days after the lease. A
+ * recovering node that has a lease replies like any other, unless `exact` is set: a node without its final
+ * marker then always replies RECOVERING.
+ *   -> OK token, owner (after the write), fence, expires_ms (before the write)
+ *   -> UNCOMMITTED fence: the lease is the candidate's, but has no T
+ *   -> OTHER name, committed, token (0 if uncommitted), left_ms, fence: another candidate has the lease
+ *   -> MISSING fence: there is no lease
+ *   -> RECOVERING: there is no lease, and the node is recovering
+ *
+ * REPAIR (candidate, token, owner, force, nonce): Copies a grant to a node that lacks it. It runs
+ * write(candidate, token, owner), keeps T's owner if T is the same grant with a greater owner, and raises the
+ * fence to the token. With `force`, it ignores the floor, and may replace the candidate's uncommitted lease
+ * or any committed lease with a lower token. It never replaces another candidate's uncommitted lease.
+ *
+ * With token 0, REPAIR only blocks other candidates. If the marker has `nonce` and there is no lease, it sets
+ * an uncommitted lease for term_ms. An existing lease of the candidate also gives OK.
+ *   -> OK
+ *   -> LOW fence: F > token, or with `force`, the fence alone > token
+ *   -> OTHER: there is a different lease that must not be replaced
+ *   -> RECOVERING: unless `force` is set and the marker has this run ID and the nonzero `nonce`
+ *
+ * UNDO (candidate, tried[], nonce): Deletes the candidate's lease and grant in two cases: no grant names the
+ * candidate and the TTL is at most term_ms, or the grant's token and owner are in tried[]. The grant need not
+ * expire with the lease, which another implementation may have extended. If the fence is the deleted token,
+ * it reverts to its value before the claim, so that an unused token cannot block the repair of an active
+ * lease. With a nonzero `nonce`, the marker must have this run ID and nonce. A campaign sends it without a
+ * deadline.
+ *   -> OK, whether or not anything was deleted
+ *
+ * RESIGN (candidate, owner, token, force): Deletes the candidate's lease and grant if T matches the owner and
+ * the token. Either may be zero to match anything, and an uncommitted lease is deleted only if both are. It
+ * then raises the fence to T's token + 1, unless an owner is given without `force`. If nothing matches,
+ * `force` still raises the fence to token + 1, unless the lease is the candidate's or is committed. The
+ * quorum sets `force` only after a node has confirmed the token, so a client cannot move fences with a
+ * made-up token. Recovering nodes behave the same way.
+ *   -> OK token (0 for an uncommitted lease)
+ *   -> NONE: there is no lease
+ *   -> NO name, token: the lease does not match
+ *
+ * HANDOVER (candidate, token, owner, from, expect): Replaces the current lease with a committed lease for the
+ * candidate, and sets the fence to the token. The new grant saves the old lease, grant and expiry, for
+ * UNDO_HANDOVER. The TTL is term_ms, or the old lease's remaining TTL if that is longer.
+ *
+ * HANDOVER has three optional conditions. names.from must be the holder, expect.token must be T's token, and
+ * T's owner must not be greater than expect.owner, which shows that the lease was not renewed since. Each
+ * condition requires T, because an uncommitted lease may belong to a campaign that is about to lose.
+ *   -> OK name (the previous holder, or empty), token (its token, or 0)
+ *   -> NO name, token: a condition failed
+ *   -> LOW fence: F >= token
+ *   -> RECOVERING
+ *
+ * UNDO_HANDOVER (candidate, token, owner), implemented by restore.lua: If the lease is the candidate's and T
+ * is (token, owner), puts back the saved lease with its old expiry. If none was saved or it has expired,
+ * deletes the lease and the grant. It has no deadline.
+ *   -> OK, whether or not anything changed
+ *
+ * UNDO_RENEW (candidate, token, owner, expires_ms), implemented by restore_expiry.lua: If the lease is the
+ * candidate's and T is (token, owner), sets the expiry of both keys to expires_ms. It has no deadline.
+ *   -> OK, whether or not anything changed
+ *
+ * READ: Reads the lease and the grant. Plain reads may be batched, and report `token` as SET does. With
+ * `exact`, the token and owner are T's, and the fences are reported too.
+ *   -> NONE fence, fence_alone
+ *   -> NAME name, token, left_ms (-1 if unknown), owner, fence, fence_alone
+ *   -> RECOVERING fence, fence_alone: `exact` is set, and a recovering node has no T. An uncommitted
+ *      lease there proves nothing, because it may have been set after the data loss.
+ *
+ * TERM: Reads what a hold-off needs to know about the election.
+ *   -> OK max_term_ms (the term of the last grant, or 0), expires_ms (the end of the last lease, or -1)
+ *
+ * Commands for a whole node (in cluster mode, this quorum's slot). At most one is in flight per node:
+ *
+ * NODE_READ: Reads the node's recovery state. Missing values are 0. A single node also returns holdoff,
+ * synced_ms (the time of the last NODE_RAISE) and recent_term_ms (an upper bound on the terms that were
+ * active then or were written since).
+ *   -> OK marker, floor, ceiling, max_term_ms, node_us (the server's TIME), evicted
+ *
+ * NODE_MARK (marker_old, marker, floor, ceiling, max_term_ms, holdoff): Compare-and-set on the marker. If it
+ * equals marker_old, stores `marker` and the optional `holdoff`, and raises the floor, ceiling and longest
+ * term to at least the given values. None of these expire.
+ *   -> OK or CHANGED (nothing was written), both with the current values of NODE_READ's fields
+ *
+ * NODE_RAISE (ceiling, max_term_ms): Raises both to at least the given values.
+ *   -> OK ceiling, max_term_ms (the current values); RECOVERING
+ *
+ * NODE_SCAN (cursor): Returns one page of the elections that have a grant. A scan starts with cursor 0 and
+ * ends when the returned cursor is 0. It lists every election that existed throughout, some possibly twice.
+ *   -> OK cursor, elections, n_elections
  */
 struct quorum_command {
     enum quorum_verb verb;
     unsigned node;
-    struct mono deadline;             /* not sent at or after it; MONO_NEVER: always sent */
-    bool sent;                        /* set by who sends */
-    const struct quorum_names *names; /* NULL for NODE_* */
+    struct mono deadline; /* the command is dropped if still unsent at this time; may be MONO_NEVER */
+    bool sent;            /* set by the sender */
+    const struct quorum_names *names; /* NULL for the NODE_ commands */
 
-    /* A command is about an election or about the node. An attempt has one for each node, and is made for every request:
-     * so they share their memory. */
+    /*
+     * Election commands and node commands share their argument space, because every request allocates one
+     * command per node. The comments list the commands that use each argument.
+     */
     union {
         struct {
-            int64_t term_ms; /* CLAIM, LOOK, REPAIR, HANDOVER: PX before the max; SET, UNDO: set_ms */
-            uint64_t token;  /* CLAIM, REPAIR, RESIGN, HANDOVER, RESTORE, RESTORE_EXPIRY */
-            struct quorum_owner owner;  /* the same, and LOOK */
-            struct quorum_claim expect; /* CLAIM: T; HANDOVER: conditions on T, each only if not zero */
+            /* CLAIM, RENEW, REPAIR, HANDOVER: the TTL. SET, UNDO: the TTL of an uncommitted lease. */
+            int64_t term_ms;
+            uint64_t token;             /* CLAIM, REPAIR, RESIGN, HANDOVER, UNDO_HANDOVER, UNDO_RENEW */
+            struct quorum_owner owner;  /* the commands that use `token`, and RENEW */
+            struct quorum_claim expect; /* CLAIM, HANDOVER: the grant that the node must currently have */
             bool force;                 /* REPAIR, RESIGN */
-            bool exact;                 /* READ, LOOK */
-            uint64_t nonce;             /* REPAIR, UNDO: of the recovering marker that we saw; 0: none */
-            int64_t expires_ms;         /* RESTORE_EXPIRY: as LOOK gave it */
+            bool exact;                 /* READ, RENEW: also check whether the node is recovering */
+            uint64_t nonce;             /* REPAIR, UNDO: the nonce of a recovering node's marker, or 0 */
+            int64_t expires_ms;         /* UNDO_RENEW: the previous expiry, as RENEW returned it */
             unsigned n_tried;           /* UNDO */
             struct quorum_claim tried[QUORUM_CLAIMS_MAX];
-            /* What a script may write beside for display (the election's meta, notices): it never decides anything. */
-            int32_t priority; /* of the candidate */
-            struct wall wall; /* when the attempt began */
+            /* Scripts store or publish these two fields for display. They never affect a result. */
+            int32_t priority; /* the candidate's priority */
+            struct wall wall; /* when the operation started */
         };
-        struct { /* NODE_* */
+        struct { /* arguments of the NODE_ commands */
             struct quorum_marker marker_old;
             struct quorum_marker marker;
             uint64_t floor;
             uint64_t ceiling;
             int64_t max_term_ms;
             uint64_t cursor;
-            const struct quorum_holdoff *holdoff; /* NULL: unchanged */
+            const struct quorum_holdoff *holdoff; /* NULL keeps the stored hold-off */
         };
     };
 
-    /* Of who sends, from hooks->send to quorum_reply(). */
+    /* The sender may use these fields between hooks.send and quorum_reply(). */
     struct quorum_command *next;
     void *user;
     unsigned redirects; /* starts as 0 */
@@ -292,20 +329,24 @@ enum quorum_answer {
     QUORUM_OTHER,
     QUORUM_BARE,
     QUORUM_AMNESIAC,
-    QUORUM_FAILED,  /* the server refused (READONLY, LOADING, OOM, NOPERM, ...): nothing was changed */
-    QUORUM_DROPPED, /* not sent, and never will be */
-    QUORUM_LOST,    /* sent, and the connection ended: it may have run or may still run */
+    QUORUM_FAILED,  /* the server returned an error, such as READONLY or OOM, and changed nothing */
+    QUORUM_DROPPED, /* the command was not sent, and never will be */
+    QUORUM_LOST,    /* the connection closed after sending, so the command may have run or may still run */
     QUORUM_RESULT_COUNT
 };
 
-const char *quorum_answer_word(enum quorum_answer result); /* "amnesiac" */
+/* Returns the result's name as the scripts spell it, such as "missing". */
+const char *quorum_answer_word(enum quorum_answer result);
 
 struct quorum_election {
     struct str kind;
     struct str election;
 };
 
-/* Only what the verb's answer names is looked at. `name` and `elections` are valid during quorum_reply(). */
+/*
+ * The reply to a command. Only the fields that the specification above lists for its result are read. `name`
+ * and `elections` need to stay valid only during quorum_reply().
+ */
 struct quorum_reply {
     enum quorum_answer answer;
     bool committed;
@@ -314,8 +355,9 @@ struct quorum_reply {
     uint64_t fence;
     uint64_t fence_alone;
     struct quorum_owner owner;
-    struct quorum_owner replaced; /* look: the owner before it */
-    int64_t expires_ms; /* absolute, by the node's own clock (PEXPIRETIME): meaningful to that node alone */
+    struct quorum_owner replaced; /* RENEW: the grant's owner before this command */
+    /* an absolute time on this node's clock (PEXPIRETIME), so it is meaningless on other nodes */
+    int64_t expires_ms;
     int64_t left_ms;
     struct quorum_marker marker;
     uint64_t floor;

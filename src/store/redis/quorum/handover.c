@@ -1,6 +1,16 @@
 /*
- * Handover: one round on all nodes with memory; once more with a higher token if one was too low; and if no quorum took
- * it, everything is put back, so that the old leader is the leader still (scenario 7).
+ * Handovers. A handover replaces the leader's lease with one for the successor in a single round, so the
+ * election is never vacant in between.
+ *
+ *   1. The attempt takes a new token and sends HANDOVER to every ready node. Each node checks the request's
+ *      conditions, saves the old lease, and writes the successor's.
+ *   2. If a majority accepts, the handover succeeds, and the other nodes are repaired.
+ *   3. If a majority reports that a condition failed, the request fails with EA_HELD.
+ *   4. If nodes rejected the token as too low, the round is repeated once with a higher token.
+ *
+ * After any failure, each node that may have accepted gets its saved lease back, so the old leader keeps its
+ * majority (I13, scenario 7). The scheduler notifies and drains the old leader before it submits this
+ * request.
  */
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
@@ -52,7 +62,8 @@ static void handover_send(struct quorum *q, struct attempt *a, struct attempt_sl
     if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    if (s->written != WRITE_NONE) { /* of the first token: its conditions hold again when it was put back */
+    /* Roll back the first try before retrying, so that the request's conditions hold again on this node. */
+    if (s->written != WRITE_NONE) {
         roll_back(q, a, s);
         return;
     }
@@ -94,7 +105,10 @@ static void handover_record(struct quorum *q, struct attempt *a, struct attempt_
     }
 }
 
-/* Whether the election had a leader: a tenure on q nodes stood on one at least of those that took the handover. */
+/*
+ * Returns true if the handover replaced a leader. Any two majorities overlap, so at least one node that
+ * accepted the handover had the leader's grant.
+ */
 static bool had_leader(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
@@ -134,14 +148,15 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
     }
 }
 
+/* Fails the request with EA_HELD, because a majority found that its conditions do not hold. */
 static void fail_condition(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                            const struct quorum_reply *reply)
 {
     unsigned tokens = 0;
     bool named = latest != NULL && latest->result == QUORUM_NO && slot_is_current(a, latest) &&
                  latest->seen.token != 0;
-    if (named && attempt_count_same_name(q, a, latest, &tokens) >= q->majority &&
-        tokens >= q->majority) { /* I26 */
+    /* Report the current leader only if a majority agrees on its name and token (I26). */
+    if (named && attempt_count_same_name(q, a, latest, &tokens) >= q->majority && tokens >= q->majority) {
         attempt_fail_held(q, a, reply->name, latest->seen.token);
     } else {
         attempt_fail(q, a, EA_HELD, NULL);
@@ -180,7 +195,9 @@ static void handover_evaluate(struct quorum *q, struct attempt *a, struct attemp
     }
 }
 
-/* I13 */
+/*
+ * After success, copies the new lease to a node that lacks it. After failure, puts the old lease back (I13).
+ */
 static void handover_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     if (a->won) {

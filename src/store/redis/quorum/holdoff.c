@@ -10,14 +10,15 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define SHARED_TERM_MAX_MS INT64_C(60000) /* how much of one election's term delays the others */
+/* one election's long term delays other elections by at most this much */
+#define SHARED_TERM_MAX_MS INT64_C(60000)
 
 static int64_t max_ms(int64_t a, int64_t b)
 {
     return a > b ? a : b;
 }
 
-/* A lower bound for the node's clock. */
+/* Returns a lower bound for the current time on the node's clock. */
 static int64_t node_now_ms(const struct quorum *q)
 {
     int64_t passed_us = mono_sub(q->now.mono, q->nodes[0].clock_latest);
@@ -73,7 +74,10 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
     return next;
 }
 
-/* The stored record, combined with what this agent knows. */
+/*
+ * Returns the stored hold-off, extended by any longer term that this agent knows. If the current data loss
+ * has no record yet, returns a new one.
+ */
 static struct quorum_holdoff current_holdoff(const struct quorum *q)
 {
     const struct node *node = &q->nodes[0];
@@ -132,7 +136,10 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
     campaign_queue_leave(q, a);
 }
 
-/* The election's stored term could still matter, and has not been read for this hold-off. */
+/*
+ * Returns true if the election's stored term could lengthen the wait, and has not been read during this
+ * hold-off.
+ */
 static bool needs_term(const struct quorum *q, const struct attempt *a)
 {
     return a->holdoff_nonce != current_holdoff(q).nonce &&
@@ -177,7 +184,8 @@ bool holdoff_admits(struct quorum *q, struct attempt *a)
 void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
 {
     if (reply->answer != QUORUM_OK) {
-        a->awaits_term = false; /* it stays blocked until the node changes or the deadline passes */
+        /* the attempt stays blocked until the node's state changes or its deadline passes */
+        a->awaits_term = false;
         return;
     }
     struct quorum_holdoff holdoff = current_holdoff(q);

@@ -1,23 +1,25 @@
 /*
- * Inside the quorum: what its files share. Nobody else includes this.
+ * Types and functions that the quorum's files share. They are used only on the quorum's worker thread, and
+ * struct quorum owns all their memory. command.h defines the data that is stored on a node.
  *
- *   quorum.c     the doors: requests, replies, timers, the end
- *   attempt.c    one operation under way: asking nodes, counting, answering, living on for its undos
- *   campaign.c   set, look, claim;  campaign_queue.c   campaigns for one election are served in order
- *   renew.c     look, refill
- *   resign.c     handover.c     read.c
- *   leader.c     who leads, as nodes answer
- *   coalesce.c       equal reads and extends are asked once
- *   node.c       what we think of each node, one command about it at a time; raising ahead
- *   recovery.c  how a node without proven memory comes back
- *   holdoff.c    the wait after the only node may have lost leases
- *   check.c      what must hold between two calls
- *   known_leases.c    what runs through us
- *   restore.c       puts back what nodes lack;  resync.c  all of it, on nodes whose memory is in doubt
+ * An "attempt" is one operation in progress. It sends commands to all nodes in rounds, and decides as soon as
+ * the replies allow it. Numbers such as I9 refer to the invariants in DESIGN.md.
  *
- * An attempt has one slot per node and at most one command under way per slot. So what an attempt sends to a
- * node runs in order and its outcome is known, or known to be unknown, before the next: all bookkeeping of
- * undos rests on that (I9).
+ *   quorum.c          entry points
+ *   attempt.c         rounds, replies and completion, for every kind of operation
+ *   campaign.c, renew.c, resign.c, handover.c, read.c
+ *                     one file for each operation
+ *   renew_round.c     the RENEW round that campaigns and renewals share
+ *   leader.c          decides whether a set of replies shows a leader
+ *   campaign_queue.c  runs the campaigns for one election in order
+ *   coalesce.c        serves identical reads and renewals with one attempt
+ *   node.c            node states, and the commands that concern a whole node
+ *   bounds.c          stores upper bounds for tokens and terms, for use after data loss
+ *   recovery.c        detects data loss on a node, and decides when the node rejoins
+ *   resync.c          scans all elections for a recovering node
+ *   restore.c         copies one election's lease to the nodes that lack it
+ *   known_leases.c    the leases that this agent has granted or renewed
+ *   holdoff.c         the wait that replaces a resync if there is only one node
  */
 #pragma once
 
@@ -36,119 +38,143 @@
 #include "store/redis/quorum/fault.h"
 #include "store/redis/quorum/quorum.h"
 
-#define QUORUM_POLL_MS          INT64_C(1000) /* how often a ready node's marker and clock are looked at */
-#define QUORUM_RECOVERY_POLL_MS 100           /* the same while a node is not ready */
+#define QUORUM_POLL_MS          INT64_C(1000) /* how often each node's marker and clock are read */
+#define QUORUM_RECOVERY_POLL_MS 100 /* the poll interval while a node is being checked or recovering */
 #define QUORUM_AHEAD_US \
     INT64_C(            \
-        2500000) /* how far the ceiling is raised ahead of the hybrid clock: less than a node takes to recover */
-#define QUORUM_CLIENT_TOKEN_AHEAD_US INT64_C(60000000) /* how far a client's token may be ahead of the wall */
-#define QUORUM_TIMER_US              1000              /* a timer fires up to so much late */
-#define QUORUM_SPLIT_MIN_US          10000             /* the random wait after a split vote */
-#define QUORUM_SPLIT_MAX_US          50000
-#define QUORUM_STEP_SLACK_US         2000 /* how far a node's clock may jump besides running 1 % off */
+        2500000) /* How far ahead of the hybrid clock the token ceiling is raised. This is less than a recovery takes, so a recovered node's floor is already in the past (I23). */
+/* a client's token is implausible if it is further ahead of the wall clock than this */
+#define QUORUM_CLIENT_TOKEN_AHEAD_US INT64_C(60000000)
+#define QUORUM_TIMER_US              1000 /* timers can fire this much late */
+/* the range of the random delay before a campaign retries after a split vote */
+#define QUORUM_SPLIT_MIN_US  10000
+#define QUORUM_SPLIT_MAX_US  50000
+#define QUORUM_STEP_SLACK_US 2000 /* how far a node's clock may jump, in addition to a drift of 1% */
 
-/* --- A node --- */
+/* --- This agent's view of one Redis node --- */
 
 struct node {
     unsigned index;
     struct sm state; /* enum quorum_node_state */
     struct quorum_hello hello;
-    struct quorum_marker marker;  /* as last read */
-    struct mono recovering_since; /* recovering: when we first knew that this nonce stands */
-    uint64_t
-        recovering_since_poll; /* and in which census that was: only later ones tell of what went before */
+    struct quorum_marker marker;  /* the marker from the last read */
+    struct mono recovering_since; /* when this agent first saw the current recovery nonce */
+    /*
+     * The number of the poll that first saw the nonce. Only later polls are sure to reflect the time of the
+     * data loss.
+     */
+    uint64_t recovering_since_poll;
 
-    /* The command about the node itself. */
+    /* The current NODE_ command. At most one is in flight. */
     struct quorum_command cmd;
     bool in_flight;
     bool needs_read;
     bool
-        replication_id_differs; /* at the last look the marker named another id of the replication than the server */
-    bool cmd_is_stale;          /* the command under way was for the server that the node was before */
+        replication_id_differs; /* at the last read, the marker's replication ID differed from the server's */
+    bool cmd_is_stale; /* `cmd` was sent before the slot moved to another server, so its reply is ignored */
     struct mono sent_at;
-    uint64_t cmd_poll_number; /* the census that was on when the present command was sent */
+    uint64_t cmd_poll_number; /* the poll that was current when `cmd` was sent */
 
-    /* As of the last read, and in which census that was. */
+    /* The values from the last read, and the number of the poll that it belonged to. */
     uint64_t poll_number;
     uint64_t floor;
     uint64_t ceiling;
     int64_t max_term_ms;
 
     int64_t recent_term_ms;
-    int64_t read_clock_us; /* its clock */
+    int64_t read_clock_us; /* the node's clock at that read */
     int64_t synced_ms;
     struct quorum_holdoff holdoff;
-    bool evicted; /* that caused the present recovery */
+    bool evicted; /* an eviction caused the current recovery */
 
-    /* Recovering: what was proven under this nonce stands on the node; how long to wait from `since`, unless what runs
-     * was put back before (resync.c): then it is whole. */
+    /*
+     * The progress of the current recovery. The node rejoins when it has the floor, ceiling and longest term
+     * of the ready nodes (has_bounds), and either its leases have been restored (is_resynced) or a term of
+     * wait_ms has passed.
+     */
     bool has_bounds;
     bool is_resynced;
-    bool in_majority_loss; /* that a census has found in doubt at once */
+    bool in_majority_loss; /* a poll found a majority of nodes recovering at once, including this one */
     bool wrote_nonce;
-    bool delay_reported; /* that it takes longer */
-    uint64_t own_nonce;  /* the last one that we wrote */
+    bool delay_reported; /* a slow recovery has already been logged */
+    uint64_t own_nonce;  /* the last nonce that this agent wrote */
     int64_t wait_ms;
-    int64_t takeover_delay_us; /* with the agent whose nonce it is */
-    uint64_t resync_nonce;     /* the nonce under which that is being done */
+    int64_t takeover_delay_us; /* how long to leave the resync to the agent that wrote the nonce */
+    uint64_t resync_nonce;     /* the recovery nonce that the current resync serves, or 0 */
 
-    /* What it has confirmed to remember; forgotten when it is found amnesiac. And whether it was read again
-     * after the others had confirmed. */
+    /*
+     * The ceiling and longest term that the node has confirmed storing (bounds.c). They are reset if it may
+     * have lost data. has_verified is set when a second read shows that it still stores them.
+     */
     uint64_t confirmed_ceiling;
     int64_t confirmed_term_ms;
     bool has_verified;
     uint64_t cmd_seq;
-    uint64_t last_read_seq; /* of the read whose reply came last */
+    uint64_t last_read_seq; /* cmd_seq of the last completed command if it read the node's state, or 0 */
 
-    /* Its clock against ours: it showed node_us at some moment in [low, high]. 0: not known. */
+    /*
+     * A sample of the node's clock, used to detect jumps. It showed clock_us at some local time between
+     * clock_earliest and clock_latest. clock_us is 0 if there is no sample.
+     */
     int64_t clock_us;
     struct mono clock_earliest;
     struct mono clock_latest;
 };
 
-/* --- An attempt --- */
+/* --- Attempts --- */
 
-/* What an attempt may have left on a node and has to take back if it fails. */
+/* Whether an attempt has written a lease to a node. If the attempt fails, it must undo that write. */
 enum write_state {
     WRITE_NONE,
-    WRITE_POSSIBLE, /* sent, outcome unknown */
+    WRITE_POSSIBLE, /* the write was sent, but its outcome is unknown */
     WRITE_CONFIRMED,
 };
 
+/* The state of a REPAIR that a renewal sends to an empty node in order to reach a majority. */
 enum refill { REFILL_NONE, REFILL_SENT, REFILL_DONE, REFILL_REJECTED };
 
+/*
+ * An attempt's state for one node: its command, and the node's last reply. An attempt has at most one command
+ * in flight per node, so an undo can never overtake the write that it reverts (I9).
+ */
 struct attempt_slot {
     struct quorum_command cmd;
-    unsigned round; /* of the attempt, in which the node was last asked */
+    unsigned round; /* the last round in which the attempt sent this node a command */
     bool in_flight;
-    bool was_recovering; /* the node was, when it was asked */
-    bool has_reply;      /* in `round`: the fields below are of that answer */
-    bool has_own_lease;  /* the lease is the candidate's */
+    bool was_recovering; /* the node was recovering when the command was sent */
+    bool has_reply;      /* the node has replied in `round`, and the fields below describe that reply */
+    bool has_own_lease;  /* the lease on this node belongs to the attempt's candidate */
     bool committed;
-    bool had_earlier_lease; /* one stood there that this attempt had not written: never undone (I10) */
-    bool repair_sent;       /* a late repair was sent */
-    bool repair_accepted;   /* one was taken */
-    bool released;          /* resign: the tenure stood there, and does no more */
+    /* the candidate had a lease here before this attempt, so it is never undone (I10) */
+    bool had_earlier_lease;
+    bool repair_sent; /* A repair was sent to this node. restore.c clears the flag if the repair fails. */
+    bool repair_accepted;
+    bool released; /* a resignation has deleted the lease on this node */
     enum quorum_answer result;
     enum write_state written;
-    enum write_state written_before; /* what it was before the command under way */
+    enum write_state written_before; /* the value of `written` before the command in flight */
     enum refill refill;
-    uint64_t name_hash; /* hash of the holder's name, 0 if none */
+    uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
-    uint64_t fence_alone;              /* mend: without the floor */
-    struct quorum_claim seen;          /* look: T */
-    struct quorum_claim expect;        /* claim: what T must be; handover: what it replaced */
-    struct quorum_claim handover_sent; /* handover: what was sent there last */
+    uint64_t fence_alone;       /* the election's fence, ignoring the node's floor; used by restore.c */
+    struct quorum_claim seen;   /* the grant on this node, according to its last reply */
+    struct quorum_claim expect; /* the grant that a claim must find, or that a handover replaced */
+    struct quorum_claim handover_sent; /* the grant in the last HANDOVER to this node */
     struct quorum_claim renewed_grant;
-    int64_t previous_expires_ms; /* the expiry before this attempt last looked */
-    int64_t left_ms;             /* of `name`'s lease; -1: not known */
-    /* Whose lease this attempt has seen there, when it ends at the latest, and whether it was prolonged since. */
+    /* the expiry of renewed_grant before the last RENEW, in case that must be undone */
+    int64_t previous_expires_ms;
+    int64_t left_ms; /* remaining TTL of the lease, or -1 if unknown */
+    /*
+     * The last lease that this attempt saw on the node: its holder, its latest possible expiry, and whether a
+     * later reply showed that it had been extended. leader.c maintains these fields.
+     */
     uint64_t tracked_name_hash;
     struct mono tracked_expires;
-    struct mono tracked_at; /* when it was last seen */
+    struct mono tracked_at; /* when the lease was last seen */
     bool was_extended;
 };
 
+/* The phases of an attempt. attempt.c describes them. */
 enum phase {
     PHASE_QUEUED,
     PHASE_BLOCKED,
@@ -165,60 +191,71 @@ extern const struct sm_state attempt_phases[PHASE_COUNT];
 
 struct attempt;
 
-/* An operation's part: all are called with the attempt alive, and may answer it (attempt_complete). */
+/*
+ * The callbacks that implement one kind of operation. They may complete the request with attempt_complete().
+ */
 struct attempt_ops {
     void (*start)(struct quorum *q, struct attempt *a);
-    /* The present phase wants something of this node (nothing is out): sends it, or nothing. */
+    /*
+     * Sends the current phase's command to a node, if the phase needs one. The node has no command in flight.
+     */
     void (*send)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-    /* A reply came: keep what it says. */
+    /* Stores the contents of a reply in the slot. */
     void (*record)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                    const struct quorum_reply *reply);
-    /* Decide, if what is known suffices. Not called when answered. `s` and `reply` are what came just now; NULL
-     * when a round found nobody to ask. */
+    /*
+     * Completes the request or starts another round, if the replies so far allow a decision. It is not called
+     * after completion. `s` and `reply` describe the latest reply, and are NULL if the round sent no command.
+     */
     void (*evaluate)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                      const struct quorum_reply *reply);
-    /* The answer was given, nothing is out on this slot: repair, undo, put back. */
+    /* Called for each idle node after the request has completed, to repair the node or undo a write. */
     void (*clean_up)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
     void (*time_out)(struct quorum *q, struct attempt *a);
 };
 
+/* One operation in progress. It outlives its request until all its commands and undos have finished. */
 struct attempt {
-    struct map_node map_node; /* a campaign at the head of its election, or what may be joined */
-    struct attempt *prev;     /* in quorum->attempts */
+    struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
+    struct attempt *prev;     /* links in the list quorum->attempts */
     struct attempt *next;
-    struct attempt *waiters; /* head of an election: who comes behind */
+    struct attempt *waiters; /* for the head of a campaign queue, the campaigns that wait behind it */
     struct attempt *waiters_last;
     struct attempt *waiter_next;
     struct wheel_entry timer;
     const struct attempt_ops *ops;
-    struct election_request *request; /* NULL when answered; the first of those that joined (coalesce.c) */
+    /* NULL once completed. Coalesced requests are linked behind this one. */
+    struct election_request *request;
     struct quorum_names names;
     struct sm phase;
-    bool is_queue_head;  /* in quorum->heads */
-    bool is_coalescable; /* in quorum->joins */
-    bool
-        shares_result; /* a waiting campaign that may share the head's outcome: it came before the head's commands left */
-    bool is_small;       /* which slab */
-    bool won;            /* answered with success: what lacks it may be repaired until valid_until */
-    bool repeated_round; /* looks and reads: once */
+    bool is_queue_head;  /* the attempt is in quorum->queue_heads */
+    bool is_coalescable; /* the attempt is in quorum->coalescable */
+    /*
+     * This queued campaign arrived before the head of its queue sent anything, so it may share the head's
+     * result.
+     */
+    bool shares_result;
+    bool is_small; /* allocated from quorum->small rather than quorum->large */
+    bool won;      /* the request succeeded, so nodes that lack the lease may be repaired until valid_until */
+    bool repeated_round; /* the single permitted repeat of a RENEW or READ round has been used */
 
-    struct quorum_owner replaced; /* the greatest owner that its looks found */
-    bool started_with_renew;      /* began with look */
-    bool may_have_led;            /* campaign: its candidate may have, when a token was claimed */
-    bool token_confirmed;         /* resign: a node had the tenure `expected_token` */
-    bool in_second_step;          /* handover: with a higher token */
-    bool is_queued;               /* behind a head, or on the list of heads that start: not freed */
-    bool is_finished;             /* on quorum->dead */
-    bool is_blocked;              /* counted in quorum->n_blocked */
-    bool awaits_term;             /* blocked until the next reply: see holdoff_admits() */
+    struct quorum_owner replaced; /* the greatest previous owner that a RENEW reported */
+    bool started_with_renew;      /* the campaign skipped SET, because its candidate is a known leader */
+    bool may_have_led;    /* the candidate may already have been leading when the campaign claimed a token */
+    bool token_confirmed; /* a resignation found the grant with expected_token on at least one node */
+    bool in_second_step;  /* a handover is retrying with a higher token, or a restore has finished reading */
+    bool is_queued;       /* in a campaign queue or in quorum->startable, so it must not be freed */
+    bool is_finished;     /* in quorum->finished, waiting to be freed */
+    bool is_blocked;      /* counted in quorum->n_blocked */
+    bool awaits_term;     /* blocked until the reply to a TERM command; see holdoff_admits() */
     bool undo_counted;
     unsigned round;
     unsigned n_tried;
-    unsigned stale_rereads; /* how often its nodes were asked again, since one had answered late */
-    unsigned rereads;       /* again, for a candidate that may still lose */
-    enum phase resume;      /* blocked: what goes on when the nodes have been raised */
-    struct mono started_at; /* PX counts from not before here */
-    struct mono sent_at;    /* the present round's commands were sent then, or later */
+    unsigned stale_rereads; /* how often the nodes were read again because one had replied late */
+    unsigned rereads;       /* how often attempt_retry_soon() was called */
+    enum phase resume;      /* the phase in which a blocked attempt continues */
+    struct mono started_at; /* no lease that this attempt writes starts before this time */
+    struct mono sent_at;    /* the earliest time at which the current round's commands were sent */
     struct mono deadline;
     struct mono retry_at;
     struct mono valid_until;
@@ -227,48 +264,52 @@ struct attempt {
     int32_t priority;
     uint64_t holdoff_nonce; /* the hold-off for which stored_term_ms was read */
     int64_t stored_term_ms;
+    /*
+     * The highest token that the client has given up. A campaign must never win with it or a lower one (I7).
+     */
     uint64_t resigned_token;
-    uint64_t expected_token;   /* extend, resign, mend: the token that we have reason to expect; 0: none */
-    struct quorum_claim claim; /* the owner of this attempt, and its token */
+    uint64_t expected_token;   /* the token that a renewal, resignation or restore expects to find, or 0 */
+    struct quorum_claim claim; /* this attempt's owner and current token */
     struct quorum_claim tried[QUORUM_CLAIMS_MAX];
-    struct attempt_slot slots[]; /* one a node, then the bytes of the names */
+    struct attempt_slot slots[]; /* one slot per node, followed by the bytes of `names` */
 };
 
-/* A tenure that runs through us: see known_leases.c. */
+/* An unexpired lease that this agent has granted or renewed (known_leases.c). */
 struct known_lease {
-    struct map_node node; /* by (kind, election) */
+    struct map_node node; /* entry in quorum->known_leases, keyed by kind and election */
     struct wheel_entry timer;
     struct known_lease *under_replicated_prev;
     struct known_lease *under_replicated_next;
-    struct quorum_names names; /* in `bytes` */
+    struct quorum_names names; /* the strings point into `bytes` */
     struct quorum_claim claim;
-    struct mono valid_until; /* its validity, as far as it was extended here */
-    struct mono restore_at;  /* not before, unless a node has come since `node_generation` */
+    struct mono valid_until; /* the lease deadline from the last grant or renewal through this agent */
+    /* The earliest time for another restore. A change of quorum->node_generation allows one sooner. */
+    struct mono restore_at;
     uint64_t node_generation;
-    uint32_t missing_nodes; /* a bit for each node that is not known to hold it */
+    uint32_t missing_nodes; /* bit mask of the nodes that are not known to hold the lease */
     char bytes[];
 };
 
 struct restore;
 
-/* What runs is being put back: see resync.c. */
+/* The state of the scan that restores all leases on recovering nodes (resync.c). */
 struct resync {
     bool is_active;
-    bool scan_is_due; /* `node` is to be asked for the page at `cursor` */
-    bool failed;      /* something was not decided, or changed meanwhile */
+    bool scan_is_due; /* the next NODE_SCAN, at `cursor`, is waiting to be sent to `node` */
+    bool failed; /* a lease could not be restored or a node became unusable, so the scan must be repeated */
     unsigned node;
     uint64_t cursor;
-    uint64_t n_pending;     /* elections that are being mended */
-    struct map seen;        /* elections, by their hashes */
-    struct slab seen_nodes; /* of the map */
+    uint64_t n_pending;     /* restores from the current page that have not finished */
+    struct map seen;        /* hashes of the elections that this scan has already handled */
+    struct slab seen_nodes; /* allocates the entries of `seen` */
     struct mono retry_at;
 };
 
 struct quorum {
     struct quorum_options options;
     unsigned n;
-    unsigned majority;  /* q */
-    unsigned witnesses; /* N - q + 1: any so many nodes have one in common with any q */
+    unsigned majority;  /* n / 2 + 1 */
+    unsigned witnesses; /* n - majority + 1: any set of this many nodes overlaps every majority */
     struct quorum_now now;
     struct quorum_hooks hooks;
     struct quorum_faults faults;
@@ -280,25 +321,25 @@ struct quorum {
     struct slab large;
     struct map queue_heads;
     struct map coalescable;
-    struct attempt *attempts; /* oldest first */
+    struct attempt *attempts; /* all attempts, oldest first */
     struct attempt *attempts_last;
     uint64_t n_attempts;
     uint64_t n_undos;
     uint64_t n_blocked;
-    struct attempt *finished;  /* freed at the end of the call */
-    struct attempt *startable; /* heads of elections whose turn has come */
+    struct attempt *finished;  /* attempts to free at the end of the current call */
+    struct attempt *startable; /* campaigns that have reached the head of their queue */
     struct attempt **startable_end;
-    struct election_request *completed; /* done() is due */
+    struct election_request *completed; /* requests whose `done` callback has yet to run */
     struct election_request **completed_end;
     bool is_completing;
     bool stopped;
     struct map known_leases;
-    struct wheel known_lease_timers;      /* of what runs */
-    struct known_lease *under_replicated; /* what some node lacks */
+    struct wheel known_lease_timers;      /* expiry timers of the known leases */
+    struct known_lease *under_replicated; /* the known leases that at least one node may lack */
     struct known_lease *under_replicated_last;
     uint64_t n_under_replicated;
     uint64_t known_leases_max;
-    uint64_t node_generation; /* of nodes into use */
+    uint64_t node_generation; /* incremented whenever a node becomes ready or recovering */
     struct restore *restores;
     unsigned n_restores;
     struct resync resync;
@@ -307,16 +348,25 @@ struct quorum {
     struct wheel_entry poll_timer;
     uint64_t poll_number;
     struct mono poll_started_at;
-    struct mono reachable_since; /* when a server last came up: the start of the patience for the others */
+    /*
+     * When a node last connected. A new deployment waits one operation timeout from then for the remaining
+     * nodes.
+     */
+    struct mono reachable_since;
     bool memory_was_lost;
-    bool was_ready;                /* a node, since this object was made: then nothing is fresh any more */
-    bool is_verifying;             /* see below */
-    bool rejecting;                /* quorum_set_rejecting() */
-    int64_t seen_term_ms;          /* the longest that any node ever remembered */
-    struct quorum_holdoff holdoff; /* being written */
-    int64_t recent_term_ms;        /* as the only node last reported it while ready, or granted here since */
-    struct mono holdoff_until;     /* the latest end that a rejected request was given */
-    /* Raising ahead: what is wanted; what is being proven, by reads sent after `verifying_seq`; what stands. */
+    bool was_ready; /* some node has been ready, so blank nodes now mean data loss and not a new deployment */
+    bool is_verifying;             /* a second read of the bounds is in progress (bounds.c) */
+    bool rejecting;                /* set by quorum_set_rejecting() */
+    int64_t seen_term_ms;          /* the longest term that any node has ever reported */
+    struct quorum_holdoff holdoff; /* the record that the NODE_MARK in flight points to */
+    /* for a single node, the longest recent term that it reported or this agent granted */
+    int64_t recent_term_ms;
+    struct mono holdoff_until; /* the latest end of a hold-off that was reported to a client */
+    /*
+     * The token ceiling and longest term, in three stages (bounds.c). Nodes are raised to the wanted values.
+     * The verifying values are being checked by reads sent after verifying_seq. The verified values are safe
+     * to use.
+     */
     uint64_t wanted_ceiling;
     int64_t wanted_term_ms;
     uint64_t verifying_ceiling;
@@ -324,14 +374,17 @@ struct quorum {
     uint64_t verifying_seq;
     uint64_t verified_ceiling;
     int64_t verified_term_ms;
-    uint64_t seq; /* of commands about nodes */
+    uint64_t seq; /* the sequence number of the last NODE_ command */
 
     uint64_t retries;
     uint64_t claims_low;
     uint64_t repairs;
 };
 
-/* Asserts an invariant of DESIGN.md, in every build: HOLDS(q, I2, condition). Never of what a server says. */
+/*
+ * Asserts an invariant from DESIGN.md, in release builds too: HOLDS(q, I2, condition). Never use it to
+ * validate a server's reply.
+ */
 #define HOLDS(q, invariant, condition)                                    \
     do {                                                                  \
         if (__builtin_expect(!(condition), 0)) {                          \
@@ -342,13 +395,19 @@ void quorum_fail(const struct quorum *q, const char *message);
 
 /* --- quorum.c --- */
 
-/* A value of the hybrid clock was read. False: it is out of range, and whoever sent it is not believed. */
+/*
+ * Advances the hybrid clock to a token or owner that was read from a node. Returns false if the value is out
+ * of range, and the caller must then ignore it.
+ */
 bool quorum_observe(struct quorum *q, uint64_t value);
-/* The same of a floor, which the clock does not follow: it is ahead of all tokens that were given out. */
+/*
+ * Checks the range like quorum_observe(), but does not advance the clock. Use it for values that may be a
+ * node's floor, which is ahead of all real tokens (I23).
+ */
 bool quorum_is_in_range(uint64_t value);
-/* Whether what a client names can be a token that was given out. */
+/* Returns false if a token from a client is too far in the future to have been issued. */
 bool quorum_is_plausible_token(const struct quorum *q, uint64_t token);
-uint64_t quorum_clock_next(struct quorum *q); /* 0: the range is used up */
+uint64_t quorum_clock_next(struct quorum *q); /* returns 0 if the token range is exhausted */
 struct quorum_owner quorum_owner_new(struct quorum *q);
 
 /* --- attempt.c --- */
@@ -369,18 +428,29 @@ static inline enum phase attempt_phase(const struct attempt *a)
     return (enum phase)sm_now(&a->phase);
 }
 
-/* Begins a round in a phase: every node that the phase wants is asked, those with a command under way after
- * its reply. */
+/*
+ * Enters `phase` and sends its command to each usable node. A node that still has a command in flight gets
+ * the new one after it replies.
+ */
 void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase);
 
-/* Waits until the nodes have been raised, then goes on with ops->start or the phase `resume`. */
+/*
+ * Suspends the attempt until the nodes' state or bounds change. attempt_unblock_all() then calls ops->start,
+ * which continues with the phase `resume`.
+ */
 void attempt_block(struct quorum *q, struct attempt *a, enum phase resume);
 void attempt_unblock_all(struct quorum *q);
 
-/* Fills the command with what every command of this attempt has. */
+/*
+ * Initializes the slot's command with the attempt's names, token, owner and term. The caller may adjust it
+ * before sending.
+ */
 struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s, enum quorum_verb verb,
                                        struct mono deadline);
-/* Sends the command that was filled: as the question of the present round, or aside from it. */
+/*
+ * Both functions send the slot's command. attempt_send() makes it the node's command for the current round.
+ * attempt_send_uncounted() is for undos and repairs, and keeps the node's last reply.
+ */
 void attempt_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void attempt_send_uncounted(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 
@@ -388,58 +458,73 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                    const struct quorum_reply *reply);
 void attempt_timer(struct quorum *q, struct attempt *a);
 
-/* A node can be used again: what attempts still owe it goes out. */
+/* Sends the undos that attempts could not deliver while this node was unusable. */
 void attempt_send_pending_undos(struct quorum *q, unsigned node);
 
-/* The candidate becomes another one; its room was taken with attempt_new(). */
+/*
+ * Sets the candidate's name, which a restore learns only from the replies. Its space was reserved in
+ * attempt_new().
+ */
 void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str name);
 
-/* Answers the request without a tenure; answer_held: by whom. */
+/*
+ * Both functions complete the request without a lease. attempt_fail_held() returns EA_HELD and reports the
+ * current leader.
+ */
 void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *reason);
 void attempt_fail_held(struct quorum *q, struct attempt *a, struct str leader, uint64_t token);
 
-/* Answers the request and moves the attempt to PHASE_DONE; tenure and the like were set before. Each slot with
- * nothing under way gets ops->after. */
+/*
+ * Completes the request, whose `lease` the caller has already set. Then calls ops->clean_up for each usable
+ * node that has no command in flight.
+ */
 void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const char *reason);
 
-/* The same with a tenure: of the candidate, a->claim.token = `token`. */
+/* Completes the request successfully, with a lease for the attempt's candidate under `token`. */
 void attempt_win(struct quorum *q, struct attempt *a, uint64_t token);
 
-/* Frees the attempt if it was answered, nothing is under way and nothing owed. */
+/* Schedules the attempt to be freed if its request is complete and it has no command or undo outstanding. */
 void attempt_release_if_done(struct quorum *q, struct attempt *a);
 void attempt_free(struct quorum *q, struct attempt *a);
 
-/* Nothing of the present round can have reached a node yet. */
+/* Returns true if no command of the current round can have reached a node yet. */
 bool attempt_is_unsent(const struct quorum *q, const struct attempt *a);
 
 unsigned attempt_pending(const struct quorum *q, const struct attempt *a);
-uint64_t attempt_hash_name(const struct quorum *q, struct str name); /* hash, never 0 */
+/* never returns 0, which means "no lease" */
+uint64_t attempt_hash_name(const struct quorum *q, struct str name);
 
-/* How many slots answered this round with the name of `s`; with an equal token too. */
+/*
+ * Returns how many nodes gave the same result and leader name as `s` in this round. *same_token is set to how
+ * many of them also have the same token.
+ */
 unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a,
                                  const struct attempt_slot *s, unsigned *same_token);
 
-/* Waits a moment, and goes on with ops->start: by then that is decided. */
+/* Waits a few milliseconds for a concurrent campaign to finish, and then calls ops->start again. */
 void attempt_retry_soon(struct quorum *q, struct attempt *a);
 
-/* Shared by campaign and extend. */
+/* --- renew_round.c --- */
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                         const struct quorum_reply *reply);
-/* Slots that hold T with this token under our owner. */
+/* Returns how many nodes hold a grant with this token and this attempt's owner. */
 unsigned renew_round_count(const struct quorum *q, const struct attempt *a, uint64_t token);
-/* The token with the highest such count, and the count. */
+/* Returns the token with the highest renew_round_count(), and sets *count to that count. */
 uint64_t renew_round_best_token(const struct quorum *q, const struct attempt *a, unsigned *count);
-/* Another agent has taken ownership of something we looked at. */
+/* Returns true if a node reported that a newer operation has taken ownership of the grant. */
 bool renew_round_saw_newer_owner(const struct quorum *q, const struct attempt *a);
-/* A new owner, and one more look. False if that was done before. */
+/*
+ * Repeats the RENEW round with a new, greater owner. Returns false if it was already repeated or the token
+ * range is exhausted.
+ */
 bool renew_round_repeat(struct quorum *q, struct attempt *a);
-/* Puts the old expiry back where our look moved it. */
+/* Reverts the expiry that this attempt's RENEW extended on a node. */
 void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-/* Repairs a slot that answered that it lacks what this attempt has won. */
+/* Copies the grant that this attempt won to a node, if the node's reply showed that it lacks the grant. */
 void attempt_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 
-/* The token is of one of its own claims. */
+/* Returns true if this attempt generated `token` for one of its own claims. */
 static inline bool attempt_tried(const struct attempt *a, uint64_t token)
 {
     for (unsigned i = 0; i < a->n_tried; i++) {
@@ -450,6 +535,7 @@ static inline bool attempt_tried(const struct attempt *a, uint64_t token)
     return false;
 }
 
+/* Returns true if the node has replied in the attempt's current round. */
 static inline bool slot_is_current(const struct attempt *a, const struct attempt_slot *s)
 {
     return s->has_reply && s->round == a->round;
@@ -457,40 +543,51 @@ static inline bool slot_is_current(const struct attempt *a, const struct attempt
 
 /* --- leader.c --- */
 
-/* A reply named somebody: s->name and s->left_ms are set. */
+/* Updates the slot's tracked lease after a reply. The caller must first set s->name_hash and s->left_ms. */
 void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct attempt_slot *s);
-/* Whether q slots say that the holder of `s` leads (I26). */
+/* Whether the replies show that a given lease holder is the leader (I26). */
 enum leader_status {
-    LEADER_NO_MAJORITY, /* they name nobody together */
-    LEADER_UNSETTLED,   /* it may be a candidate that has not won: ask again in a moment */
-    LEADER_PENDING,     /* an answer under way may tell */
-    LEADER_UNVERIFIABLE, /* too few hold its tenure, others keep its place for it: nobody can tell until that has ended */
-    LEADER_CONFIRMED, /* with *token; 0: by a foreign agent */
+    LEADER_NO_MAJORITY,  /* fewer than a majority of nodes report this name */
+    LEADER_UNSETTLED,    /* it may be a campaign that has not won yet; read again shortly */
+    LEADER_PENDING,      /* a reply that is still outstanding may decide */
+    LEADER_UNVERIFIABLE, /* too few nodes have the token; the result is unknown until the lease expires */
+    LEADER_CONFIRMED,    /* the holder leads; its token is 0 if another implementation granted the lease */
 };
 extern const char leader_reason_unknown[];
 enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, const struct attempt_slot *s,
                                    uint64_t *token);
 
-/* When fewer than q of them will hold it: the q-th longest of what is left. 0 if that is not known. */
+/*
+ * Returns when the lease that `s` reported will no longer be on a majority of nodes, or 0 if that is unknown.
+ */
 struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
 /* --- campaign_queue.c --- */
 
-/* Enters the election's queue, and starts if nobody is before it. */
+/*
+ * Adds a campaign to its election's queue. If the queue was empty, the campaign starts at the end of the
+ * current call.
+ */
 void campaign_queue_enter(struct quorum *q, struct attempt *a);
-/* Leaves it: the next one starts. */
+/*
+ * Removes a campaign from the head of its queue, so that the next one starts. Does nothing for other
+ * attempts.
+ */
 void campaign_queue_leave(struct quorum *q, struct attempt *a);
 
 /* --- campaign.c --- */
 
-/* By what a look has found: q nodes with memory hold the candidate's lease, and no tenure that was seen has a quorum (I5). */
+/*
+ * Returns true if a RENEW round shows that a new token may be claimed: a majority of ready nodes holds the
+ * candidate's lease, and none of its existing grants can have a majority (I5).
+ */
 bool campaign_can_claim(const struct quorum *q, const struct attempt *a);
 
-/* --- coalesce.c: reads and extends --- */
+/* --- coalesce.c --- */
 
-/* True if an equal one that was not sent yet answers this request too. */
+/* Attaches the request to an identical one that has not been sent yet. Returns false if there is none. */
 bool coalesce_request(struct quorum *q, struct election_request *request);
-/* Others may join `a`, until it is answered. */
+/* Lets identical requests attach to this attempt, until coalesce_close(). */
 void coalesce_open(struct quorum *q, struct attempt *a);
 void coalesce_close(struct quorum *q, struct attempt *a);
 
@@ -498,25 +595,31 @@ void coalesce_close(struct quorum *q, struct attempt *a);
 
 void known_leases_init(struct quorum *q);
 void known_leases_fini(struct quorum *q);
-/* Forgets what has ended. */
+/* Frees the entries that have expired. */
 void known_leases_sweep(struct quorum *q);
 void known_leases_put(struct quorum *q, const struct quorum_names *names, struct quorum_claim claim,
                       struct mono valid_until);
-/* The one of that election, whosever it is; valid until the next call that changes any. NULL: none is known. */
+/*
+ * Returns the election's unexpired lease, or NULL. The pointer is valid until the known leases are next
+ * modified.
+ */
 struct known_lease *known_leases_find(const struct quorum *q, const struct quorum_names *names);
-/* names->candidate's token; 0: not known. */
+/* Returns the token of the known lease if names->candidate holds it, and 0 otherwise. */
 uint64_t known_leases_token(const struct quorum *q, const struct quorum_names *names);
-/* It has ended, if it is that candidate's (empty: whosever). */
+/* Forgets the election's lease if `candidate` holds it. An empty `candidate` matches any holder. */
 void known_leases_remove(struct quorum *q, const struct quorum_names *names, struct str candidate);
 void known_lease_set_missing(struct quorum *q, struct known_lease *lease, uint32_t nodes);
-/* The node may have forgotten all of them. */
+/* Marks every known lease as missing on a node that may have lost data. */
 void known_leases_mark_lost(struct quorum *q, const struct node *node);
 
 /* --- restore.c --- */
 
-/* Begins to mend what runs through us and usable nodes lack; so many at once, the next when one is done. */
+/*
+ * Starts restoring the known leases that a usable node lacks. Only a limited number run at once, and each one
+ * that finishes starts more.
+ */
 void restore_known_leases(struct quorum *q);
-/* Ends with resync_restore_done(). */
+/* Restores one election's lease for a resync, and then calls resync_restore_done(). */
 void restore_for_resync(struct quorum *q, struct str kind, struct str election);
 void restores_fini(struct quorum *q);
 
@@ -525,7 +628,7 @@ void restores_fini(struct quorum *q);
 void resync_poll(struct quorum *q);
 void resync_handle_page(struct quorum *q, const struct quorum_reply *reply);
 void resync_restore_done(struct quorum *q, bool proven);
-/* A node is gone, or its memory is in doubt. */
+/* Fails the current resync, because a node has disconnected or must be checked again. */
 void resync_abort(struct quorum *q, const struct node *node);
 void resync_fini(struct quorum *q);
 
@@ -539,7 +642,7 @@ static inline enum quorum_node_state node_state(const struct node *node)
 {
     return (enum quorum_node_state)sm_now(&node->state);
 }
-/* Attempts may ask it something. */
+/* Returns true if attempts may send commands to the node. */
 static inline bool node_usable(const struct node *node)
 {
     return node_state(node) == QUORUM_NODE_READY || node_state(node) == QUORUM_NODE_RECOVERING;
@@ -549,58 +652,73 @@ static inline bool node_connected(const struct node *node)
     return node_state(node) != QUORUM_NODE_DOWN && node_state(node) != QUORUM_NODE_UNFIT;
 }
 unsigned node_count(const struct quorum *q, enum quorum_node_state state);
-/* Too few nodes can be asked, and others are being looked at or get their final marker: that takes a moment. */
+/*
+ * Returns true if too few nodes are usable, but more are about to become ready. A request should then wait
+ * instead of failing.
+ */
 bool nodes_are_joining(const struct quorum *q);
 void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hello);
 void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *hello);
 void node_down(struct quorum *q, struct node *node);
 void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *reply);
 
-/* A script said that a node we thought ready has no memory. */
+/* Checks a ready node again, because a script reported that it may have lost data. */
 void node_suspect(struct quorum *q, struct node *node);
 
-/* Sends the next command about the node, if one is wanted and none is under way. */
+/* Sends the next NODE_ command, if one is needed and none is in flight. */
 void node_send_next(struct quorum *q, struct node *node);
 void node_send(struct quorum *q, struct node *node, enum quorum_verb verb);
 
-/* Whether q nodes remember that much; if not, they are asked to, and false. */
+/*
+ * Return true if a majority of nodes is verified to store a ceiling, or a longest term, of at least this
+ * value. Otherwise they start raising the nodes and return false, and the attempt must block.
+ */
 bool bounds_cover_token(struct quorum *q, uint64_t token);
 bool bounds_cover_term(struct quorum *q, int64_t term_ms);
-/* The same of q nodes, recovering ones too, as they were last read: enough for who leads already. */
+/*
+ * A weaker form of bounds_cover_term() that is sufficient for renewals. It uses the last values read, and
+ * also counts recovering nodes.
+ */
 bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms);
 void bounds_raise_ahead(struct quorum *q);
-/* A ready node confirmed, or was read, to remember that much. */
+/* Records that a ready node stores at least this ceiling and longest term. */
 void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64_t max_term_ms);
-/* It may have forgotten. */
+/* Forgets what the node has confirmed, because it may have lost data. */
 void bounds_reset_node(struct node *node);
-/* A majority has forgotten: nothing is proven any more. */
+/* Discards the verified bounds, because a majority of nodes may have lost data. */
 void bounds_reset(struct quorum *q);
 void node_poll(struct quorum *q);
 
 /* --- holdoff.c --- */
 
-/* The only node is recovering, and the deployment is not new. */
+/* Returns true if the only node is recovering and the deployment is not new. */
 bool holdoff_is_active(const struct quorum *q);
-/* The time left of the wait that applies to all elections. */
+/* Returns the time left of the wait that applies to all elections. */
 int64_t holdoff_left_ms(const struct quorum *q);
-/* A lost lease with this term could still be valid. */
+/* Returns true if a lost lease with this term could still be valid. */
 bool holdoff_covers(const struct quorum *q, int64_t term_ms);
-/* The record that the recovering node must store; NULL if it is up to date. */
+/* Returns the hold-off record that the recovering node must store, or NULL if its record is up to date. */
 const struct quorum_holdoff *holdoff_update(struct quorum *q);
-/* Call before a campaign or handover sends anything. If false, the attempt is now blocked or answered. */
+/*
+ * Call this before a campaign or handover sends anything. If it returns false, it has blocked or failed the
+ * attempt.
+ */
 bool holdoff_admits(struct quorum *q, struct attempt *a);
-/* Call before it succeeds, since a hold-off may have started meanwhile. If false, the attempt is answered. */
+/*
+ * Call this before a campaign or handover succeeds, since a hold-off may have started meanwhile. If it
+ * returns false, it has failed the attempt.
+ */
 bool holdoff_confirms(struct quorum *q, struct attempt *a);
 void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply);
 
 /* --- recovery.c --- */
 
-/* Until a recovering node counts again, as far as is known; 0: no more. */
+/* Returns the estimated time until a recovering node rejoins the quorum, or 0 if it is not recovering. */
 int64_t recovery_wait_ms(const struct quorum *q, const struct node *node);
-/* What a read says of a node: memory, ours or not. */
+/* Handles the reply to NODE_READ or NODE_MARK: detects data loss and updates the node's state. */
 void recovery_handle_read(struct quorum *q, struct node *node, const struct quorum_reply *reply);
 void recovery_start_poll(struct quorum *q);
-/* The present one has heard every connected node, or waited long enough. */
+/* Returns true if every connected node has replied to the current poll, or the poll has timed out. */
 bool recovery_poll_is_done(const struct quorum *q);
-/* Uses what the present census knows to bring recovering nodes on. */
+/* Takes the next recovery step for each recovering node, as far as the current poll allows. */
 void recovery_advance(struct quorum *q);

@@ -1,7 +1,9 @@
 /*
- * What runs through us: the tenures that this agent has granted or extended, until their validity is over. It says whom to
- * look for first, what a node lacks that has been away, and, when a majority has lost its memory, who leads all the same. A
- * tenure that ended elsewhere may still stand here: nothing of this counts before the nodes have been asked.
+ * The unexpired leases that this agent has granted or renewed. They let a leader's campaign skip its first
+ * round, track which nodes lack each lease, and allow a restore after a majority has lost data.
+ *
+ * An entry may be outdated, because the lease can end through another agent. It is only a hint until the
+ * nodes have been read.
  */
 #include <string.h>
 
@@ -38,7 +40,7 @@ struct known_lease *known_leases_find(const struct quorum *q, const struct quoru
     return NULL;
 }
 
-/* --- Which nodes lack it --- */
+/* --- Tracking the nodes that lack a lease --- */
 
 static void under_replicated_remove(struct quorum *q, struct known_lease *lease)
 {
@@ -91,7 +93,7 @@ void known_leases_mark_lost(struct quorum *q, const struct node *node)
     } while (cursor != 0);
 }
 
-/* --- Coming and going --- */
+/* --- Adding and removing leases --- */
 
 static void free_lease(struct quorum *q, struct known_lease *lease)
 {
@@ -106,7 +108,8 @@ void known_leases_sweep(struct quorum *q)
     struct wheel_entry *entry = NULL;
     while ((entry = wheel_pop(&q->known_lease_timers, q->now.mono)) != NULL) {
         struct known_lease *lease = CONTAINER_OF(entry, struct known_lease, timer);
-        if (mono_before(q->now.mono, lease->valid_until)) { /* it was extended meanwhile */
+        /* the lease was renewed after this timer was set */
+        if (mono_before(q->now.mono, lease->valid_until)) {
             wheel_start(&q->known_lease_timers, &lease->timer, lease->valid_until);
         } else {
             free_lease(q, lease);
@@ -128,10 +131,10 @@ void known_leases_put(struct quorum *q, const struct quorum_names *names, struct
     HOLDS(q, I19, claim.token != 0 && mono_before(q->now.mono, valid_until));
     uint64_t hash = hash_of(q, names);
     struct known_lease *lease = known_leases_find(q, names);
-    if (lease != NULL && lease->claim.token == claim.token) { /* nothing that was promised gets shorter */
+    if (lease != NULL && lease->claim.token == claim.token) { /* a renewal never shortens the deadline */
         lease->claim = claim;
-        lease->valid_until = mono_max(
-            lease->valid_until, valid_until); /* its timer follows when it fires: known_leases_sweep() */
+        lease->valid_until = mono_max(lease->valid_until,
+                                      valid_until); /* known_leases_sweep() moves the timer when it fires */
         return;
     }
     known_leases_remove(q, names, (struct str){NULL, 0});

@@ -1,12 +1,15 @@
 /*
- * Who leads, as the nodes' answers say it to who asks or loses. "The same name on q nodes" is not enough: a candidate sets its
- * lease there before it claims the election, and may still lose it (I26). So a leader is who has one token on q nodes, or, where
- * foreign agents lead by their leases alone, who holds one as no candidate does.
+ * Decides whether the nodes' replies show a leader, for reads and for requests that find another candidate's
+ * lease.
+ *
+ * The same name on a majority is not enough, because a campaign sets its name before it commits and may still
+ * lose (I26). A leader must have the same token on a majority. Another implementation that shares the lease
+ * keys writes no tokens, so its leader is recognized by a TTL that no campaign would set.
  */
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define STALE_TIMEOUT_DIVISOR 32 /* of redis.operation_timeout */
+#define STALE_TIMEOUT_DIVISOR 32 /* a reply is stale after redis.operation_timeout divided by this */
 #define STALE_REREADS_MAX     3
 
 struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
@@ -30,7 +33,11 @@ struct mono leader_expires(const struct quorum *q, const struct attempt *a, cons
     return best_ms < 0 ? unknown : mono_add_ms(q->now.mono, best_ms);
 }
 
-/* What was left when the node answered, it answered after it was asked and before now: so the lease ends between the two. */
+/*
+ * Detects whether a lease was extended between two replies. The node measured the TTL after the command was
+ * sent and before now, which bounds the expiry on both sides. The lease was extended if its earliest expiry
+ * is now beyond the previous latest one.
+ */
 void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct attempt_slot *s)
 {
     struct mono latest = mono_add_ms(q->now.mono, s->left_ms);
@@ -46,8 +53,11 @@ void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct
     s->tracked_expires = mono_min(s->tracked_expires, latest);
 }
 
-/* A campaign places a bare lease for operation_timeout at most. So a longer one is that of a leader by a foreign agent; and so
- * is one that was prolonged, where there are such agents: else it was taken back and set again. */
+/*
+ * Returns true if an uncommitted lease could belong to a campaign in progress, which sets a TTL of at most
+ * one operation timeout. A longer lease belongs to a leader from another implementation. So does a lease that
+ * was extended, but only if such agents are configured. Otherwise, a campaign undid it and set it again.
+ */
 static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a,
                                  const struct attempt_slot *s)
 {
@@ -62,7 +72,10 @@ static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a
            n_extended < q->majority;
 }
 
-/* A node that hung has answered long after the others: what they said may be over. */
+/*
+ * Returns true if some replies are much older than the latest, as when one node stalled. The lease that they
+ * reported may have ended since.
+ */
 static bool is_stale(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
     int64_t max_age_us = q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR;
@@ -102,7 +115,7 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         return LEADER_NO_MAJORITY;
     }
     if (a->stale_rereads < STALE_REREADS_MAX &&
-        is_stale(q, a, s)) { /* not for ever: some nodes are always far away */
+        is_stale(q, a, s)) { /* The rereads are limited, because a distant node always replies late. */
         a->stale_rereads++;
         return LEADER_UNSETTLED;
     }
@@ -110,7 +123,7 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         HOLDS(q, I26, *token != 0);
         return LEADER_CONFIRMED;
     }
-    /* Two tokens are of two claims, and neither has won. */
+    /* Different tokens come from competing claims, and neither has won yet. */
     if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
         return LEADER_UNSETTLED;
     }

@@ -1,6 +1,6 @@
 /*
- * Nodes: what we think of each, and what is asked of it besides elections, one command at a time. The diagram of the states
- * stands in quorum.h.
+ * Tracks the state of each Redis node (see quorum.h), and sends the commands that concern a whole node, one
+ * at a time.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -33,7 +33,10 @@ unsigned node_count(const struct quorum *q, enum quorum_node_state state)
     return n;
 }
 
-/* A deployment, or a slot, that nobody has used yet: no node remembers anything. It is declared fresh in a moment. */
+/*
+ * Returns true if no node is known to have any data, as in a new deployment or an unused cluster slot. Such
+ * nodes become ready almost immediately.
+ */
 static bool may_be_new_deployment(const struct quorum *q)
 {
     bool blank = true;
@@ -45,7 +48,10 @@ static bool may_be_new_deployment(const struct quorum *q)
     return blank;
 }
 
-/* It is being looked at, or gets its final marker just now. */
+/*
+ * Returns true if the node should be ready soon: it is being checked, it is new, or its final marker is being
+ * written.
+ */
 static bool is_joining(const struct node *node, bool is_new)
 {
     bool final = node->in_flight && node->cmd.verb == QUORUM_NODE_MARK && node->cmd.marker.nonce == 0;
@@ -67,7 +73,10 @@ bool nodes_are_joining(const struct quorum *q)
     return n_usable < q->majority && n_joining > 0 && enough;
 }
 
-/* How often nodes are looked at: more often while one is on its way. */
+/*
+ * Schedules the next poll. Polls are more frequent while a node is being checked or is recovering, except
+ * during a long hold-off.
+ */
 static void schedule_poll(struct quorum *q)
 {
     unsigned n_joining = node_count(q, QUORUM_NODE_CHECKING) + node_count(q, QUORUM_NODE_RECOVERING);
@@ -100,12 +109,12 @@ void node_set_state(struct quorum *q, struct node *node, enum quorum_node_state 
     if (state == QUORUM_NODE_READY) {
         bounds_raise_ahead(q);
     }
-    if (state != QUORUM_NODE_CHECKING) { /* what waited for it goes on, or finds that it waited in vain */
+    if (state != QUORUM_NODE_CHECKING) { /* blocked attempts can now continue or fail */
         attempt_unblock_all(q);
     }
 }
 
-/* --- Coming and going --- */
+/* --- Connection changes --- */
 
 const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_eviction)
 {
@@ -123,7 +132,11 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
     bool same_server = strcmp(node->hello.run_id, hello->run_id) == 0;
     node->hello = *hello;
     if (!same_server) {
-        node->clock_us = 0; /* else a step while we were away is noticed by the next read */
+        /*
+         * Discard the old server's clock sample. For the same server it is kept, to detect a jump during the
+         * disconnection.
+         */
+        node->clock_us = 0;
         known_leases_mark_lost(q, node);
     }
     bool later = mono_before(q->reachable_since, hello->since);
@@ -139,8 +152,10 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
     node_send_next(q, node);
 }
 
-/* What is under way may be answered by either server. The new one's memory is not proven: its answers are those
- * of a recovering node (I4), and the old one's are no worse for being counted so. */
+/*
+ * Either server may reply to the commands in flight. The new server may lack the data, so these replies are
+ * treated as coming from a recovering node (I4). That is also safe for replies from the old server.
+ */
 void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *hello)
 {
     assert(node_connected(node) && hello->master);
@@ -161,7 +176,7 @@ void node_down(struct quorum *q, struct node *node)
 {
     assert(!node->in_flight);
     for (const struct attempt *a = q->attempts; a != NULL; a = a->next) {
-        assert(!a->slots[node->index].in_flight); /* all was handed back before */
+        assert(!a->slots[node->index].in_flight); /* the caller must have completed all commands first */
     }
     node->needs_read = false;
     node_set_state(q, node, QUORUM_NODE_DOWN, "connection closed");
@@ -178,7 +193,7 @@ void node_suspect(struct quorum *q, struct node *node)
     node_send_next(q, node);
 }
 
-/* --- Commands --- */
+/* --- NODE_ commands --- */
 
 void node_send(struct quorum *q, struct node *node, enum quorum_verb verb)
 {
@@ -236,7 +251,7 @@ void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *
     bool has_reply =
         reply->answer != QUORUM_LOST && reply->answer != QUORUM_DROPPED && reply->answer != QUORUM_FAILED;
     if (!has_reply) {
-        return; /* the end of the connection, or the next poll asks again */
+        return; /* the next poll or reconnect reads the node again */
     }
     if (node->cmd.verb == QUORUM_NODE_RAISE) {
         if (reply->answer == QUORUM_OK) {
@@ -250,14 +265,20 @@ void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *
     node_send_next(q, node);
 }
 
-/* --- Raising ahead (I20) --- */
+/* --- Bounds --- */
 
 /*
- * A ceiling, or a longest term, stands when q nodes remember it at one moment. That q nodes have confirmed it one
- * after the other is not enough: the first may have lost its memory, and been proven by a second, before the
- * second was raised; then too few remember. So when q nodes have confirmed, they are read once more, by reads sent
- * after the last confirmation: who remembers it then has not lost it before. From that moment on every set of
- * witnesses has a node that knows, as long as no majority forgets.
+ * Maintains upper bounds for tokens and terms on a majority of nodes (I20).
+ *
+ * A node that has lost data must not accept an old token, or vote while a lease that it forgot is still
+ * valid. Each node therefore stores a ceiling for all tokens and the longest term, and recovery copies them
+ * from the other nodes. An agent uses a token or term only after a majority is verified to store such a
+ * bound.
+ *
+ * A majority must store the bound at the same moment. Successive confirmations are not enough: node A could
+ * confirm, lose its data, and recover from node B before B is raised. After a majority has confirmed, the
+ * nodes are therefore read again. A node that still has the bound then has not lost it in between. From that
+ * moment, every recovery finds the bound, unless a majority loses data.
  */
 static unsigned count_confirmed(const struct quorum *q, uint64_t ceiling, int64_t term_ms)
 {
@@ -289,8 +310,8 @@ static void finish_verification(struct quorum *q)
 }
 
 /*
- * At most N - q ready nodes may know less than what stands, since a node that comes back is told it. Where more do, a majority
- * has forgotten without our noticing: nothing stands, and has to be proven again.
+ * Recovery copies the verified bounds, so only a minority of ready nodes can be below them. If more are, a
+ * majority has lost data unnoticed, and the bounds must be verified again.
  */
 static void discard_if_majority_lost(struct quorum *q)
 {
@@ -330,8 +351,10 @@ static int64_t term_to_verify(const struct quorum *q)
     return highest;
 }
 
-/* Looks for the most that q ready nodes have confirmed, and begins to prove it: of the two only what is news, for what
- * stands may have been said by others. */
+/*
+ * Starts the second read for the highest bounds that a majority of ready nodes has confirmed. Only a bound
+ * that exceeds the verified one is included, because a different majority may have verified the other.
+ */
 static void start_verification(struct quorum *q)
 {
     if (q->is_verifying && count_confirmed(q, q->verifying_ceiling, q->verifying_term_ms) >= q->majority) {
@@ -432,7 +455,7 @@ bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms)
     return n >= q->majority;
 }
 
-/* Before a grant has to wait for it. */
+/* Raises the ceiling before the clock reaches it, so that campaigns do not have to wait. */
 void bounds_raise_ahead(struct quorum *q)
 {
     if (node_count(q, QUORUM_NODE_READY) < q->majority) {

@@ -1,4 +1,7 @@
-/* The doors of the quorum: see quorum.h. */
+/*
+ * The entry points of the quorum (quorum.h). They dispatch requests, replies and timers, and run the
+ * completion callbacks.
+ */
 #include "store/redis/quorum/quorum.h"
 
 #include <assert.h>
@@ -17,7 +20,7 @@ void quorum_fail(const struct quorum *q, const char *message)
         return;
     }
     (void)fprintf(stderr, "quorum invariant violated: %s\n", message);
-    abort(); /* leases end by themselves: that is safe, and going on is not */
+    abort(); /* stopping is safe, because the leases expire; continuing could elect two leaders */
 }
 
 bool quorum_observe(struct quorum *q, uint64_t value)
@@ -44,7 +47,8 @@ uint64_t quorum_clock_next(struct quorum *q)
 struct quorum_owner quorum_owner_new(struct quorum *q)
 {
     uint64_t clock = q->faults.owner_clock_frozen ? 1 : quorum_clock_next(q);
-    HOLDS(q, I3, clock == 0 || clock == q->hlc.last); /* above all owners that were read */
+    /* the new owner must be greater than every owner that was read */
+    HOLDS(q, I3, clock == 0 || clock == q->hlc.last);
     return clock != 0 ? (struct quorum_owner){clock, q->options.agent} : (struct quorum_owner){0};
 }
 
@@ -68,7 +72,7 @@ struct quorum *quorum_new(const struct quorum_options *options, struct quorum_no
     map_init(&q->coalescable);
     q->startable_end = &q->startable;
     q->completed_end = &q->completed;
-    q->poll_number = 1; /* no node was heard in it */
+    q->poll_number = 1; /* Nodes start with poll number 0, so none counts as read yet. */
     known_leases_init(q);
     for (unsigned i = 0; i < q->n; i++) {
         node_init(q, i);
@@ -99,7 +103,7 @@ void quorum_set_faults(struct quorum *q, const struct quorum_faults *faults)
     q->faults = *faults;
 }
 
-/* --- The end of every call --- */
+/* --- Work that is deferred to the end of each call --- */
 
 static void start_queued_campaigns(struct quorum *q)
 {
@@ -127,7 +131,10 @@ static void free_finished(struct quorum *q)
     }
 }
 
-/* Attempts whose turn has come begin, answers go out. `done` may call in again: that call leaves it to this one. */
+/*
+ * Starts the campaigns that have reached the head of their queue, and runs the callbacks of completed
+ * requests. A callback may call the quorum again. The nested call then leaves this work to the outer one.
+ */
 static void leave_call(struct quorum *q)
 {
     if (q->is_completing) {
@@ -198,7 +205,7 @@ static void submit(struct quorum *q, struct election_request *request)
         reject(q, request, "the store is shutting down");
         return;
     }
-    /* S5: what comes too late changes nothing. */
+    /* S5: a request whose deadline has passed must not change anything. */
     if (!mono_before(mono_add_us(q->now.mono, QUORUM_TIMER_US), request->deadline)) {
         reject(q, request, "deadline expired before the request was sent to Redis");
         return;
@@ -281,7 +288,7 @@ void quorum_node_down(struct quorum *q, struct quorum_now now, unsigned index)
     leave_call(q);
 }
 
-/* --- Time --- */
+/* --- Timers and shutdown --- */
 
 void quorum_set_rejecting(struct quorum *q, bool rejecting)
 {

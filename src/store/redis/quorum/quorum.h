@@ -1,18 +1,18 @@
 /*
- * The quorum protocol as deciding code: requests, replies and times come in, commands and answers go out. No
- * socket, no clock, one thread; DESIGN.md has the rules, and why they hold.
+ * The Redis quorum protocol, as pure logic without sockets or clocks. The caller passes in requests, Redis
+ * replies and the time. The quorum emits commands (command.h) and completes the requests. DESIGN.md explains
+ * the protocol and its invariants.
  *
- * One object serves one lane and one set of nodes that decide together: all elections in single mode, those
- * of a shard in sharding mode, those of a slot in cluster mode (a node is then that slot of one cluster).
- * Each lane is an agent of its own, with its own agent id, hybrid clock and view of the nodes: nothing is
- * shared between threads, and what holds between agents holds between lanes. What the agents of a deployment
- * agree upon (marker, floor, ceiling, max_term) stands on the nodes.
+ * One `struct quorum` serves one worker thread and one set of nodes that decide together. That covers all
+ * elections in single mode, one shard in sharding mode, or one hash slot in cluster mode, where a node is
+ * that slot of one cluster. Only that worker thread may call it. Each worker acts as a separate agent, with
+ * its own ID, hybrid clock and view of the nodes. State that agents must agree on is stored on the nodes.
  *
- * Time. Every call is given the present; it never goes back from call to call. The caller calls
- * quorum_timer() when quorum_next() has come (and may always call it earlier).
+ * The caller owns the requests, and the quorum owns the commands. Calls take the current time, which must
+ * never decrease. Call quorum_timer() at the time that quorum_next() returns; earlier calls are harmless.
  *
- * Hooks. `send` must not call back into the quorum (queue the command). A request's `done` is called at the
- * end of quorum_submit(), quorum_reply(), quorum_node_*(), quorum_timer(), and may submit again.
+ * hooks.send must only queue the command, and must not call back into the quorum. A request's `done` callback
+ * runs at the end of the quorum call that completed it, and may submit new requests.
  */
 #pragma once
 
@@ -35,13 +35,16 @@ struct quorum_now {
 };
 
 /*
- * NODE_STATE(NAME, word). `counts` in majorities: ready, and with limits recovering.
+ * The states of a node, as NODE_STATE(NAME, text).
  *
- *   down ──node_up──► checking ──final marker──► ready
- *     ▲                  │  ▲ ◄─────step, flush───┘ ▲
- *     │                  │  └───marker changed──┐   │ proven and waited
- *     └──(from all)      ├──marker unknown──► recovering
- *                        └──role, eviction──► unfit
+ *   down        not connected
+ *   checking    connected; its marker is being read to find out whether it has lost data
+ *   ready       its data is intact, and it is part of the quorum
+ *   recovering  it may have lost data, so it counts only for leases that it still holds (recovery.c)
+ *   unfit       a replica, or a server that can evict any key; treated as down
+ *
+ * A new connection leads to checking or unfit, and checking leads to ready or recovering. A recovering node
+ * becomes ready once its leases are restored. Any sign of data loss leads back to checking.
  */
 #define QUORUM_NODE_STATES(NODE_STATE)   \
     NODE_STATE(DOWN, "down")             \
@@ -58,124 +61,160 @@ enum quorum_node_state {
 };
 
 const char *quorum_node_state_word(enum quorum_node_state state);
-extern const char quorum_reason_recovering[]; /* what the hook `node` is told of one that is */
+/* The reason that hooks.node receives when one of several nodes starts recovering. */
+extern const char quorum_reason_recovering[];
 
-/* What a server says of itself at connect (HELLO, INFO), by whoever sends. */
+/* Facts about a server, which the connection layer collects with HELLO and INFO when it connects. */
 struct quorum_hello {
     char run_id[QUORUM_ID_BYTES];
     char replication_id[QUORUM_ID_BYTES];
     bool master;
     bool evicts;          /* maxmemory is set, and the policy can evict any key, including the marker */
     bool evicts_volatile; /* it evicts only keys with an expiry, which the scripts detect */
-    /* Its replication's id is no heritage of another one (master_replid2 is zero). The id of a master changes when its
-     * first replica comes, which a backup is too, and when the last one is long gone: nothing is lost by that. Of one that
-     * was a replica itself and was made master the former id is known. */
+    /*
+     * The server was never promoted from a replica (master_replid2 is zero). Its replication ID can still
+     * change without any loss of data, when the first replica or backup attaches or long after the last one
+     * has left.
+     */
     bool original;
-    struct mono since; /* when that was; a quorum that is made later for the same connection gets it too */
+    /*
+     * When the connection became ready. A quorum that is created later for the same connection receives the
+     * same time.
+     */
+    struct mono since;
 };
 
-/* Why such a server can be no node, in words; NULL: it can. */
+/* Returns a static message that explains why this server cannot be used as a node, or NULL if it can. */
 const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_eviction);
 
-/* The time left of a hold-off at `node_ms` on the node's clock, for an election with this term. */
+/*
+ * Returns how long an election with this term must still wait for the hold-off. `node_ms` is the current time
+ * on the node's clock.
+ */
 int64_t quorum_holdoff_left_ms(const struct quorum_holdoff *holdoff, int64_t term_ms, int64_t node_ms);
 
 struct quorum_hooks {
     void (*send)(void *arg, struct quorum_command *command);
-    /* A leader changed by our doing, and a quorum knows. Slices are valid during the call. NULL: not wanted.
+    /*
+     * Optional. Reports a leader change that this agent made and a majority accepted. The event's strings are
+     * valid only during the call.
      */
     void (*event)(void *arg, const struct election_event *event);
-    /* A campaign lost: whose, and the priority it gave; for display. `names` are valid during the call. NULL: not
-     * wanted. */
+    /*
+     * Optional. Reports a candidate whose campaign lost, so that it can be listed. `names` is valid only
+     * during the call.
+     */
     void (*lost)(void *arg, const struct quorum_names *names, int32_t priority);
-    /* A node's state changed. `reason` is printable and valid during the call. NULL: not wanted. */
+    /* Optional. Reports a change of a node's state. `reason` is printable, and valid only during the call. */
     void (*node)(void *arg, unsigned node, enum quorum_node_state state, const char *reason);
-    /* Why there is no quorum, for requests that fail meanwhile. The hook and its result may be NULL. */
+    /*
+     * Optional. Returns the error message for requests that fail while there is no quorum, or NULL to keep
+     * the default.
+     */
     const char *(*explain)(void *arg);
     void *arg;
 };
 
 struct quorum_options {
     unsigned nodes;               /* 1 to QUORUM_NODES_MAX */
-    uint64_t agent;               /* the agent id: random per lane and start, not 0 */
-    uint64_t seed;                /* of random waits, nonces and hashes */
+    uint64_t agent;               /* a nonzero random ID, new for each worker thread and process start */
+    uint64_t seed;                /* seeds the retry delays, nonces and hashes */
     int64_t operation_timeout_ms; /* redis.operation_timeout */
     int64_t max_term_ms;          /* lease.max_term */
     int64_t holdoff_ms;           /* store.holdoff */
     bool allow_eviction;          /* redis.allow_eviction */
-    bool shared;                  /* foreign agents lead with the same lease keys, by name alone */
-    unsigned running_max;         /* tenures of ours that are remembered while they run; 0: a million */
-    unsigned undos_max;           /* unanswered undos that are kept; 0: 65536 */
+    bool shared;          /* another implementation uses the same lease keys, without writing tokens */
+    unsigned running_max; /* limit on the leases that the agent remembers; 0 selects about a million */
+    unsigned undos_max;   /* limit on attempts that are kept for an unconfirmed undo; 0 selects 65,536 */
     struct quorum_hooks hooks;
 };
 
 struct quorum *quorum_new(const struct quorum_options *options, struct quorum_now now);
 
-/* Calls no hook and forgets everything, also what is under way: as if the agent died. */
+/*
+ * Frees the quorum without calling any hook or callback. Operations in progress are abandoned, as in a crash.
+ */
 void quorum_free(struct quorum *quorum);
 
-/* Answers everything open with EA_UNAVAILABLE and takes nothing new; undos still go out. */
+/*
+ * Fails all pending and future requests with EA_UNAVAILABLE. Commands that undo partial writes are still
+ * sent.
+ */
 void quorum_stop(struct quorum *quorum, struct quorum_now now);
 
-/* True when nothing is under way any more: no request, no undo, no command. */
+/* Returns true if no request, undo or command is outstanding. */
 bool quorum_idle(const struct quorum *quorum);
 
 /*
- * Decides a request of OP_CAMPAIGN, OP_RENEW, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO (which fills
- * `lease` as OP_GET does, and the expiry exactly); the others are not the quorum's. Names and numbers were
- * checked. request->next, decided and scratch[] are the quorum's until `done`, which comes by
- * request->deadline and by operation_timeout from now.
+ * Starts an OP_CAMPAIGN, OP_RENEW, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO request, whose arguments the
+ * caller has validated. OP_INFO is an OP_GET that also reports the exact expiry. The quorum uses the
+ * request's `next`, `decided` and `scratch` fields until it calls `done`. That happens by request->deadline,
+ * and within the operation timeout.
  */
 void quorum_submit(struct quorum *quorum, struct quorum_now now, struct election_request *request);
 
-/* The command is the quorum's again when this is called. */
+/* Delivers the reply to a command. The caller must not use the command afterward. */
 void quorum_reply(struct quorum *quorum, struct quorum_now now, struct quorum_command *command,
                   const struct quorum_reply *reply);
 
-/* A connection is ready: authenticated, database selected, facts known, the previous connection killed. */
+/*
+ * Reports that a node's connection is ready: it is authenticated, the database is selected, and the previous
+ * connection has been killed.
+ */
 void quorum_node_up(struct quorum *quorum, struct quorum_now now, unsigned index,
                     const struct quorum_hello *hello);
 
 /*
- * The node's slot moved to another server, and its connection goes on there. Commands under way stay so: who
- * sends may have the new server execute them. Only of a node that is connected and fit, to a server that is.
- * Whether its memory came along is not known: the node is looked at as if it had come up.
+ * Reports that the node's cluster slot has moved to another server. Commands in flight stay in flight, and
+ * the caller may run them on the new server. Both servers must be connected and fit. The slot's data may not
+ * have moved with it, so the node is checked as after a reconnect.
  */
 void quorum_node_moved(struct quorum *quorum, struct quorum_now now, unsigned index,
                        const struct quorum_hello *hello);
 
-/* The connection is the same, and so are role and memory; only the replication has another id (see `original`). */
+/*
+ * Reports a new replication ID for a server that is still connected, was never promoted and has lost no data.
+ */
 void quorum_node_renewed(struct quorum *quorum, struct quorum_now now, unsigned index,
                          const struct quorum_hello *hello);
 
-/* The connection ended; all its commands were handed back before. */
+/*
+ * Reports that a node's connection has closed. The caller must first complete all its commands with
+ * quorum_reply().
+ */
 void quorum_node_down(struct quorum *quorum, struct quorum_now now, unsigned index);
 
-/* While a majority rejects writes, campaigns fail without retrying, with the reason from hooks.explain. */
+/*
+ * Set this while a majority of nodes rejects writes. Campaigns then fail without retrying, with the message
+ * from hooks.explain.
+ */
 void quorum_set_rejecting(struct quorum *quorum, bool rejecting);
 
-/* Until when a tenure is valid that was granted or extended through here last; 0: that is not known, or over. Nobody is asked. */
+/*
+ * Returns the deadline of the lease with this token, as last granted or renewed through this quorum. Returns
+ * 0 if the lease is unknown or has expired. This does not contact Redis.
+ */
 struct mono quorum_runs(const struct quorum *quorum, struct str kind, struct str election, uint64_t token);
 
 void quorum_timer(struct quorum *quorum, struct quorum_now now);
-struct mono quorum_next(const struct quorum *quorum); /* MONO_NEVER: no timer */
+struct mono quorum_next(const struct quorum *quorum); /* returns MONO_NEVER if no timer is running */
 
-/* --- What status and metrics show --- */
+/* --- Status and metrics --- */
 
 struct quorum_status {
     unsigned nodes;
     unsigned ready;
     unsigned recovering;
-    unsigned quorum;      /* how many decide */
+    unsigned quorum;      /* the number of nodes that form a majority */
     bool holding_off;     /* the only node is recovering: it renews leases but grants none */
-    bool memory_was_lost; /* by a majority at once, since this object was made */
-    uint64_t attempts;    /* under way, also those only waiting for their undos */
-    uint64_t undos;       /* attempts whose undo is not answered yet */
-    uint64_t retries;     /* split votes tried again, since the start */
-    uint64_t claims_low;  /* claims repeated with a higher token */
-    uint64_t repairs;     /* sent */
-    int64_t wait_ms; /* until the last recovering node counts again, as far as is known; 0: none recovers */
-    uint64_t thin;   /* tenures that run through us, and stand on fewer nodes than there are */
+    bool memory_was_lost; /* a majority of nodes has lost data at once, since this quorum was created */
+    uint64_t attempts;    /* operations in progress, including those that only wait for an undo */
+    uint64_t undos;       /* failed operations whose undo is not confirmed yet */
+    uint64_t retries;     /* total campaign retries after a split vote */
+    uint64_t claims_low;  /* total claims and handovers that were repeated with a higher token */
+    uint64_t repairs;     /* total REPAIR commands sent */
+    int64_t wait_ms;      /* estimated time until all recovering nodes rejoin, or 0 if none is recovering */
+    uint64_t thin;        /* leases granted or renewed here that at least one node may lack */
 };
 
 void quorum_status(const struct quorum *quorum, struct quorum_status *out);

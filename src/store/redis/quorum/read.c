@@ -1,8 +1,8 @@
 /*
- * Reads: who leads, as q nodes say. Equal ones that were not sent yet are asked once: coalesce.c.
+ * Reads (OP_GET and OP_INFO), which report the leader that a majority of nodes agrees on.
  *
- * A name without a tenure is that of a candidate in the middle of its campaign, who may still lose, or of a leader by a foreign
- * agent. Where it can't be told the nodes are asked again (I26).
+ * A lease without a token belongs either to a campaign that may still lose or to a leader from another
+ * implementation. If leader.c cannot distinguish the two yet, the nodes are read again (I26).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -23,7 +23,10 @@ static void read_send(struct quorum *q, struct attempt *a, struct attempt_slot *
     if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    /* The second time a node says, too, whether it has its memory: one that was flushed a moment ago has no say. */
+    /*
+     * The second read is exact: it also checks for data loss, so that a node that was just flushed is not
+     * counted.
+     */
     attempt_command(a, s, QUORUM_READ, a->deadline)->exact = a->request->op == OP_INFO || a->repeated_round;
     attempt_send(q, a, s);
 }
@@ -45,7 +48,6 @@ static void finish(struct quorum *q, struct attempt *a, enum err err, const char
                    const struct election_lease *lease)
 {
     a->request->elected = false;
-    /* Nobody leads, and whatever else is remembered of the election is not ours to know. */
     a->request->lease = *lease;
     attempt_complete(q, a, err, reason);
 }
@@ -59,14 +61,20 @@ static unsigned count_name(const struct quorum *q, const struct attempt *a, uint
     return n;
 }
 
-/* No name can have a quorum, whatever the nodes hold that have not answered or have no memory. */
+/*
+ * Returns true if no candidate can have a majority, even if it holds every node that is recovering or has not
+ * replied.
+ */
 static bool has_no_leader(const struct quorum *q, const struct attempt *a)
 {
     unsigned n_reliable = 0;
     unsigned max_count = 0;
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
-        /* Without its memory it may have forgotten one, also where somebody has set a lease since. */
+        /*
+         * A recovering node's reply is reliable only if it has a token. The node may have lost the real
+         * lease, even if an uncommitted one was set there since.
+         */
         bool is_reliable = slot_is_current(a, s) &&
                            ((s->result == QUORUM_NAME && (s->seen.token != 0 || !s->was_recovering)) ||
                             (s->result == QUORUM_NONE && !s->was_recovering));
@@ -77,8 +85,11 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
     return max_count + (q->n - n_reliable) < q->majority;
 }
 
-/* "Nobody" is said after a second look alone. Nodes are read one after the other, and a tenure whose node fails is refilled on
- * another meanwhile; and a node that was flushed a moment ago says in an exact read that it has no say. */
+/*
+ * Starts a second read before reporting that there is no leader. Returns false if this already was the
+ * second. Nodes are read at different moments, so the first read can miss a lease that is being repaired onto
+ * another node. The second read also detects a node that was just flushed.
+ */
 static bool read_again(struct quorum *q, struct attempt *a)
 {
     if (a->repeated_round) {

@@ -1,23 +1,26 @@
 /*
- * How a node comes into use, and back into use when its memory is in doubt.
+ * Detects that a Redis node may have lost data, and decides when it rejoins the quorum.
  *
- *   final marker, of this very server ───────────────────────────────────────────► ready
- *   another marker, none, or its clock stepped: a recovering marker is written ──► recovering
- *   recovering, and witnesses (N - q + 1 ready nodes) read in the same census:
- *       floor, ceiling, max_term are raised to their maxima, under the nonce ────► proven
- *       proven, and what runs put back there (resync.c): final marker ──────────► ready
- *       or, where that can't be, the longest term over since we saw the nonce ───► ready
- *   recovering, and so many others too that there can't be witnesses:
- *       all reachable are blank: a fresh deployment: final marker ───────────────► ready
- *       else the same: floor = their maximum and our clock: final ───────────────► ready
- *       which goes for the last of them, too, as long as the others are too few to be its witnesses
- *       a single node is not restocked; it waits out its hold-off (holdoff.c)
+ * A node that restarts empty has forgotten its leases and the tokens that it accepted. If it voted at once,
+ * it could help to elect a second leader or accept an old token. To prevent that, each node stores a marker
+ * that names its server process (command.h), and agents poll all nodes regularly. Recovery has four steps:
  *
- * A census is one read of every connected node. Everything is decided on reads of the present census, and everything is
- * written under the condition that the marker is the one that was read: what happened to a node in between (a
- * flush, a restart, another agent's decision) makes the write fail, and the next census knows (scenario 18). And a
- * census tells only of what was lost before it began: a read of another node that is older than the loss does not know
- * the last tokens, nor that somebody has declared the others ready meanwhile. So the nonce must be older (I21).
+ *   1. Detect. The marker is missing or names another process, the node's clock jumped, or it evicted a key.
+ *      The agent writes a marker with a random nonce, which puts the node in recovery for all agents.
+ *   2. Copy the bounds. The agent reads enough ready nodes to overlap every majority (the "witnesses"), and
+ *      raises the node's floor above every token that can have been issued (bounds.c).
+ *   3. Restore the active leases (resync.c). If that is impossible, wait for the longest term instead, so
+ *      that every lost lease has expired.
+ *   4. Write the final marker, which has no nonce. The node is ready again.
+ *
+ * If a majority is recovering, there are too few witnesses. If all reachable nodes are blank, the deployment
+ * is new and they become ready at once. Otherwise step 2 uses the highest values that remain, and the agent's
+ * clock. A single node cannot be restored, and waits for a hold-off instead (holdoff.c).
+ *
+ * Each decision uses only the replies to one poll, which must have started after the nonce was written. An
+ * older reply could miss the last tokens, or a change of the other nodes' state (I21). Each write is a
+ * compare-and-set on the marker, so it fails if the node was flushed, restarted or changed by another agent
+ * meanwhile (scenario 18).
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -26,7 +29,10 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-/* Who did not write the marker leaves it to who did for so long. */
+/*
+ * The agent that wrote the recovery marker runs the resync. Other agents take over after a random delay in
+ * this range.
+ */
 #define TAKEOVER_DELAY_MIN_US INT64_C(10000000)
 #define TAKEOVER_DELAY_MAX_US INT64_C(20000000)
 
@@ -40,7 +46,10 @@ static int64_t max_term(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
-/* Waiting out a term by our own clock, which may run 1 % fast against the client's. */
+/*
+ * Returns how long to wait for a lease with this term to expire. It allows for this agent's clock running 1%
+ * faster than the client's.
+ */
 static int64_t wait_us(int64_t term_ms)
 {
     return term_ms * 1000 + lease_drift_us(term_ms);
@@ -79,15 +88,22 @@ static void write_marker(struct quorum *q, struct node *node, struct quorum_mark
     node_send(q, node, QUORUM_NODE_MARK);
 }
 
-/* Tells all agents, by a random nonce. Until it stands the node is of no use. */
+/*
+ * Puts the node in recovery for all agents, by writing a marker with a new random nonce. The node is not used
+ * until that write is confirmed.
+ */
 static void start_recovery(struct quorum *q, struct node *node, const char *reason)
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.there || node->marker.blank);
-    blank = blank && (q->n > 1 || !q->was_ready); /* or a new agent would skip the hold-off */
+    /*
+     * A single node that was in use is never marked as blank, because a new agent would then skip the
+     * hold-off.
+     */
+    blank = blank && (q->n > 1 || !q->was_ready);
     uint64_t nonce = rng_next(&q->rng);
-    if (!node->evicted || node->marker.nonce == 0 ||
-        node_state(node) != QUORUM_NODE_RECOVERING) { /* renewals continue while it keeps evicting */
+    /* A node that keeps evicting stays in the recovering state, so that renewals continue. */
+    if (!node->evicted || node->marker.nonce == 0 || node_state(node) != QUORUM_NODE_RECOVERING) {
         node_set_state(q, node, QUORUM_NODE_CHECKING, reason);
     }
     bounds_reset_node(node);
@@ -95,17 +111,20 @@ static void start_recovery(struct quorum *q, struct node *node, const char *reas
     write_marker(q, node, make_marker(node, node->own_nonce, blank), 0, 0, 0);
 }
 
-/* --- Its clock --- */
+/* --- Detecting clock jumps --- */
 
-/* By more than 1 % against ours: its leases end by its clock. */
+/*
+ * Returns true if the node's clock has deviated from this agent's by more than 1% since the last sample. The
+ * node expires leases by its own clock, so a jump can end them early.
+ */
 static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
 {
     if (node_us <= 0) {
         return false;
     }
     bool stepped = false;
-    int64_t min_us = mono_sub(node->sent_at, node->clock_latest); /* as little time may have passed, */
-    int64_t max_us = mono_sub(q->now.mono, node->clock_earliest); /* or as much */
+    int64_t min_us = mono_sub(node->sent_at, node->clock_latest); /* the least time that can have passed */
+    int64_t max_us = mono_sub(q->now.mono, node->clock_earliest); /* the most time that can have passed */
     if (node->clock_us != 0) {
         int64_t passed_us = node_us - node->clock_us;
         stepped = passed_us < min_us - min_us / 100 - QUORUM_STEP_SLACK_US ||
@@ -119,7 +138,7 @@ static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
     return stepped;
 }
 
-/* --- What a read says --- */
+/* --- Handling a read of the node's state --- */
 
 const char quorum_reason_recovering[] =
     "may have lost data; excluded from the quorum until active leases are restored";
@@ -127,7 +146,10 @@ const char quorum_reason_recovering[] =
 static const char reason_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
 static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
-/* As long as it takes when all goes well; then the longest term, unless what runs can be put back after all. */
+/*
+ * A normal recovery takes about one operation timeout. After two timeouts, the estimate becomes the longest
+ * term, although a resync can still finish earlier.
+ */
 int64_t recovery_wait_ms(const struct quorum *q, const struct node *node)
 {
     if (holdoff_is_active(q)) {
@@ -139,7 +161,7 @@ int64_t recovery_wait_ms(const struct quorum *q, const struct node *node)
     return node_state(node) != QUORUM_NODE_RECOVERING ? 0 : wait_ms > passed_ms ? wait_ms - passed_ms : 0;
 }
 
-/* It takes longer: said once, with the time. */
+/* Logs once that a recovery is taking longer than usual, with the maximum remaining time. */
 static void report_delay(struct quorum *q, struct node *node)
 {
     char reason[200];
@@ -183,8 +205,11 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
                                  : quorum_reason_recovering);
 }
 
-/* The marker names the replication's id, which is another one by now. Who reads it may know the id of a moment ago, and
- * another agent the present one: so the second look counts, by when both know. */
+/*
+ * Updates the marker after a harmless change of the server's replication ID. This agent's copy of the ID may
+ * itself be outdated, and another agent may have written the current one. The marker is therefore rewritten
+ * only if two consecutive reads show a difference.
+ */
 static void update_replication_id(struct quorum *q, struct node *node)
 {
     bool differs = !has_current_replication_id(node, &node->marker);
@@ -197,7 +222,7 @@ static void update_replication_id(struct quorum *q, struct node *node)
 void recovery_handle_read(struct quorum *q, struct node *node, const struct quorum_reply *reply)
 {
     if (reply->floor >= HLC_LIMIT || reply->ceiling >= HLC_LIMIT || reply->max_term_ms < 0) {
-        return; /* out of range: it stays as it was, and is asked again */
+        return; /* ignore invalid values; the next poll reads the node again */
     }
     bool stepped = clock_stepped(q, node, reply->node_us);
     bool same_marker = quorum_marker_is(&node->marker, &reply->marker);
@@ -229,7 +254,11 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
             q->memory_was_lost
                 ? "ready after a majority may have lost data; fencing token order depends on agent clocks"
                 : "ready");
-        bounds_reset_node(node); /* it may have forgotten since, and been declared ready by another agent */
+        /*
+         * Discard earlier confirmations: since the last read, the node may have lost data and been recovered
+         * by another agent.
+         */
+        bounds_reset_node(node);
         bounds_confirm(q, node, reply->ceiling, reply->max_term_ms);
         bounds_raise_ahead(q);
         update_replication_id(q, node);
@@ -242,7 +271,7 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     recovery_advance(q);
 }
 
-/* --- The census --- */
+/* --- Polling all nodes and advancing recovery --- */
 
 bool recovery_poll_is_done(const struct quorum *q)
 {
@@ -267,16 +296,17 @@ void recovery_start_poll(struct quorum *q)
     }
 }
 
+/* A summary of the nodes' replies to the current poll. */
 struct poll_summary {
     unsigned ready;
     unsigned recovering;
     unsigned blank;
-    bool nonces_predate_poll; /* no recovering node's nonce is younger than the census */
-    bool complete;            /* every connected node was read in it */
-    bool all_connected;       /* and every node is connected */
-    uint64_t ready_floor;     /* maxima over the ready ones: of floor and ceiling */
+    bool nonces_predate_poll; /* every recovering node had its nonce before this poll started */
+    bool complete;            /* every connected node has replied to this poll */
+    bool all_connected;
+    uint64_t ready_floor; /* the highest floor or ceiling on a ready node */
     int64_t ready_term_ms;
-    uint64_t any_floor; /* over all */
+    uint64_t any_floor; /* the highest floor or ceiling on any node that replied */
     int64_t any_term_ms;
 };
 
@@ -307,13 +337,19 @@ static struct poll_summary summarize_poll(const struct quorum *q)
     return c;
 }
 
-/* I22: by our own clock, from when we saw the nonce. */
+/*
+ * Returns true if any lease with this term that the node lost has expired by now. The wait starts when this
+ * agent first saw the recovery nonce (I22).
+ */
 static bool has_waited(const struct quorum *q, const struct node *node, int64_t term_ms)
 {
     return mono_sub(q->now.mono, node->recovering_since) >= wait_us(term_ms);
 }
 
-/* One step for a recovering node whose lost memory the ready ones can vouch for. */
+/*
+ * Takes the next recovery step for a node while only a minority is recovering. It first copies the bounds
+ * from the ready nodes. It writes the final marker once the leases are restored or have expired.
+ */
 static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
 {
     struct quorum_marker final = make_marker(node, 0, false);
@@ -321,6 +357,10 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
         if (c->ready < q->witnesses) {
             return;
         }
+        /*
+         * The ceilings of the ready nodes are above every token that was issued, so they become this node's
+         * floor.
+         */
         bool stores_bounds = node->floor >= c->ready_floor && node->ceiling >= c->ready_floor &&
                              node->max_term_ms >= c->ready_term_ms;
         if (!stores_bounds) {
@@ -338,7 +378,10 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
     }
 }
 
-/* One step for a node of a majority that has no memory: nobody can vouch. */
+/*
+ * Takes the next recovery step for a node after a majority has lost data, or in a new deployment. Too few
+ * ready nodes remain to supply the bounds, so the floor also depends on this agent's clock.
+ */
 static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
 {
     bool waited_for_nodes = c->all_connected || mono_sub(q->now.mono, q->reachable_since) >=
@@ -348,7 +391,10 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
     is_new_deployment = is_new_deployment || (q->faults.fresh_when_quorum && c->blank >= q->majority);
     int64_t longest_ms = max_term(max_term(q->wanted_term_ms, q->seen_term_ms), c->any_term_ms);
     int64_t wait_ms = max_term(longest_ms, q->options.operation_timeout_ms);
-    /* The last raise may be among what was lost: tokens may have been given out up to so far ahead of the clocks. */
+    /*
+     * The latest ceiling may have been lost too. It was at most QUORUM_AHEAD_US ahead of the clock, so the
+     * new floor must be at least that high.
+     */
     uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
     uint64_t clock = max_token(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
     clock = clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US ? clock + QUORUM_AHEAD_US : clock;
@@ -364,14 +410,16 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
         HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
         q->memory_was_lost = true;
         write_marker(q, node, make_marker(node, 0, false), floor, floor, c->any_term_ms);
-    } else if (unrecorded ||
-               node->max_term_ms < longest_ms) { /* who leads already goes on with the same term */
+        /* Store the hold-off record and the longest term now, so that current leaders can keep renewing. */
+    } else if (unrecorded || node->max_term_ms < longest_ms) {
         write_marker(q, node, node->marker, 0, 0, longest_ms);
     }
 }
 
-/* All connected nodes have answered, but a nonce that was written during this census is not covered by it: the next one begins
- * at once. One is enough. */
+/*
+ * Starts another poll immediately if the current one is complete but saw a new nonce. Recovery needs a poll
+ * that started after the nonce was written (I21), and this avoids waiting for the timer.
+ */
 static void repoll_if_nonce_is_new(struct quorum *q)
 {
     bool has_new_nonce = false;

@@ -1,7 +1,11 @@
 /*
- * Extend: a look everywhere. One token on q nodes is success; a tenure that restarts have thinned is refilled in the same
- * operation, where that is safe; what lacks it afterwards is repaired. A lease of the leader's own that has no tenure, since
- * a foreign agent gave or prolonged it, is claimed.
+ * Renewals. A renewal sends RENEW to all nodes, and succeeds if a majority holds the same token. Nodes that
+ * lack the lease are repaired after the response. Two cases need a second step:
+ *
+ *   - If restarts have left the lease on a minority, empty nodes are refilled to complete the majority,
+ *     provided that their fences show no later lease.
+ *   - If the lease has no token, because another implementation granted or extended it, a new token is
+ *     claimed for it.
  */
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
@@ -23,8 +27,11 @@ static void renew_start(struct quorum *q, struct attempt *a)
     if (a->claim.owner.clock == 0) {
         a->claim.owner = quorum_owner_new(q);
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
-        /* Known is what the client names, or what this agent has seen a quorum hold: nothing else is refilled (I14)
-         * (E4: what a dead agent claimed on a few nodes was never granted). */
+        /*
+         * Empty nodes are refilled only with a token that the client sent or that this agent saw on a
+         * majority (I14). Any other token could be a crashed agent's partial claim, which was never granted
+         * (E4).
+         */
         a->expected_token = a->request->token != 0 ? a->request->token : known_leases_token(q, &a->names);
     }
     if (a->claim.owner.clock == 0) {
@@ -50,13 +57,14 @@ static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slo
     }
 }
 
-/* What the answers to the looks add up to. */
+/* The number of nodes in each situation during a RENEW round. */
 struct renew_counts {
-    unsigned holding;    /* ready nodes with the known token under our owner, and those refilled */
-    unsigned refilling;  /* asked, not answered */
-    unsigned refillable; /* ready nodes without a lease where F <= known: may be refilled */
+    /* ready nodes with the expected token and this attempt's owner, including refilled ones */
+    unsigned holding;
+    unsigned refilling;  /* nodes with a refill in flight */
+    unsigned refillable; /* ready nodes without a lease whose fence is not above the expected token */
     unsigned missing;    /* ready nodes without a lease */
-    unsigned pending;    /* looks that can still be answered */
+    unsigned pending;    /* nodes that have not replied to RENEW yet */
 };
 
 static bool is_refillable(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
@@ -108,7 +116,8 @@ static void refill(struct quorum *q, struct attempt *a)
 static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
     if (token < a->request->token && holdoff_covers(q, a->term_ms)) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum); /* the later lease may yet be restored */
+        /* the client's newer lease was lost, and may still be restored */
+        attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_fail_held(q, a, a->request->candidate, token);
     } else if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
@@ -118,10 +127,12 @@ static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
     }
 }
 
-/* --- A lease without a tenure --- */
+/* --- Claiming a token for an uncommitted lease --- */
 
-/* Where the client names its token, no later one may have been accepted since on q nodes: else it speaks of a tenure that is
- * over. */
+/*
+ * Returns false if the client's token may be outdated. It is current if a majority of nodes holds the
+ * client's lease and has accepted no later token. A request without a token always passes.
+ */
 static bool is_latest(const struct quorum *q, const struct attempt *a)
 {
     uint64_t client_token = a->request->token;
@@ -136,17 +147,20 @@ static bool is_latest(const struct quorum *q, const struct attempt *a)
     return client_token == 0 || n >= q->majority;
 }
 
-/* What a claim leaves on a node when it fails stays: the lease was the leader's before (I10). */
+/*
+ * Claims a new token for the leader's uncommitted lease. A failed claim is not undone, because the leader
+ * held the lease before this attempt (I10).
+ */
 static void claim_uncommitted(struct quorum *q, struct attempt *a)
 {
-    uint64_t token = quorum_clock_next(q); /* I1 */
+    uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every token that was read */
     if (token == 0) {
         attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
-    } else if (!bounds_cover_token(q, token)) { /* I20 */
+    } else if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
         attempt_block(q, a, PHASE_CLAIM);
     } else {
         a->claim.token = token;
-        a->tried[a->n_tried++] = a->claim; /* one a look, of which there are two at most */
+        a->tried[a->n_tried++] = a->claim; /* at most two entries: one for each RENEW round */
         attempt_start_round(q, a, PHASE_CLAIM);
     }
 }
@@ -162,7 +176,10 @@ static void renew_send(struct quorum *q, struct attempt *a, struct attempt_slot 
     }
 }
 
-/* Where a token was accepted, fence or floor is no lower: one that is above them on q nodes was never won, whoever names it. */
+/*
+ * Returns true if the client's token cannot have won. A node that accepted a token has a fence or floor at
+ * least that high, so a majority with lower values never accepted it.
+ */
 static bool was_never_won(const struct quorum *q, const struct attempt *a)
 {
     unsigned n = 0;
@@ -175,18 +192,24 @@ static bool was_never_won(const struct quorum *q, const struct attempt *a)
     return n >= q->majority && known_leases_token(q, &a->names) != a->expected_token;
 }
 
-/* Tokens grow: who has a lower one than a tenure that was won leads no more, though nodes that have lost their memory were
- * given it back by an agent that knew no better. The greater one follows, from the agent that granted it. */
+/*
+ * Returns true if another candidate's `token` is older than the caller's, and must not be reported as the
+ * leader. After data loss, an agent that did not know the newer lease can restore an older one. The agent
+ * that granted the newer lease will restore that too.
+ */
 static bool is_superseded(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
     if ((a->request->token == 0 || token < a->request->token) && holdoff_covers(q, a->term_ms)) {
-        return true; /* the caller may have a later lease that is yet to be restored */
+        return true; /* the caller may have a newer lease that has not been restored yet */
     }
     return token != 0 && token < a->expected_token && quorum_is_plausible_token(q, a->expected_token) &&
            !was_never_won(q, a);
 }
 
-/* Another leads, by a tenure on q nodes; or it will be known in a moment. */
+/*
+ * Fails the renewal if a majority has a committed lease of another candidate, or schedules a retry if those
+ * replies are stale. Returns true in both cases.
+ */
 static bool held_by_other(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                           const struct quorum_reply *reply)
 {
@@ -216,9 +239,13 @@ static bool lacks_own_lease(const struct attempt *a, const struct attempt_slot *
     return slot_is_current(a, s) && has_result && !s->has_own_lease;
 }
 
-/* All have answered, nobody holds anything of the candidate's, and q nodes with memory have one other name: a foreign
- * agent's lease has no tenure, and is held all the same. While a node holds the candidate's token, or may do so, such
- * names may be losers' transient leases, and the leader must not lose by them (scenario 10). */
+/*
+ * Handles another candidate's uncommitted lease on a majority of ready nodes, which another implementation
+ * may have granted. Returns true if it has completed the request or scheduled a retry.
+ *
+ * Every node must have replied that it has no lease for the caller. Otherwise the other name could be a
+ * campaign that is about to lose, and it must not end a valid leadership (scenario 10).
+ */
 static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                                       const struct quorum_reply *reply)
 {
@@ -261,7 +288,10 @@ static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const
     return false;
 }
 
-/* No q nodes hold one token under our owner, nor will by the answers that can still come to the looks. */
+/*
+ * Decides the next step while no token is on a majority under this attempt's owner: refill empty nodes, claim
+ * a token, wait for more replies, or fail.
+ */
 static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                                     const struct quorum_reply *reply)
 {
@@ -295,7 +325,7 @@ static void evaluate_claims(struct quorum *q, struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         ok += slot_is_current(a, &a->slots[i]) && a->slots[i].result == QUORUM_OK ? 1 : 0;
     }
-    if (ok >= q->majority) { /* I2 */
+    if (ok >= q->majority) { /* I2: a majority accepted the same token in one round */
         succeed(q, a, a->claim.token);
     } else if (ok + attempt_pending(q, a) < q->majority && !renew_round_repeat(q, a)) {
         attempt_fail(q, a, EA_UNAVAILABLE, reason_concurrent);
@@ -312,8 +342,8 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
     if (attempt_phase(a) != PHASE_RENEW) {
         return;
     }
-    if (latest != NULL && latest->cmd.exact &&
-        reply->answer == QUORUM_AMNESIAC) { /* retry as a renewal in a hold-off */
+    /* The only node has started recovering. Repeat the round under the rules of the hold-off. */
+    if (latest != NULL && latest->cmd.exact && reply->answer == QUORUM_AMNESIAC) {
         if (node_usable(&q->nodes[0])) {
             attempt_start_round(q, a, PHASE_RENEW);
         } else {
@@ -331,7 +361,8 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     if (renew_round_saw_newer_owner(q, a) && best + attempt_pending(q, a) < q->majority) {
-        if (!renew_round_repeat(q, a)) { /* scenario 4 */
+        /* scenario 4: another request for this leader keeps taking ownership */
+        if (!renew_round_repeat(q, a)) {
             attempt_fail(q, a, EA_UNAVAILABLE, reason_concurrent);
         }
         return;

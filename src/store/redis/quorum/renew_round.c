@@ -1,7 +1,9 @@
 /*
- * Looking: what campaign and extend share. A look takes ownership of the candidate's tenure on a node and tells its token; it
- * counts only where the answer carries our own owner, since whoever relies on a tenure took ownership in the very script he
- * counted (I3).
+ * The RENEW round, which campaigns and renewals share, and the repair that follows a successful request.
+ *
+ * RENEW extends the candidate's grant on a node, takes ownership of it and returns its token. A node counts
+ * toward the majority only if its reply shows this attempt's owner. An older attempt's delayed undo can then
+ * no longer remove the lease (I3).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -9,7 +11,10 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
 {
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_LOOK, a->deadline);
     cmd->token = 0;
-    /* I27: another agent may have started a hold-off and restored an outdated lease. */
+    /*
+     * On a single node, make RENEW fail during recovery. Another agent may have started a hold-off and
+     * restored an outdated lease, which must not be mistaken for the current one (I27).
+     */
     cmd->exact = q->n == 1 && (a->ops == &campaign_ops || node_state(&q->nodes[0]) == QUORUM_NODE_READY);
     attempt_send(q, a, s);
 }
@@ -28,11 +33,15 @@ static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slo
         return;
     }
     s->had_earlier_lease = true;
-    s->written = q->faults.undo_adopted ? WRITE_CONFIRMED : WRITE_NONE; /* I10 */
+    /* I10: never undo a lease that existed before this attempt */
+    s->written = q->faults.undo_adopted ? WRITE_CONFIRMED : WRITE_NONE;
     if (q->faults.undo_adopted && a->n_tried < QUORUM_CLAIMS_MAX) {
         a->tried[a->n_tried++] = s->seen;
     }
-    /* What the latest look found, even if our first one wrote it: another operation may have promised it in between. */
+    /*
+     * For an undo, keep the expiry that the latest RENEW found, even if this attempt's first RENEW set it.
+     * Another request may have returned that expiry to a client in between.
+     */
     s->renewed_grant = s->seen;
     s->previous_expires_ms = reply->expires_ms;
 }
@@ -53,15 +62,18 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
     case QUORUM_BARE:
         s->has_own_lease = true;
         s->committed = false;
-        s->had_earlier_lease |=
-            s->written == WRITE_NONE; /* not set by this attempt: a foreign agent's, perhaps (I10) */
+        /*
+         * If this attempt did not set the lease, another implementation may have, so it must not be undone
+         * (I10).
+         */
+        s->had_earlier_lease |= s->written == WRITE_NONE;
         s->expect = (struct quorum_claim){0};
         break;
     case QUORUM_MISSING:
     case QUORUM_AMNESIAC:
         s->has_own_lease = false;
         s->name_hash = 0;
-        s->written = WRITE_NONE; /* nothing of ours stands there */
+        s->written = WRITE_NONE; /* there is nothing to undo on this node */
         break;
     case QUORUM_OTHER:
         s->has_own_lease = false;
@@ -131,7 +143,7 @@ bool renew_round_repeat(struct quorum *q, struct attempt *a)
         return false;
     }
     a->repeated_round = true;
-    a->claim.owner = quorum_owner_new(q); /* above all that was read */
+    a->claim.owner = quorum_owner_new(q); /* greater than every owner that was read */
     if (a->claim.owner.clock == 0) {
         return false;
     }
@@ -141,8 +153,11 @@ bool renew_round_repeat(struct quorum *q, struct attempt *a)
 
 void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    /* I11, scenario 22: what can't be proven must not live as long as somebody asks. Only while the owner is ours:
-     * an answer that was given meanwhile, by whomever, keeps what it promised. */
+    /*
+     * A failed attempt must revert its extension, or retries would keep an unverifiable lease alive forever
+     * (I11, scenario 22). It does so only while it owns the grant, because a newer owner may have returned
+     * the longer expiry to a client.
+     */
     bool ours = s->renewed_grant.token != 0 && quorum_owner_is(s->renewed_grant.owner, a->claim.owner);
     if (!ours || q->faults.renew_not_undone) {
         return;
@@ -156,7 +171,10 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
     attempt_send_uncounted(q, a, s);
 }
 
-/* I15. The node's last answer shows that it lacks our tenure, and a repair can help. Over another's bare lease it cannot. */
+/*
+ * Returns true if the node's last reply shows that it lacks this attempt's grant and that a repair could
+ * succeed. A repair never overwrites another candidate's uncommitted lease (I15).
+ */
 static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
 {
     if (!s->has_reply || s->refill == REFILL_DONE) {
@@ -168,8 +186,8 @@ static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
     case QUORUM_NONE:
     case QUORUM_NO:
     case QUORUM_CHANGED:
-    case QUORUM_LOW:  /* of a claim: a floor says nothing against who has a quorum */
-    case QUORUM_BARE: /* its own */
+    case QUORUM_LOW:  /* the node's floor rejected the claim, but a repair ignores the floor */
+    case QUORUM_BARE: /* the candidate's own uncommitted lease */
     case QUORUM_NAME:
         return true;
     case QUORUM_OTHER:

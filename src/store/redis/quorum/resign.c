@@ -1,13 +1,15 @@
 /*
- * Resign: one round that names owner and token where we have them. It counts on a node when nothing can bring
- * the tenure back there: its fence is above the token. Where no lease stands, or another's without a tenure, the fence
- * is raised only on demand (else a repair under way would put the tenure back as soon as that lease is gone, scenario
- * 11), and that is demanded when another node has confirmed the token: a client's number alone must not move a fence
- * (T5, I12). Another's tenure keeps its fence: it may have a quorum, and would not be refilled any more.
+ * Resignations. A resignation sends RESIGN to all nodes, with the token and owner if the request has them.
  *
- * Where an owner is named, others may have promised the tenure to its candidate since, and count other nodes. They must be able to
- * put it back on those that took this for its end: so a node is told the token only when q have rid themselves of the tenure,
- * and nobody can count q any more, or when none keeps it for another owner.
+ * Deleting the lease is not enough, because a repair in flight could write it back (scenario 11). A node
+ * counts only once its fence is above the token. A node that does not have the lease raises its fence only
+ * for a RESIGN with `force`. That is sent after some node has confirmed the token, so that a client cannot
+ * move fences with a made-up token (T5, I12). A node with another candidate's grant keeps its fence, since
+ * raising it would block the repair of that grant.
+ *
+ * A request with an owner must fail if the lease was renewed since, and the renewing agent must still be able
+ * to repair it. Fences are then raised in a second step, once a majority has deleted the lease or no node
+ * holds it for another owner.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -79,13 +81,16 @@ static void resign_record(struct quorum *q, struct attempt *a, struct attempt_sl
     s->has_own_lease = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);
 }
 
-/* The tenure is gone there, and the fence is above it. */
+/* Returns true if this reply deleted the lease and also raised the node's fence above its token. */
 static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
 {
     return s->result == QUORUM_OK && (s->cmd.force || !has_owner_condition(a));
 }
 
-/* The demand raises the fence there. */
+/*
+ * Returns true if a RESIGN with `force` would raise this node's fence: the node has no lease, or only another
+ * candidate's uncommitted one.
+ */
 static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
     bool other_is_uncommitted = s->result == QUORUM_NO && !s->has_own_lease && s->seen.token == 0;
@@ -93,9 +98,9 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 }
 
 /*
- * Nothing can bring the tenure back here. "No" of the same token is this very tenure under another owner: it still
- * stands. The own name without a tenure settles nothing: the claim for it may still be under way to this node. Nor
- * does another's name without a tenure, which is taken back when that candidate loses.
+ * Returns true if the resigned lease can never return to this node, because the node has a higher fence or a
+ * later token. The same token under another owner is still the same lease. An uncommitted lease settles
+ * nothing by itself: the candidate's own may still be claimed, and another candidate's may be undone.
  */
 static bool is_settled(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -104,12 +109,12 @@ static bool is_settled(const struct attempt *a, const struct attempt_slot *s)
     return is_fenced(a, s) || later || was_forced;
 }
 
-/* What the nodes have said by now. */
+/* The number of nodes in each situation during a resignation. */
 struct resign_counts {
-    unsigned released;    /* it stood there, and does no more */
-    unsigned settled;     /* and cannot come back, wherever it stood */
-    unsigned other_owner; /* it stands there for another owner */
-    unsigned not_found;   /* it did not stand there, or does so for another owner */
+    unsigned released;    /* this attempt deleted the lease */
+    unsigned settled;     /* the lease cannot return; see is_settled() */
+    unsigned other_owner; /* the node still has the lease, under another owner */
+    unsigned not_found;   /* the node is ready, and had no lease that matched the request */
 };
 
 static struct resign_counts count_replies(const struct quorum *q, const struct attempt *a)
@@ -126,15 +131,18 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
                                       s->seen.token == a->expected_token && a->expected_token != 0
                                   ? 1
                                   : 0;
-        /* What a recovering node does not hold, it may have forgotten. */
+        /* A recovering node may have lost the lease, so its reply does not show that there was none. */
         counts.not_found +=
             (s->result == QUORUM_NONE || s->result == QUORUM_NO) && !s->was_recovering ? 1 : 0;
     }
     return counts;
 }
 
-/* No other owner counts the tenure, nor will: no fence keeps it from getting a node back. An answer under way may say that one
- * does. */
+/*
+ * Returns true if it is safe to raise fences above the token. A node must have confirmed the token, and no
+ * other owner may still need to repair the lease. Unless a majority has deleted it, a request with an owner
+ * waits for all replies to rule that out.
+ */
 static bool may_force_fence(const struct quorum *q, const struct attempt *a)
 {
     struct resign_counts counts = count_replies(q, a);
@@ -195,7 +203,10 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
     }
 }
 
-/* The answer did not need this node; a repair under way to it must find a fence all the same (scenario 11). */
+/*
+ * Raises the fence on a node whose reply was not needed for the majority. Otherwise a repair in flight could
+ * write the lease back there (scenario 11).
+ */
 static void resign_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     bool unsettled = s->has_reply && force_raises_fence(a, s) && !is_settled(a, s);

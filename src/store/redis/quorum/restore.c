@@ -1,21 +1,22 @@
 /*
- * Mending: what runs is put back on nodes that lack it, with the time that is left of it and never more. It is asked for
+ * Copies one election's active lease to the Redis nodes that lack it. The copy gets the remaining TTL, so
+ * this never extends a lease (I16). It runs for each known lease that a usable node lacks, and for every
+ * election during a resync.
  *
- *   - of each tenure that runs through us, when a node can be asked again that lacks it;
- *   - of all elections that any node knows of, when a node whose memory is in doubt shall count again (resync.c).
+ * A restore reads all nodes once and looks at the grant with the highest token. The first matching case
+ * applies:
  *
- * All nodes are read once. With t the greatest token that a node holds:
- *
- *   t on q ready nodes                                     it runs: every other node gets it
- *   on so few that it has no quorum, even if every node    it is over, or never was: recovering nodes lose it, lest
- *     that may have forgotten it, or was not heard, had it   another one that comes back with old data makes it a quorum
- *   else, none without it has a fence or floor above t     it may run: recovering nodes get it, as if they had never
- *                                                          forgotten it
- *   one that runs through us is greater; all answered,     a majority has forgotten it: all get it, and its leader leads on
- *     and no fence or floor is above it
- *   another tenure stands as well                          nothing, until one of them has ended or has a quorum
- *   else                                                   nobody can tell whether it runs: recovering nodes without it
- *                                                          get its bare lease, which keeps others out until its end
+ *   1. The grant cannot have a majority, even if every node that lost data or did not reply had it. It has
+ *      ended or never won. It is removed from recovering nodes, so that another node that returns with old
+ *      data cannot complete a majority for it (I18).
+ *   2. This agent knows a later lease, which a majority has lost. If all nodes replied and none has a higher
+ *      fence, that lease is copied to all of them (I19).
+ *   3. A majority of ready nodes has the grant. It is active, and is copied to every other node.
+ *   4. Too few nodes replied, or a different grant exists too. The restore fails and is retried later.
+ *   5. No node without the grant has a higher fence or floor. It may be active, so it is copied to the
+ *      recovering nodes, which may have had it before.
+ *   6. It is unknown whether the grant is active. Recovering nodes get an uncommitted lease with the same
+ *      name, which blocks other candidates until it expires (I17).
  */
 #include <assert.h>
 #include <string.h>
@@ -23,21 +24,23 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define RESTORES_MAX          256 /* of what runs through us, at once */
+#define RESTORES_MAX 256 /* the limit on concurrent restores when starting those of known leases */
+/* The number of under-replicated leases that one call of restore_known_leases() examines. */
 #define SCAN_MAX              1000
 #define RETRY_DELAY_US        1000000
-#define STALE_TIMEOUT_DIVISOR 8 /* of redis.operation_timeout */
+#define STALE_TIMEOUT_DIVISOR 8 /* replies are stale after redis.operation_timeout divided by this */
 
+/* The internal request that drives one restore, and the holders' names from the replies. */
 struct restore {
     struct election_request request;
     struct quorum *q;
     struct restore *prev;
     struct restore *next;
-    bool is_for_resync;      /* for resync.c */
-    bool needs_another_pass; /* something had to go first: another mend does the rest */
-    struct mono valid_until; /* of what runs through us */
+    bool is_for_resync;      /* started by resync.c */
+    bool needs_another_pass; /* an obsolete grant was removed first, so the restore must be repeated */
+    struct mono valid_until; /* the deadline of the known lease, if there is one */
     uint8_t holder_lengths[QUORUM_NODES_MAX];
-    char holders[]; /* NAME_BYTES_MAX for each node */
+    char holders[]; /* the leader's name on each node, NAME_BYTES_MAX bytes apart */
 };
 
 static struct restore *restore_of(const struct attempt *a)
@@ -76,7 +79,7 @@ static void on_restore_done(struct election_request *request)
     }
 }
 
-/* --- Asking --- */
+/* --- Reading the nodes --- */
 
 static void restore_start(struct quorum *q, struct attempt *a)
 {
@@ -94,7 +97,7 @@ static void restore_send(struct quorum *q, struct attempt *a, struct attempt_slo
 static void restore_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                            const struct quorum_reply *reply)
 {
-    if (a->request == NULL) { /* it came too late, and there is nothing any more to keep it in */
+    if (a->request == NULL) { /* the restore has timed out, and its struct restore may be freed */
         return;
     }
     if (s->cmd.verb != QUORUM_READ) {
@@ -122,19 +125,20 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
 
 /* --- Deciding --- */
 
-/* A key that somebody else wrote may last for ever. */
+/* Clamps a TTL to a valid term. A key that another program wrote can have any TTL. */
 static int32_t clamp_ttl_ms(int64_t ms)
 {
     return ms < 1 ? 1 : ms > INT32_MAX ? INT32_MAX : (int32_t)ms;
 }
 
+/* A summary of the nodes' replies, with respect to one token. */
 struct restore_counts {
     unsigned replied;
-    unsigned ready;         /* of them, with memory */
-    unsigned ready_holding; /* t, with memory */
-    unsigned may_hold;      /* t, if all hold it that may have forgotten it or were not heard */
-    bool may_know_later;    /* one without t may know a later token */
-    int64_t left_ms;        /* the longest of what is left of t */
+    unsigned ready;         /* nodes that replied and are not recovering */
+    unsigned ready_holding; /* ready nodes that have the token */
+    unsigned may_hold;      /* nodes that have the token, may have lost it, or did not reply */
+    bool may_know_later;    /* a node without the token has a higher fence, so a later lease may exist */
+    int64_t left_ms;        /* the longest remaining TTL among the nodes with the token */
 };
 
 static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -151,11 +155,15 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         bool holds = token != 0 && s->seen.token == token;
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
-        /* Who holds another tenure did not have this one, and a fence above t was raised when t was not there. */
+        /* A recovering node may have lost this token, unless it has another grant or a higher fence. */
         bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->fence_alone <= token;
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
-        /* A floor on a recovering node is a copy that says nothing of this election. Nor does that of a single node, whose hold-off covers the lease. */
+        /*
+         * On a recovering node, compare only the election's own fence: the floor was copied from other nodes
+         * and is not evidence of a later lease. The same applies to a single node, whose hold-off covers the
+         * lease.
+         */
         counts.may_know_later =
             counts.may_know_later ||
             (!holds && (s->was_recovering || q->n == 1 ? s->fence_alone : s->fence) > token);
@@ -164,8 +172,10 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
     return counts;
 }
 
-/* It was when it answered, and is as far as we know. Another agent may have finished its marker meanwhile: the command
- * names the nonce. */
+/*
+ * Returns true if the node was recovering when it replied, and still appears to be. Another agent may have
+ * finished the recovery since, so commands that rely on this include the nonce.
+ */
 static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 {
     const struct node *node = &q->nodes[s->cmd.node];
@@ -175,16 +185,16 @@ static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 static void send_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     const struct node *node = &q->nodes[s->cmd.node];
-    if (s->in_flight || !slot_is_current(a, s) ||
-        !node_usable(node)) { /* `in_flight`: another tenure goes first */
+    /* A command in flight here is the removal of another grant, which must finish first. */
+    if (s->in_flight || !slot_is_current(a, s) || !node_usable(node)) {
         return;
     }
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_REPAIR, a->deadline);
     cmd->force = true;
     cmd->nonce = node_state(node) == QUORUM_NODE_RECOVERING ? node->marker.nonce : 0;
     HOLDS(q, I16, a->term_ms > 0);
-    HOLDS(q, I17,
-          cmd->token != 0 || cmd->nonce != 0); /* a bare lease keeps its place on recovering nodes alone */
+    /* An uncommitted placeholder (token 0) may be written only to a recovering node. */
+    HOLDS(q, I17, cmd->token != 0 || cmd->nonce != 0);
     s->repair_sent = true;
     q->repairs++;
     attempt_send_uncounted(q, a, s);
@@ -201,9 +211,13 @@ static void send_removal(struct quorum *q, struct attempt *a, struct attempt_slo
     attempt_send_uncounted(q, a, s);
 }
 
-/* I16. What is left on one node lasts as long on another: no clock is more than 1 % faster than the leader's, which was allowed
- * for when it was granted. What is left by the leader's own counting needs that allowance again. And who has it for less time than
- * it was extended for here gets more. */
+/*
+ * Copies the attempt's grant to the nodes that lack it, without extending it (I16).
+ *
+ * A TTL read from one node can be used unchanged on another, because the original grant allowed for 1% of
+ * clock drift. If this agent knows a later lease deadline, the TTL is computed from that deadline with a new
+ * drift allowance. Nodes whose copy expires before that deadline are repaired too.
+ */
 static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, bool recovering_only)
 {
     HOLDS(q, I16, a->claim.token != 0);
@@ -228,7 +242,10 @@ static void finish(struct quorum *q, struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool was_written = s->cmd.verb != QUORUM_READ && slot_is_current(a, s);
-        /* One with memory may refuse, for its fence: it counts already, and the tenure has its quorum. */
+        /*
+         * Only a failure on a recovering node fails the restore. A ready node may reject the copy because of
+         * its fence, but it is already part of the quorum.
+         */
         succeeded = succeeded && (!was_written || s->repair_sent || !s->was_recovering);
         bool holds = was_written ? s->repair_sent : s->seen.token == a->claim.token;
         missing_nodes |= holds ? 0 : UINT32_C(1) << i;
@@ -237,12 +254,16 @@ static void finish(struct quorum *q, struct attempt *a)
     if (lease != NULL && lease->claim.token == a->claim.token) {
         known_lease_set_missing(q, lease, missing_nodes);
     } else if (lease != NULL && lease->claim.token < a->claim.token) {
-        known_leases_remove(q, &a->names, lease->names.candidate); /* another agent's tenure came after it */
+        /* the nodes have a newer lease, granted by another agent */
+        known_leases_remove(q, &a->names, lease->names.candidate);
     }
     attempt_complete(q, a, succeeded ? EA_OK : EA_UNAVAILABLE, NULL);
 }
 
-/* I18. Of nodes with memory it goes by itself. */
+/*
+ * Removes a grant that cannot have a majority from the recovering nodes (I18). On ready nodes it is left to
+ * expire.
+ */
 static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
 {
     for (unsigned i = 0; i < q->n; i++) {
@@ -255,7 +276,10 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
     }
 }
 
-/* The greatest token that may have a quorum becomes the attempt's, 0 if there is none; greater ones are taken away. */
+/*
+ * Sets a->claim to the highest grant that could have a majority, or to zero if there is none. Higher grants
+ * are removed from recovering nodes.
+ */
 static void choose_grant(struct quorum *q, struct attempt *a)
 {
     uint64_t below = HLC_LIMIT;
@@ -283,10 +307,14 @@ static void choose_grant(struct quorum *q, struct attempt *a)
         }
         below = a->claim.token;
         remove_from_recovering(q, a, below);
-    } while (!restore_of(a)->needs_another_pass); /* what is under way names the holder */
+        /* stop after a removal, because its commands still refer to the candidate's name */
+    } while (!restore_of(a)->needs_another_pass);
 }
 
-/* I19. No node holds what runs through us, or a later tenure. */
+/*
+ * Handles the case that no node has a viable grant as new as the lease that this agent knows, if any. That
+ * lease is restored only if all nodes replied and none has a higher fence (I19).
+ */
 static void evaluate_known_lease(struct quorum *q, struct attempt *a)
 {
     struct restore_counts counts = count_replies(q, a, a->expected_token);
@@ -299,8 +327,8 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
         copy_grant(q, a, 0, false);
         return;
     }
-    if (a->expected_token != 0 && counts.replied >= q->majority &&
-        counts.may_know_later) { /* it ended elsewhere, and what came before it, too */
+    /* A higher fence shows that the known lease has ended, and so has any older grant. */
+    if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
         known_leases_remove(q, &a->names, (struct str){NULL, 0});
         remove_from_recovering(q, a, a->claim.token);
     } else if (counts.replied < q->n && counts.ready < q->witnesses) {
@@ -308,7 +336,10 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
     }
 }
 
-/* I17 */
+/*
+ * Writes an uncommitted lease to the recovering nodes that lack the grant. It blocks other candidates until
+ * the unverifiable lease has expired (I17).
+ */
 static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_ms)
 {
     uint64_t token = a->claim.token;
@@ -323,8 +354,10 @@ static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_
     a->claim.token = token;
 }
 
-/* Another tenure stands as well, and neither has q nodes with memory: one of them may be a claim that is under way. Whoever gave
- * it the node that it lacks would make a second leader. */
+/*
+ * Returns true if a node has a different grant. Without a majority for either, one of them may be a claim in
+ * progress, and copying it could elect a second leader.
+ */
 static bool has_conflicting_grant(const struct quorum *q, const struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
@@ -339,8 +372,8 @@ static bool has_conflicting_grant(const struct quorum *q, const struct attempt *
 static void decide(struct quorum *q, struct attempt *a)
 {
     if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {
-        attempt_complete(q, a, EA_UNAVAILABLE,
-                         NULL); /* a node hung: what the others said may be over. Later */
+        /* A node stalled, so the other replies may be outdated. Fail, and retry later. */
+        attempt_complete(q, a, EA_UNAVAILABLE, NULL);
         return;
     }
     choose_grant(q, a);
@@ -353,7 +386,7 @@ static void decide(struct quorum *q, struct attempt *a)
     } else if (counts.ready_holding >= q->majority) {
         copy_grant(q, a, counts.left_ms, false);
     } else if ((counts.replied < q->n && counts.ready < q->witnesses) || has_conflicting_grant(q, a)) {
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* later */
+        attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* undecidable now; retried later */
     } else if (!counts.may_know_later) {
         copy_grant(q, a, counts.left_ms, true);
     } else {
@@ -392,11 +425,12 @@ const struct attempt_ops restore_ops = {
     .time_out = restore_time_out,
 };
 
-/* --- Beginning --- */
+/* --- Starting a restore --- */
 
 static struct attempt *new_restore(struct quorum *q, struct str kind, struct str election)
 {
-    static const char placeholder[NAME_BYTES_MAX]; /* whose tenure it is the nodes will tell */
+    /* reserves space for the leader's name, which is not known yet */
+    static const char placeholder[NAME_BYTES_MAX];
     struct restore *restore = mem_zalloc(sizeof(*restore) + q->n * (size_t)NAME_BYTES_MAX);
     restore->q = q;
     restore->next = q->restores;
@@ -450,7 +484,7 @@ void restore_known_leases(struct quorum *q)
     for (uint64_t i = 0;
          i < max_count && q->n_restores < RESTORES_MAX && !q->stopped && q->under_replicated != NULL; i++) {
         struct known_lease *lease = q->under_replicated;
-        known_lease_set_missing(q, lease, lease->missing_nodes); /* the next one's turn */
+        known_lease_set_missing(q, lease, lease->missing_nodes); /* moves the lease to the end of the list */
         bool may_retry =
             lease->node_generation != q->node_generation || !mono_before(q->now.mono, lease->restore_at);
         bool due =

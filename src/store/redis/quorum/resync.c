@@ -1,25 +1,33 @@
 /*
- * How nodes whose memory is in doubt get back what they may have promised, so that they count again within seconds: all
- * elections that any node knows of are mended (restore.c), one node's after the other's. It begins when nothing that counted
- * an answer from before the loss can still be under way, and holds if no node left meanwhile.
+ * Restores all active leases on recovering nodes, so that they can rejoin within seconds instead of waiting
+ * for the longest term.
  *
- * Every agent sees the doubt; who wrote the recovering marker does the work, and others only if it takes too long.
+ * A resync scans the elections on each usable node, one page at a time, and restores each election's lease
+ * (restore.c). If every restore succeeded and no node became unusable meanwhile, the recovering nodes are
+ * marked as resynced, and recovery.c lets them rejoin. Otherwise the resync starts over.
+ *
+ * All agents see the recovery, but only the one that wrote the marker starts promptly. The others take over
+ * if it is slow.
  */
 #include <limits.h>
 
 #include "store/redis/quorum/internal.h"
 
-#define RETRY_MIN_US 500000 /* what could not be decided, or a node that left: from the beginning */
+#define RETRY_MIN_US 500000 /* the range of the random delay before a failed resync starts over */
 #define RETRY_MAX_US 1500000
 
-/* An answer of before may be counted for so long. */
+/*
+ * Returns true once an operation timeout has passed since the recovery began. Until then, an operation could
+ * still win by counting a reply from before the data loss, and the scan could miss its lease. Agents that did
+ * not write the marker wait longer.
+ */
 static bool may_start(const struct quorum *q, const struct node *node)
 {
     int64_t us = q->options.operation_timeout_ms * 1000 + (node->wrote_nonce ? 0 : node->takeover_delay_us);
     return mono_sub(q->now.mono, node->recovering_since) >= us;
 }
 
-/* Elections that were mended already: most are on all nodes. */
+/* Returns true the first time that this resync sees an election. Most elections are listed by every node. */
 static bool mark_seen(struct quorum *q, const struct quorum_election *e)
 {
     uint64_t hash = str_hash(e->election, str_hash(e->kind, q->seed));
@@ -69,7 +77,10 @@ static void finish(struct quorum *q)
     }
 }
 
-/* The next page, or the next node's first. */
+/*
+ * Requests the next page from the current node, or the first page from the next usable node. Finishes the
+ * resync after the last node.
+ */
 static void scan_next_page(struct quorum *q)
 {
     struct resync *resync = &q->resync;
@@ -94,7 +105,11 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     }
     resync->failed = resync->failed || reply->answer != QUORUM_OK;
     resync->cursor = reply->answer == QUORUM_OK ? reply->cursor : 0;
-    resync->n_pending = 1; /* this function */
+    /*
+     * Count this function as pending too, so that the scan does not advance until the whole page has been
+     * started.
+     */
+    resync->n_pending = 1;
     for (size_t i = 0; reply->answer == QUORUM_OK && i < reply->n_elections; i++) {
         if (mark_seen(q, &reply->elections[i])) {
             resync->n_pending++;
@@ -145,6 +160,6 @@ void resync_poll(struct quorum *q)
     *resync = (struct resync){.is_active = true};
     map_init(&resync->seen);
     slab_init(&resync->seen_nodes, sizeof(struct map_node), 0);
-    resync->node = UINT_MAX; /* the first comes behind it */
+    resync->node = UINT_MAX; /* scan_next_page() increments this to node 0 */
     scan_next_page(q);
 }
