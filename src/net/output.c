@@ -73,7 +73,7 @@ uint8_t *output_reserve(struct output *out, struct loop *loop, size_t min, size_
     struct chunk *tail = out->tail;
 
     assert(min <= LOOP_CHUNK_BYTES);
-    if (tail == NULL || LOOP_CHUNK_BYTES - tail->end < (min > 0 ? min : 1)) {
+    if (out->head == NULL || LOOP_CHUNK_BYTES - tail->end < (min > 0 ? min : 1)) {
         tail = chunk_pool_get(loop_chunks(loop));
         QUEUE_PUSH(out, tail, next);
     }
@@ -86,7 +86,7 @@ void output_commit(struct output *out, size_t n)
     if (n == 0) {
         return;
     }
-    assert(out->tail != NULL && n <= LOOP_CHUNK_BYTES - out->tail->end);
+    assert(out->head != NULL && n <= LOOP_CHUNK_BYTES - out->tail->end);
     out->tail->end += (uint32_t)n;
     out->bytes += n;
 }
@@ -136,10 +136,7 @@ void output_consume(struct output *out, struct loop *loop, size_t n)
             return;
         }
         n -= size;
-        out->head = chunk->next;
-        if (out->head == NULL) {
-            out->tail = NULL;
-        }
+        QUEUE_REMOVE_HEAD(out, next);
         chunk_pool_put(loop_chunks(loop), chunk);
     }
     assert(n == 0);
