@@ -75,7 +75,7 @@ static void reopen_watch_after(struct agent_watch *watch, int64_t after_us)
     if (watch->deaf != NULL) {
         watch->deaf(watch);
     }
-    loop_timer_start(loop, &watch->again, mono_add_us(loop_refresh(loop), after_us));
+    loop_timer_start(loop, &watch->reopen_timer, mono_add_us(loop_refresh(loop), after_us));
 }
 
 static void deliver_event(struct agent_watch *watch, const struct agent_response *response)
@@ -128,7 +128,7 @@ static void on_watch_closed(struct http_request *http)
 
 static void open_watch(struct loop *loop, struct loop_timer *timer)
 {
-    struct agent_watch *watch = CONTAINER_OF(timer, struct agent_watch, again);
+    struct agent_watch *watch = CONTAINER_OF(timer, struct agent_watch, reopen_timer);
     struct buf path = BUF_EMPTY;
     agent_request_path(&path, watch->election.n > 0 ? "election" : "elections", watch->kind, watch->election);
     buf_add_str(&path, STR("/events"));
@@ -150,15 +150,15 @@ static void open_watch(struct loop *loop, struct loop_timer *timer)
 void agent_watch_start(struct agent_client *client, struct agent_watch *watch)
 {
     watch->client = client;
-    watch->again.fire = open_watch;
+    watch->reopen_timer.fire = open_watch;
     client->watch = watch;
-    open_watch(client->options.http.loop, &watch->again);
+    open_watch(client->options.http.loop, &watch->reopen_timer);
 }
 
 void agent_watch_stop(struct agent_watch *watch)
 {
     if (watch->client != NULL) {
-        loop_timer_stop(watch->client->options.http.loop, &watch->again);
+        loop_timer_stop(watch->client->options.http.loop, &watch->reopen_timer);
         http_cancel(&watch->http);
         buf_fini(&watch->last_id);
         watch->client->watch = NULL;
@@ -196,7 +196,7 @@ static void send_request(struct agent_call *call)
                                        .path = buf_str(&path),
                                        .json = buf_str(&json),
                                        .deadline = deadline,
-                                       .again = is_idempotent(request) || request->op == OP_CAMPAIGN,
+                                       .idempotent = is_idempotent(request) || request->op == OP_CAMPAIGN,
                                        .done = on_response,
                                        .user = call};
     http_send(client->http_client, &call->http);
@@ -324,7 +324,7 @@ void agent_client_inspect(struct agent_client *client, struct http_request *requ
     request->method = "GET";
     request->path = path;
     request->deadline = mono_add_us(loop_refresh(client->options.http.loop), SHORT_TIMEOUT_US);
-    request->again = true;
+    request->idempotent = true;
     http_send(client->http_client, request);
 }
 
@@ -376,7 +376,7 @@ void agent_client_heartbeat(struct agent_client *client, const struct election_h
         .path = buf_str(&path),
         .json = buf_str(&json),
         .deadline = mono_add_us(loop_refresh(client->options.http.loop), SHORT_TIMEOUT_US),
-        .again = true,
+        .idempotent = true,
         .done = on_heartbeat_response,
         .user = client};
     http_send(client->http_client, &client->heartbeat_request);

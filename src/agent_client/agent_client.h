@@ -130,7 +130,7 @@ struct agent_watch {
     /* --- private --- */
     struct agent_client *client;
     struct http_request http;
-    struct loop_timer again;
+    struct loop_timer reopen_timer;
     struct buf last_id;
 };
 

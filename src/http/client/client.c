@@ -143,7 +143,7 @@ static void finish(struct http_transfer *t, enum err err)
 {
     struct http_request *request = t->request;
     bool has_stream = t->stream != NULL;
-    if (err == EA_OK && request->again && t->response.keep_alive && t->client->n_idle < IDLE_MAX) {
+    if (err == EA_OK && request->idempotent && t->response.keep_alive && t->client->n_idle < IDLE_MAX) {
         finish_and_keep_alive(t);
         return;
     }
@@ -321,7 +321,7 @@ static void write_request(struct http_transfer *t)
     if (t->json.n > 0) {
         buf_format(&out, "Content-Type: application/json\r\nContent-Length: %zu\r\n", t->json.n);
     }
-    buf_add_str(&out, request->again ? STR("\r\n") : STR("Connection: close\r\n\r\n"));
+    buf_add_str(&out, request->idempotent ? STR("\r\n") : STR("Connection: close\r\n\r\n"));
     buf_add_str(&out, buf_str(&t->json));
     stream_write(t->stream, out.p, out.n);
     buf_fini(&out);
@@ -354,10 +354,10 @@ static void try_server(struct http_transfer *t)
     const struct http_endpoint *server = &t->client->servers[t->server];
     struct mono now = loop_now(t->loop);
     struct mono deadline = t->request->deadline;
-    unsigned left = t->client->n - t->tried++;
+    unsigned untried = t->client->n - t->tried++;
     t->request->server = t->server;
     if (deadline.us != MONO_NEVER.us) {
-        deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)left);
+        deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)untried);
     }
     struct tls_context *tls = server->tls ? identity_now(t->client->tls) : NULL;
     t->connect =
@@ -402,7 +402,7 @@ static struct http_transfer *take_idle(struct http_client *client)
 
 void http_send(struct http_client *client, struct http_request *request)
 {
-    struct http_transfer *idle = request->again ? take_idle(client) : NULL;
+    struct http_transfer *idle = request->idempotent ? take_idle(client) : NULL;
     struct http_transfer *t = idle != NULL ? idle : mem_zalloc(sizeof *t);
     t->loop = client->options.loop;
     t->client = client;

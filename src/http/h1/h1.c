@@ -59,7 +59,7 @@ void h1_arm_timer(struct h1_conn *h1)
 
 /* --- ending a request or the connection --- */
 
-static void closing(struct h1_conn *h1)
+static void enter_closing(struct h1_conn *h1)
 {
     sm_move(&h1->state, H1_CLOSING);
     h1->deadline = MONO_NEVER;
@@ -68,13 +68,13 @@ static void closing(struct h1_conn *h1)
 
 void h1_close(struct h1_conn *h1)
 {
-    closing(h1);
+    enter_closing(h1);
     stream_close(h1->conn.stream);
 }
 
 void h1_abort(struct h1_conn *h1)
 {
-    closing(h1);
+    enter_closing(h1);
     stream_abort(h1->conn.stream);
 }
 

@@ -116,18 +116,18 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
     }
     struct h1_head head;
     if (fault == FAULT_NONE) {
-        const uint8_t *whole = bytes;
-        size_t whole_bytes = used;
+        const uint8_t *head_start = bytes;
+        size_t head_bytes = used;
         if (hx->gathered_bytes > 0) {
             gather(hx, bytes, used, 0);
-            whole = (const uint8_t *)hx->gathered;
-            whole_bytes = hx->gathered_bytes;
+            head_start = (const uint8_t *)hx->gathered;
+            head_bytes = hx->gathered_bytes;
             /* The body needs a new buffer, because the parsed head points into this one. */
             hx->gathered = NULL;
             hx->gathered_bytes = hx->gathered_capacity = 0;
             hx->ex.stable = true;
         }
-        fault = h1_head_parse(&head, &hx->llhttp, whole, whole_bytes, hx->ex.header, &hx->ex.arena);
+        fault = h1_head_parse(&head, &hx->llhttp, head_start, head_bytes, hx->ex.header, &hx->ex.arena);
     }
     if (fault != FAULT_NONE) {
         h1_reject(h1, fault);
@@ -144,8 +144,8 @@ static enum http_fault on_body_piece(void *user, struct str piece)
     struct h1_conn *h1 = user;
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
-    size_t had = hx->discard ? hx->discarded : hx->gathered_bytes;
-    if (had + piece.n > h1_limits(h1)->body_bytes) {
+    size_t received = hx->discard ? hx->discarded : hx->gathered_bytes;
+    if (received + piece.n > h1_limits(h1)->body_bytes) {
         return FAULT_BODY_TOO_LARGE;
     }
     if (hx->discard) {
@@ -203,7 +203,7 @@ static size_t read_body(struct h1_conn *h1, const uint8_t *bytes, size_t n)
 
 /* --- the read loop --- */
 
-static bool congested(const struct h1_conn *h1)
+static bool is_congested(const struct h1_conn *h1)
 {
     return stream_backlog(h1->conn.stream) > STREAM_HIGH_BYTES;
 }
@@ -224,7 +224,7 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
     while (at < n) {
         switch (h1_state(h1)) {
         case H1_IDLE:
-            if (congested(h1)) {
+            if (is_congested(h1)) {
                 return at;
             }
             at += skip_empty_lines(bytes + at, n - at);

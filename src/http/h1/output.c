@@ -193,8 +193,8 @@ static size_t write_head(struct h1_conn *h1, struct h1_response *response, struc
     size_t capacity = h1_response_max_bytes(response);
     assert(capacity <= COALESCE_BYTES);
     size_t coalesced = capacity + body.n <= COALESCE_BYTES ? body.n : 0;
-    size_t had;
-    char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &had);
+    size_t reserved;
+    char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &reserved);
     size_t n = h1_response_write(response, out);
     if (h1->hx->probed) { /* h1_start_probe() has already sent the prefix, so leave it out. */
         n -= sizeof H1_RESPONSE_PREFIX - 1;
@@ -224,10 +224,10 @@ static void write_response(struct h1_conn *h1, int status, const struct http_fie
 void h1_reject(struct h1_conn *h1, enum http_fault fault)
 {
     struct exchange *ex = &h1->hx->ex;
-    bool began = ex->started;
-    bool partial = began && !ex->finished;
+    bool started = ex->started;
+    bool partial = started && !ex->finished;
     h1->keep_alive = false;
-    if (!began) {
+    if (!started) {
         const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
         write_response(h1, http_fault_status(fault), &type, 1,
                        http_fault_body(fault, h1_limits(h1), &ex->arena));

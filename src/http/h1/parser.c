@@ -168,7 +168,7 @@ size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uin
 /* --- header fields --- */
 
 /* Adds a value to a header. Repeated headers are joined into a comma-separated list (RFC 9110, 5.3). */
-static enum http_fault join(struct h1_parse_context *context, struct str *list, struct str value)
+static enum http_fault join_field(struct h1_parse_context *context, struct str *list, struct str value)
 {
     if (list->p == NULL) {
         *list = value;
@@ -211,15 +211,15 @@ static enum http_fault store_field(struct h1_parse_context *context, struct str 
     struct str lower_name = str_from(lower, name.n);
     enum http_header id = http_header_find(lower_name);
     if (id != HTTP_HEADERS) {
-        return join(context, &context->header[id], value);
+        return join_field(context, &context->header[id], value);
     } else if (str_eq(lower_name, STR("host"))) {
         bool duplicate = context->host.p != NULL;
         context->host = value;
         return duplicate ? FAULT_TWO_HOSTS : FAULT_NONE;
     } else if (str_eq(lower_name, STR("expect"))) {
-        return join(context, &context->expect, value);
+        return join_field(context, &context->expect, value);
     } else if (str_eq(lower_name, STR("transfer-encoding"))) {
-        return join(context, &context->coding, value);
+        return join_field(context, &context->coding, value);
     }
     return FAULT_NONE;
 }
@@ -238,7 +238,7 @@ static void extend_slice(struct str *s, const char *at, size_t n)
     s->n = (size_t)(at - s->p) + n;
 }
 
-static int stop(struct h1_parse_context *context, enum http_fault fault)
+static int stop_on_fault(struct h1_parse_context *context, enum http_fault fault)
 {
     context->fault = fault;
     return fault == FAULT_NONE ? HPE_OK : HPE_USER;
@@ -303,18 +303,18 @@ static int on_body(llhttp_t *llhttp, const char *at, size_t n)
     struct h1_parse_context *context = llhttp->data;
     enum http_fault fault = count_overhead(context, at);
     if (fault != FAULT_NONE) {
-        return stop(context, fault);
+        return stop_on_fault(context, fault);
     }
     context->body->content += n;
     context->counted_to = at + n;
-    return stop(context, context->on_piece(context->user, str_from(at, n)));
+    return stop_on_fault(context, context->on_piece(context->user, str_from(at, n)));
 }
 
 static int on_chunk_header(llhttp_t *llhttp)
 {
     struct h1_parse_context *context = llhttp->data;
     if (llhttp->content_length > context->body->allowance) {
-        return stop(context, FAULT_BODY_TOO_LARGE);
+        return stop_on_fault(context, FAULT_BODY_TOO_LARGE);
     }
     context->body->allowance -= llhttp->content_length;
     context->body->in_trailers = llhttp->content_length == 0;

@@ -309,14 +309,14 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
 /* Handles the END_STREAM flag: the request is complete. */
 static void input_ended(struct h2_conn *conn, struct h2_stream *stream)
 {
-    uint8_t was = stream->input;
-    if (was == H2_IN_WAIT) {
+    uint8_t previous = stream->input;
+    if (previous == H2_IN_WAIT) {
         h2_conn_deliver_chunk(conn);
         stream->input = H2_IN_WAIT_END;
         return;
     }
     stream->input = H2_IN_END;
-    switch (was) {
+    switch (previous) {
     case H2_IN_BUFFER:
         on_body_complete(conn, stream);
         break;

@@ -91,9 +91,9 @@ static ssize_t read_output(nghttp2_session *session, int32_t id, uint8_t *to, si
 {
     struct h2_stream *stream = source->ptr;
     struct h2_conn *conn = user;
-    size_t left = pending_output(stream);
-    if (n > left) {
-        n = left;
+    size_t available = pending_output(stream);
+    if (n > available) {
+        n = available;
     }
     if (n == 0 && !stream->finishing) {
         stream->deferred = true;

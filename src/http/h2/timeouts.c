@@ -36,7 +36,7 @@ static const uint8_t keepalive_bytes[8] = {'e', 'a', '-', 'a', 'l', 'i', 'v', 'e
 static const uint8_t leaving_bytes[8] = {'e', 'a', '-', 'l', 'e', 'a', 'v', 'e'};
 
 /* Returns t + us, or MONO_NEVER if the timeout `us` is disabled (0). */
-static struct mono after(struct mono t, int64_t us)
+static struct mono deadline_after(struct mono t, int64_t us)
 {
     return us > 0 ? mono_add_us(t, us) : MONO_NEVER;
 }
@@ -159,18 +159,19 @@ static void abort_conn(struct h2_conn *conn, bool broke_rule)
 static void check_input(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
-    if (!conn->has_settings && is_due(check, after(conn->opened, check->limits->header_us))) {
+    if (!conn->has_settings && is_due(check, deadline_after(conn->opened, check->limits->header_us))) {
         h2_conn_fail(conn, NGHTTP2_PROTOCOL_ERROR, "timed out waiting for SETTINGS");
         return;
     }
     if (conn->head_since.us != MONO_NEVER.us &&
-        is_due(check, after(conn->head_since, check->limits->header_us))) {
+        is_due(check, deadline_after(conn->head_since, check->limits->header_us))) {
         h2_conn_fail(conn, NGHTTP2_ENHANCE_YOUR_CALM, "timed out waiting for headers");
         return;
     }
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
-        if (stream->input == H2_IN_BUFFER && is_due(check, after(stream->opened, check->limits->body_us))) {
+        if (stream->input == H2_IN_BUFFER &&
+            is_due(check, deadline_after(stream->opened, check->limits->body_us))) {
             h2_stream_reject(stream, FAULT_BODY_TIMEOUT);
         }
     }
@@ -184,7 +185,7 @@ static void check_output(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
     if (!conn->closing && conn->pending_bytes > 0 &&
-        is_due(check, after(conn->last_progress, check->limits->write_stall_us))) {
+        is_due(check, deadline_after(conn->last_progress, check->limits->write_stall_us))) {
         abort_conn(conn, true);
     }
 }
@@ -205,7 +206,7 @@ static struct mono silent_since(const struct h2_conn *conn)
  */
 static struct mono ping_time(const struct h2_timeout_check *check)
 {
-    struct mono at = after(silent_since(check->conn), check->limits->ping_idle_us);
+    struct mono at = deadline_after(silent_since(check->conn), check->limits->ping_idle_us);
     return at.us == MONO_NEVER.us ? at : mono_add_us(at, -(at.us % PING_GRANULARITY_US));
 }
 
@@ -219,7 +220,7 @@ static void check_keepalive(struct h2_timeout_check *check)
         conn->ping_sent = MONO_NEVER; /* Any input after the PING shows that the client is alive. */
     }
     if (conn->ping_sent.us != MONO_NEVER.us) {
-        if (is_due(check, after(conn->ping_sent, check->limits->ping_timeout_us))) {
+        if (is_due(check, deadline_after(conn->ping_sent, check->limits->ping_timeout_us))) {
             abort_conn(conn, false);
         }
     } else if (conn->drain != H2_ANNOUNCED && is_due(check, ping_time(check))) {
@@ -229,12 +230,12 @@ static void check_keepalive(struct h2_timeout_check *check)
         if (conn->pending_bytes == 0) {
             conn->last_progress = check->now;
         }
-        (void)is_due(check, after(check->now, check->limits->ping_timeout_us));
+        (void)is_due(check, deadline_after(check->now, check->limits->ping_timeout_us));
         /*
          * Also wake up for the next PING. It can be due before the timeout, and an acknowledgment does not
          * reschedule the timer.
          */
-        (void)is_due(check, after(check->now, check->limits->ping_idle_us));
+        (void)is_due(check, deadline_after(check->now, check->limits->ping_idle_us));
         h2_conn_flush_later(conn);
     }
 }
@@ -252,7 +253,7 @@ static void check_hold_and_drain(struct h2_timeout_check *check)
         send_final_goaway(conn);
     }
     if (conn->drain == H2_OPEN && conn->n_streams == 0 &&
-        is_due(check, after(conn->idle_since, check->limits->idle_us))) {
+        is_due(check, deadline_after(conn->idle_since, check->limits->idle_us))) {
         h2_drain_start(conn);
     }
 }

@@ -229,7 +229,7 @@ static void send_again(void)
     scene.request = (struct http_request){.method = "GET",
                                           .path = STR("/"),
                                           .deadline = mono_add_us(dial.clock.mono, 3 * SECOND_US),
-                                          .again = true,
+                                          .idempotent = true,
                                           .done = on_done};
     http_send(scene.client, &scene.request);
     dial_turn();
