@@ -250,7 +250,7 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
     arena_reset(&arena);
     if (err == EA_OK && !check) {
         agent->inventory = inventory_new(agent->store, agent->loops[0], agent->metrics, is_on_redis(agent));
-        /* The log and the metrics cover every leader change, including expiries and those made elsewhere. */
+        /* Subscribe, so that the log and the metrics include expiries and changes at other agents. */
         store_subscribe(agent->store, STORE_EVENTS | STORE_MESSAGES);
     }
     return err;

@@ -185,8 +185,8 @@ enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned 
 enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_port, int *admin_port,
                        struct error *error) EA_MUST_CHECK;
 void worker_start(struct agent_worker *worker); /* Starts the worker's thread. */
-void worker_start_accepting(
-    struct agent_worker *worker);              /* Accepts on passed sockets. Any thread can call this. */
+/* Accepts on passed sockets. Any thread can call this. */
+void worker_start_accepting(struct agent_worker *worker);
 void worker_stop(struct agent_worker *worker); /* Any thread can call this. */
 void worker_join(struct agent_worker *worker);
 /*

@@ -212,7 +212,7 @@ static void request_page(struct loop *loop, struct loop_timer *timer)
     store_submit(self->store, 0, &self->request);
 }
 
-/* --- the interface --- */
+/* --- public functions --- */
 
 static void on_start(struct loop *loop, struct loop_message *message)
 {

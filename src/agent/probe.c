@@ -18,7 +18,7 @@ struct readiness_probe {
     bool ready;
 };
 
-/* A wildcard listener accepts on 127.0.0.1, also if it is "::". */
+/* Appends the host to probe. A wildcard address, including "::", is reached through 127.0.0.1. */
 static void add_host(struct buf *out, const char *bind)
 {
     struct in6_addr v6;

@@ -35,7 +35,7 @@ struct application {
     bool warned_of_container;
 };
 
-/* Starts no request. The application counts as working until a response shows otherwise. */
+/* Does not start polling. The application counts as working until a response shows otherwise. */
 void application_init(struct application *application, const struct application_options *options);
 
 /* Cancels polling. */

@@ -58,8 +58,9 @@ static struct str waiting_reason(const json_t *status)
 }
 
 /*
- * Returns the reason why a container is failing, or an empty string. The kubelet has two reasons for a normal start and
- * more than a dozen for failures. A crash loop also passes through the terminated state, with any exit code.
+ * Returns the reason why a container is failing, or an empty string. Every waiting reason counts as a
+ * failure, except the two that the kubelet uses during a normal start. A terminated container is failing
+ * unless it is allowed to complete, because a crash loop passes through that state with any exit code.
  */
 static struct str failure_of(const json_t *status, bool may_complete)
 {

@@ -277,8 +277,8 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
         }
         at = newline + 1;
     }
-    if (err == EA_OK && !is_stopped(w) &&
-        at < end) { /* Keep an incomplete line. libcurl has not run since, so w->bytes is still empty. */
+    /* Keep an incomplete line. libcurl has not run since, so w->bytes is still empty. */
+    if (err == EA_OK && !is_stopped(w) && at < end) {
         buf_add(&w->bytes, at, (size_t)(end - at));
     }
     buf_fini(&bytes);

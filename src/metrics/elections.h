@@ -62,7 +62,7 @@ struct metrics_election {
     uint64_t value;
 };
 
-/* The strings are in the caller's arena. */
+/* The elections that one metric reports. The strings are allocated in the caller's arena. */
 struct metrics_election_list {
     struct metrics_election rows[METRICS_NAMED_MAX];
     size_t n;

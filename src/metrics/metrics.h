@@ -97,7 +97,7 @@ void metrics_unavailable(struct metrics_worker *worker);
  */
 void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
-/* Adds `n`. With 0 it only creates the series, without which Prometheus would miss the first increase. */
+/* Counts `n` reassigned shards. Pass 0 to create the series, so that Prometheus sees the first increase. */
 void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
 /*
  * Records the latency of a store operation. `node` and `operation` are not copied and must outlive the

@@ -119,7 +119,7 @@ void workload_read_pod(const json_t *pod, struct kube_pod *out)
         .containers_ready = condition(pod, "ContainersReady"),
         .replica_set = str_of(workload_owner(pod, "ReplicaSet")),
     };
-    /* As in kubectl, which shows a deleted pod with the reason NodeLost as Unknown. The phase stays Running. */
+    /* Like kubectl, do not report a deleted pod as terminating if its node is lost. */
     out->terminating =
         text(at(pod, "metadata", "deletionTimestamp")).n > 0 && !str_eq(out->reason, STR("NodeLost"));
 }

@@ -124,8 +124,8 @@ void candidates_close(struct kubernetes *store);
 
 #define STANDBY_STATE_LEASE "election-agent--status" /* No election can map to this name. See name.h. */
 
-void standby_state_submit(struct kubernetes *store,
-                          struct standby_state_request *request); /* Implements store_ops.standby_state. */
+/* Implements store_ops.standby_state. */
+void standby_state_submit(struct kubernetes *store, struct standby_state_request *request);
 void standby_state_close(struct kubernetes *store);
 /* Handle watch events for STANDBY_STATE_LEASE. */
 void standby_state_on_lease(struct kubernetes *store, const struct kube_lease *lease);
