@@ -70,9 +70,9 @@ static void the_question_says_what_is_wanted(void **state)
         {{.page_size = 0}, "/things?limit=100"},
         {{.page_size = 7}, "/things?limit=7"},
         {{.selector = ""}, "/things?limit=100"},
-        {{.selector = "app in (a, b)"}, "/things?limit=100&labelSelector=app%20in%20(a,%20b)"},
-        {{.field = "metadata.name=x&y"}, "/things?limit=100&fieldSelector=metadata.name=x%26y"},
-        {{.selector = "a=b", .field = "c=d"}, "/things?limit=100&labelSelector=a=b&fieldSelector=c=d"},
+        {{.selector = "app in (a, b)"}, "/things?limit=100&labelSelector=app%20in%20%28a%2C%20b%29"},
+        {{.field = "metadata.name=x&y"}, "/things?limit=100&fieldSelector=metadata.name%3Dx%26y"},
+        {{.selector = "a=b", .field = "c=d"}, "/things?limit=100&labelSelector=a%3Db&fieldSelector=c%3Dd"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct scene s;
@@ -90,9 +90,9 @@ static void a_list_comes_in_pages_and_is_of_one_version(void **state)
         start(&s, (struct kube_list){.selector = "a=b"});
         played_answer(200, PAGE(A "," B, ",'continue':'next/1'"), pieces);
         assert_false(s.done);
-        assert_string_equal(played_path(), "/things?limit=100&labelSelector=a=b&continue=next%2F1");
+        assert_string_equal(played_path(), "/things?limit=100&labelSelector=a%3Db&continue=next%2F1");
         played_answer(200, PAGE("", ",'continue':'next/2'"), pieces); /* empty: it goes on all the same */
-        assert_string_equal(played_path(), "/things?limit=100&labelSelector=a=b&continue=next%2F2");
+        assert_string_equal(played_path(), "/things?limit=100&labelSelector=a%3Db&continue=next%2F2");
         played_answer(200, PAGE("{'name':'c'}", ",'continue':''"), pieces);
         expect(&s, EA_OK, "a b c ");
         assert_string_equal(s.list.version, "7");
