@@ -147,6 +147,7 @@ static void worker_init(struct api *api, unsigned index)
     list_init(&worker->waiting);
     list_init(&worker->holds);
     list_init(&worker->watches);
+    list_init(&worker->pods);
     worker->readiness.deliver = readiness_deliver;
     atomic_init(&worker->readiness_posted, false);
 }

@@ -42,8 +42,8 @@ static struct waiter *find_leader(const struct scheduler *scheduler, const struc
 
 static uint64_t hash_handover(const struct scheduler *scheduler, const struct peer_message *message)
 {
-    uint64_t seed = scheduler->queues.seed ^ message->token;
-    return str_hash(message->candidate, str_hash(message->election, str_hash(message->kind, seed)));
+    uint64_t seed = scheduler->queues.map.seed ^ message->token;
+    return str_hash(message->candidate, election_hash(message->kind, message->election, seed));
 }
 
 /*

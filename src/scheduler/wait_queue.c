@@ -1,14 +1,8 @@
 #include "scheduler/wait_queue.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "base/mem.h"
-
-static uint64_t hash_of(const struct wait_queues *queues, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, queues->seed));
-}
 
 static struct queue_entry *entry_of(struct list *link)
 {
@@ -17,48 +11,25 @@ static struct queue_entry *entry_of(struct list *link)
 
 void wait_queues_init(struct wait_queues *queues, uint64_t seed)
 {
-    *queues = (struct wait_queues){.seed = seed};
-    map_init(&queues->map);
+    queues->arrivals = 0;
+    election_map_init(&queues->map, seed);
 }
 
 void wait_queues_fini(struct wait_queues *queues)
 {
-    assert(queues->map.nodes == 0);
-    map_fini(&queues->map);
-}
-
-static struct wait_queue *find(const struct wait_queues *queues, struct str kind, struct str election)
-{
-    uint64_t hash = hash_of(queues, kind, election);
-    for (struct map_node *n = map_first(&queues->map, hash); n != NULL; n = map_next(n, hash)) {
-        struct wait_queue *queue = CONTAINER_OF(n, struct wait_queue, node);
-        if (str_eq(str_from(queue->names + queue->kind_bytes, queue->election_bytes), election) &&
-            str_eq(str_from(queue->names, queue->kind_bytes), kind)) {
-            return queue;
-        }
-    }
-    return NULL;
-}
-
-static struct wait_queue *add(struct wait_queues *queues, struct str kind, struct str election)
-{
-    struct wait_queue *queue = mem_zalloc(sizeof *queue + kind.n + election.n);
-    assert(kind.n <= UINT16_MAX && election.n <= UINT16_MAX);
-    memcpy(queue->names, kind.p, kind.n);
-    memcpy(queue->names + kind.n, election.p, election.n);
-    queue->kind_bytes = (uint16_t)kind.n;
-    queue->election_bytes = (uint16_t)election.n;
-    list_init(&queue->entries);
-    map_add(&queues->map, &queue->node, hash_of(queues, kind, election));
-    return queue;
+    assert(election_map_size(&queues->map) == 0);
+    election_map_fini(&queues->map);
 }
 
 void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
                      struct str election, int32_t priority)
 {
     assert(entry->queue == NULL);
-    struct wait_queue *queue = find(queues, kind, election);
-    queue = queue != NULL ? queue : add(queues, kind, election);
+    struct wait_queue *queue = election_map_find(&queues->map, kind, election);
+    if (queue == NULL) {
+        queue = election_map_add(&queues->map, sizeof *queue, kind, election);
+        list_init(&queue->entries);
+    }
     entry->queue = queue;
     entry->priority = priority;
     entry->arrival = ++queues->arrivals;
@@ -80,7 +51,7 @@ struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_en
     list_remove(&entry->link);
     entry->queue = NULL;
     if (list_is_empty(&queue->entries)) {
-        map_remove(&queues->map, &queue->node);
+        election_map_remove(&queues->map, &queue->key);
         mem_free(queue);
         return NULL;
     }
@@ -89,7 +60,7 @@ struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_en
 
 struct queue_entry *wait_queue_first(const struct wait_queues *queues, struct str kind, struct str election)
 {
-    const struct wait_queue *queue = find(queues, kind, election);
+    const struct wait_queue *queue = election_map_find(&queues->map, kind, election);
     return queue != NULL ? entry_of(queue->entries.next) : NULL;
 }
 

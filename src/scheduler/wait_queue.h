@@ -10,20 +10,16 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "base/map.h"
+#include "core/election_map.h"
 
 struct wait_queues {
-    struct map map; /* Maps (kind, election) to its struct wait_queue. */
-    uint64_t seed;
+    struct election_map map; /* Maps (kind, election) to its struct wait_queue. */
     uint64_t arrivals;
 };
 
 struct wait_queue {
-    struct map_node node;
+    struct election_key key;
     struct list entries;
-    uint16_t kind_bytes;
-    uint16_t election_bytes;
-    char names[]; /* The kind, followed by the election. */
 };
 
 /* The caller's memory. It must stay valid while it is in a queue. */

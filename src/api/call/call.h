@@ -13,6 +13,7 @@
 #include "api/call/method.h"
 #include "api/call/worker.h"
 #include "base/error.h"
+#include "core/names.h"
 
 struct api_call;
 struct waiter_candidacy;
@@ -139,3 +140,9 @@ void call_finish(struct api_call *call);
 
 /* Returns a null-terminated copy in the call's arena, as protobuf-c requires for strings. */
 char *call_text(const struct api_call *call, struct str text);
+
+/* Returns the kind that a request's `kind` field selects. An empty field means the default kind. */
+static inline struct str call_kind(const char *field)
+{
+    return field[0] != '\0' ? str_of(field) : STR(KIND_DEFAULT);
+}

@@ -15,7 +15,6 @@
 struct control;
 struct groups;
 struct observe;
-struct pods_call;
 struct rest;
 struct quotas;
 struct scheduler;
@@ -30,11 +29,11 @@ struct api_worker {
     struct auth *auth; /* Authorization rules, or NULL to allow everything. */
     bool bind;         /* The auth.bind_candidate setting. */
     atomic_uint_fast64_t denied;
-    struct list calls;      /* All calls that are not complete yet. */
-    struct list watches;    /* Open Health.Watch streams. */
-    struct pods_call *pods; /* GetPods calls that wait for the Kubernetes API server. */
-    struct list waiting;    /* Campaigns and handovers that wait in the scheduler. */
-    struct list holds;      /* Open Hold streams. */
+    struct list calls;   /* All calls that are not complete yet. */
+    struct list watches; /* Open Health.Watch streams. */
+    struct list pods;    /* GetPods calls that wait for the Kubernetes API server. */
+    struct list waiting; /* Campaigns and handovers that wait in the scheduler. */
+    struct list holds;   /* Open Hold streams. */
     /*
      * Notifies this worker that readiness may have changed. One pending message covers any number of changes.
      */

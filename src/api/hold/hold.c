@@ -38,7 +38,7 @@ static enum err validate(const struct api *api, const PB(HoldRequest) * in,
                          struct waiter_candidacy *candidacy, struct error *error)
 {
     const struct api_options *options = &api->options;
-    candidacy->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    candidacy->kind = call_kind(in->kind);
     candidacy->election = str_of(in->election);
     candidacy->candidate = str_of(in->candidate);
     candidacy->priority =

@@ -19,16 +19,6 @@ static char *text_of(struct arena *arena, struct str s)
     return (char *)arena_str(arena, s).p;
 }
 
-static struct str put(char **at, struct str s)
-{
-    struct str copy = {*at, s.n};
-    if (s.n > 0) {
-        memcpy(*at, s.p, s.n);
-    }
-    *at += s.n;
-    return copy;
-}
-
 struct observe_change *change_new(const struct change_fields *fields)
 {
     char block[BLOCK_BYTES] __attribute__((aligned(16)));
@@ -63,10 +53,10 @@ struct observe_change *change_new(const struct change_fields *fields)
     char *at = change->bytes;
     atomic_init(&change->references, 1);
     change->id = fields->id;
-    change->kind = put(&at, fields->kind);
-    change->election = put(&at, fields->election);
-    change->packed = put(&at, packed);
-    change->event = put(&at, buf_str(&event));
+    change->kind = change_copy_str(&at, fields->kind);
+    change->election = change_copy_str(&at, fields->election);
+    change->packed = change_copy_str(&at, packed);
+    change->event = change_copy_str(&at, buf_str(&event));
     buf_fini(&event);
     arena_reset(&arena);
     return change;

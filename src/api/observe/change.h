@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdatomic.h>
+#include <string.h>
 
 #include "base/str.h"
 #include "core/event.h"
@@ -52,3 +53,14 @@ void change_release(struct observe_change *change);
 
 /* Returns false if `text` is not a valid event ID. */
 bool change_id_parse(struct str text, struct change_id *out);
+
+/* Copies `s` to *at, advances *at past it and returns the copy. */
+static inline struct str change_copy_str(char **at, struct str s)
+{
+    struct str copy = {*at, s.n};
+    if (s.n > 0) {
+        memcpy(*at, s.p, s.n);
+    }
+    *at += s.n;
+    return copy;
+}

@@ -3,9 +3,11 @@
 #include <pthread.h>
 
 #include "api/access/authorize.h"
+#include "api/observe/change.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "core/election_map.h"
 #include "net/stream.h"
 
 #define DELAY_MS           500
@@ -55,11 +57,6 @@ struct change_log {
     struct mono total_full; /* When the token bucket of the total rate limit will be full again. */
     struct mono election_full[ELECTION_SLOTS];
 };
-
-static uint64_t election_key(const struct change_log *log, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, log->seed));
-}
 
 /*
  * Returns the key that matches a log line with its cause. `token` is that of the new lease, or 0 for a
@@ -207,16 +204,6 @@ static void on_message(struct loop *loop, struct loop_message *message)
 
 /* --- Input --- */
 
-static struct str put(char **at, struct str text)
-{
-    struct str copy = str_from(*at, text.n);
-    if (text.n > 0) {
-        memcpy(*at, text.p, text.n);
-    }
-    *at += text.n;
-    return copy;
-}
-
 static struct change_log_line *line_new(const struct election_event *event, uint64_t election,
                                         struct mono now)
 {
@@ -226,10 +213,10 @@ static struct change_log_line *line_new(const struct election_event *event, uint
     line->key = change_key(election, event->leader, starts_lease(event->action) ? event->token : 0);
     line->due = mono_add_ms(now, DELAY_MS);
     line->event = (struct election_event){.action = event->action, .token = event->token};
-    line->event.kind = put(&at, event->kind);
-    line->event.election = put(&at, event->election);
-    line->event.leader = put(&at, event->leader);
-    line->event.previous = put(&at, event->previous);
+    line->event.kind = change_copy_str(&at, event->kind);
+    line->event.election = change_copy_str(&at, event->election);
+    line->event.leader = change_copy_str(&at, event->leader);
+    line->event.previous = change_copy_str(&at, event->previous);
     return line;
 }
 
@@ -238,7 +225,7 @@ void change_log_event(struct change_log *log, const struct election_event *event
     if (!log_enabled(LOG_INFO)) {
         return;
     }
-    uint64_t election = election_key(log, event->kind, event->election);
+    uint64_t election = election_hash(event->kind, event->election, log->seed);
     struct mono *election_full = &log->election_full[election % ELECTION_SLOTS];
     bool wakes = false;
     pthread_mutex_lock(&log->lock);
@@ -270,7 +257,7 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
         return;
     }
     struct mono now = loop_now(call->worker->loop);
-    uint64_t key = change_key(election_key(log, request->kind, request->election), request->candidate,
+    uint64_t key = change_key(election_hash(request->kind, request->election, log->seed), request->candidate,
                               request->op == OP_RESIGN ? 0 : request->lease.token);
     pthread_mutex_lock(&log->lock);
     bool wanted = has_budget(log->total_full, now, TOTAL_BURST, TOTAL_INTERVAL_US) || is_pending(log, key);

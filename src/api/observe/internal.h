@@ -19,7 +19,7 @@
 #include "api/observe/leader_cache.h"
 #include "api/observe/observe.h"
 #include "base/list.h"
-#include "base/map.h"
+#include "core/election_map.h"
 
 /* Number of changes that are kept, so that an observer can reconnect and resume from its last event ID. */
 #define RECENT_CHANGES 1024
@@ -35,9 +35,8 @@ enum topic_state {
 
 /* The set of elections that a stream observes: one election, all elections of a kind, or all elections. */
 struct topic {
-    struct map_node node;
-    struct str kind;     /* KIND_ANY for all kinds. */
-    struct str election; /* Empty for all elections of the kind. */
+    /* The kind is KIND_ANY for all kinds. The election is empty for all elections of the kind. */
+    struct election_key key;
     struct leader_cache cache;
     enum topic_state state;
     struct error error; /* Set in TOPIC_FAILED. */
@@ -46,7 +45,6 @@ struct topic {
     unsigned reads;     /* Store reads in flight. The topic is freed when it has no reads and no groups. */
     bool stale;         /* The cache may be incorrect, and must be read again. */
     bool retired;       /* The topic was removed from observe.map. */
-    char bytes[];
 };
 
 #define KIND_ANY "*"
@@ -124,10 +122,9 @@ struct ended_lease {
 struct observe {
     uv_mutex_t lock;
     struct api *api;
-    atomic_uint topics; /* The number of topics. May be read without the lock. */
-    struct map map;     /* Maps (kind, election) to its struct topic. */
-    uint64_t seed;
-    struct change_id last; /* The ID of the newest change. */
+    atomic_uint topics;      /* The number of topics. May be read without the lock. */
+    struct election_map map; /* Maps (kind, election) to its struct topic. */
+    struct change_id last;   /* The ID of the newest change. */
     /* Indexed by change number. A slot is NULL if its number only marks the start of a topic's history. */
     struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];

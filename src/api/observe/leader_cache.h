@@ -12,12 +12,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/map.h"
+#include "core/election_map.h"
 #include "core/request.h"
 
 struct leader_cache {
-    struct map elections;
-    uint64_t seed;
+    struct election_map elections;
     /* While this is nonzero, ended leases are kept, so that a stale row cannot revive them. */
     unsigned reads_in_flight;
     size_t n_leaders;
@@ -25,15 +24,13 @@ struct leader_cache {
 
 /* An election that has a leader, or one whose last lease ended while a read was in flight. */
 struct leader_cache_entry {
-    struct map_node node;
-    struct str kind;
-    struct str election;
+    struct election_key key;
     struct str leader; /* The holder of the last lease. */
     struct str metadata;
     uint64_t token;
     struct wall since; /* When the lease began or, if that is unknown, when it was read. */
     bool has_leader;
-    char bytes[]; /* Holds the strings above. */
+    char bytes[]; /* Holds `leader` and `metadata`. */
 };
 
 void leader_cache_init(struct leader_cache *cache, uint64_t seed);

@@ -51,7 +51,7 @@ void observe_elections(struct api_call *call)
     if (err == EA_OK && atomic_load(&api->draining)) {
         err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     }
-    struct str kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    struct str kind = call_kind(in->kind);
     if (err == EA_OK &&
         !store_shard_is_up(call->worker->store, call->worker->index, kind, str_of(in->election))) {
         /* Reject new streams during a store outage, because a cached leader may be out of date. */
@@ -138,12 +138,11 @@ struct observe *observe_new(struct api *api)
     }
     observe->api = api;
     observe->outage.fire = on_outage;
-    observe->seed = rng_next(rng);
+    election_map_init(&observe->map, rng_next(rng));
     /*
      * Start at a random number, so that event IDs from another agent or from before a restart do not match.
      */
     observe->last.number = 1 + (rng_next(rng) >> 16);
-    map_init(&observe->map);
     for (unsigned i = 0; i < n; i++) {
         subscribers_worker_init(&observe->workers[i], observe, &api->workers[i]);
     }
@@ -170,7 +169,7 @@ void observe_free(struct observe *observe)
         }
     }
     loop_timer_stop(observe->api->workers[0].loop, &observe->outage);
-    map_fini(&observe->map);
+    election_map_fini(&observe->map);
     uv_mutex_destroy(&observe->lock);
     mem_free(observe);
 }

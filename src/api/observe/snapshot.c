@@ -9,10 +9,10 @@
 
 static bool topic_has(const struct topic *topic, struct str kind, struct str election)
 {
-    if (topic->election.n > 0 && !str_eq(topic->election, election)) {
+    if (topic->key.election.n > 0 && !str_eq(topic->key.election, election)) {
         return false;
     }
-    return str_eq(topic->kind, STR(KIND_ANY)) || str_eq(topic->kind, kind);
+    return str_eq(topic->key.kind, STR(KIND_ANY)) || str_eq(topic->key.kind, kind);
 }
 
 static void add_part(struct observe_worker *worker, struct observe_change *part)
@@ -34,8 +34,8 @@ static void add_marker(struct observe_worker *worker, const struct topic *topic,
     add_part(worker, change_new(&(struct change_fields){
                          .action = action,
                          .at = loop_wall(worker->api_worker->loop),
-                         .kind = topic->kind,
-                         .election = topic->election,
+                         .kind = topic->key.kind,
+                         .election = topic->key.election,
                          .id = last ? worker->observe->last : (struct change_id){0, 0},
                      }));
 }
@@ -49,14 +49,14 @@ struct snapshot_context {
 static void add_leader(void *arg, const struct leader_cache_entry *entry)
 {
     const struct snapshot_context *context = arg;
-    if (!subscribers_wants(context->observer, entry->kind, entry->election)) {
+    if (!subscribers_wants(context->observer, entry->key.kind, entry->key.election)) {
         return;
     }
     add_part(context->worker, change_new(&(struct change_fields){
                                   .action = CHANGE_LEADS,
                                   .at = entry->since,
-                                  .kind = entry->kind,
-                                  .election = entry->election,
+                                  .kind = entry->key.kind,
+                                  .election = entry->key.election,
                                   .leader = entry->leader,
                                   .metadata = entry->metadata,
                                   .token = entry->token,
@@ -117,7 +117,7 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
         observer->lagged = false;
         add_marker(worker, topic, CHANGE_LAGGED, false);
     }
-    struct snapshot_context context = {worker, observer, topic->election.n > 0};
+    struct snapshot_context context = {worker, observer, topic->key.election.n > 0};
     size_t before = worker->n_parts;
     for (unsigned buckets = 0; buckets < BUCKETS_PER_STEP && worker->n_parts < PARTS_PER_STEP; buckets++) {
         observer->cursor = leader_cache_scan(&topic->cache, observer->cursor, add_leader, &context);

@@ -341,7 +341,7 @@ static void deliver(struct loop *loop, struct loop_message *message)
 /* Only a stream of all kinds is filtered per event. Every other topic is authorized as a whole. */
 static bool needs_filter(const struct observer *observer)
 {
-    return str_eq(observer->group->topic->kind, STR(KIND_ANY)) &&
+    return str_eq(observer->group->topic->key.kind, STR(KIND_ANY)) &&
            !authorize_view(observer->call, STR("*"), STR("*"));
 }
 

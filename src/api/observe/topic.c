@@ -19,23 +19,6 @@ static void unlock(struct observe *observe)
 
 /* --- Topics. Static functions expect the caller to hold the lock. --- */
 
-static uint64_t hash_of(const struct observe *observe, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, observe->seed));
-}
-
-static struct topic *find(const struct observe *observe, struct str kind, struct str election)
-{
-    uint64_t hash = hash_of(observe, kind, election);
-    for (struct map_node *n = map_first(&observe->map, hash); n != NULL; n = map_next(n, hash)) {
-        struct topic *topic = CONTAINER_OF(n, struct topic, node);
-        if (str_eq(topic->election, election) && str_eq(topic->kind, kind)) {
-            return topic;
-        }
-    }
-    return NULL;
-}
-
 /* Takes the next change number, and returns its empty slot among the recent changes. */
 static struct observe_change **next_change_slot(struct observe *observe, uint64_t token)
 {
@@ -57,17 +40,10 @@ static void start_history(struct observe *observe, struct topic *topic)
 
 static struct topic *add(struct observe *observe, struct str kind, struct str election)
 {
-    struct topic *topic = mem_zalloc(sizeof *topic + kind.n + election.n);
-    memcpy(topic->bytes, kind.p, kind.n);
-    if (election.n > 0) {
-        memcpy(topic->bytes + kind.n, election.p, election.n);
-    }
-    topic->kind = str_from(topic->bytes, kind.n);
-    topic->election = str_from(topic->bytes + kind.n, election.n);
+    struct topic *topic = election_map_add(&observe->map, sizeof *topic, kind, election);
     start_history(observe, topic);
     list_init(&topic->groups);
-    leader_cache_init(&topic->cache, observe->seed);
-    map_add(&observe->map, &topic->node, hash_of(observe, kind, election));
+    leader_cache_init(&topic->cache, observe->map.seed);
     atomic_fetch_add_explicit(&observe->topics, 1, memory_order_relaxed);
     return topic;
 }
@@ -77,7 +53,7 @@ static void retire(struct observe *observe, struct topic *topic)
 {
     if (!topic->retired) {
         topic->retired = true;
-        map_remove(&observe->map, &topic->node);
+        election_map_remove(&observe->map, &topic->key);
         atomic_fetch_sub_explicit(&observe->topics, 1, memory_order_relaxed);
     }
 }
@@ -111,28 +87,25 @@ struct topic_failure {
     const struct error *error;
 };
 
-static void fail_visited(struct map_node *node, void *arg)
+static void fail_visited(void *entry, void *arg)
 {
     const struct topic_failure *failure = arg;
-    struct topic *topic = CONTAINER_OF(node, struct topic, node);
-    if (!store_shard_is_up(failure->observe->api->options.store, 0, topic->kind, topic->election)) {
+    struct topic *topic = entry;
+    if (!store_shard_is_up(failure->observe->api->options.store, 0, topic->key.kind, topic->key.election)) {
         fail(failure->observe, topic, failure->error);
     }
 }
 
 void topic_fail_unavailable(struct observe *observe, const struct error *error)
 {
-    uint64_t cursor = 0;
     lock(observe);
-    do {
-        cursor = map_scan(&observe->map, cursor, fail_visited, &(struct topic_failure){observe, error});
-    } while (cursor != 0);
+    election_map_for_each(&observe->map, fail_visited, &(struct topic_failure){observe, error});
     unlock(observe);
 }
 
 static void mark_stale(const struct observe *observe, struct str kind, struct str election)
 {
-    struct topic *topic = find(observe, kind, election);
+    struct topic *topic = election_map_find(&observe->map, kind, election);
     if (topic != NULL) {
         topic->stale = true;
         wake_all(topic, NULL);
@@ -146,26 +119,23 @@ static void mark_election_stale(const struct observe *observe, struct str kind, 
     mark_stale(observe, STR(KIND_ANY), STR(""));
 }
 
-static void mark_visited(struct map_node *node, void *arg)
+static void mark_visited(void *entry, void *arg)
 {
-    struct topic *topic = CONTAINER_OF(node, struct topic, node);
+    struct topic *topic = entry;
     topic->stale = true;
     wake_all(topic, NULL);
 }
 
 void topic_invalidate_all(struct observe *observe)
 {
-    uint64_t cursor = 0;
     lock(observe);
-    do {
-        cursor = map_scan(&observe->map, cursor, mark_visited, NULL);
-    } while (cursor != 0);
+    election_map_for_each(&observe->map, mark_visited, NULL);
     unlock(observe);
 }
 
 void topic_invalidate(struct observe *observe, struct str kind, struct str election)
 {
-    uint64_t hash = hash_of(observe, kind, election);
+    uint64_t hash = election_hash(kind, election, observe->map.seed);
     struct ended_lease *ended = &observe->ended[hash % ENDED_LEASES];
     lock(observe);
     if (ended->election == hash) {
@@ -201,7 +171,7 @@ static struct observe_change *record_change(struct observe *observe, const struc
 static void apply_to_topic(struct observe *observe, struct str kind, struct str election,
                            const struct election_event *event, struct observe_change **change)
 {
-    struct topic *topic = find(observe, kind, election);
+    struct topic *topic = election_map_find(&observe->map, kind, election);
     if (topic == NULL || !leader_cache_apply_event(&topic->cache, event)) {
         return;
     }
@@ -217,7 +187,7 @@ static void apply_to_topic(struct observe *observe, struct str kind, struct str 
  */
 static bool is_late_start(struct observe *observe, const struct election_event *event)
 {
-    uint64_t hash = str_hash(event->election, str_hash(event->kind, observe->seed));
+    uint64_t hash = election_hash(event->kind, event->election, observe->map.seed);
     struct ended_lease *ended = &observe->ended[hash % ENDED_LEASES];
     bool known = ended->election == hash && event->token <= ended->token;
     bool begins = event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER;
@@ -402,9 +372,9 @@ static void read_begin(struct observe_worker *worker, struct topic *topic)
     read->next.run = submit_next;
     arena_init(&read->arena, NULL, 0);
     read->request = (struct election_request){
-        .op = topic->election.n > 0 ? OP_INFO : OP_LIST,
-        .kind = topic->kind,
-        .election = topic->election,
+        .op = topic->key.election.n > 0 ? OP_INFO : OP_LIST,
+        .kind = topic->key.kind,
+        .election = topic->key.election,
         .page_size = PAGE_ROWS,
         .arena = &read->arena,
         .done = read_done,
@@ -412,7 +382,7 @@ static void read_begin(struct observe_worker *worker, struct topic *topic)
     };
     /* Subscribe before reading, so that later changes arrive as events. */
     store_subscribe(store, STORE_EVENTS | STORE_MESSAGES);
-    if (str_eq(topic->kind, STR(KIND_ANY))) {
+    if (str_eq(topic->key.kind, STR(KIND_ANY))) {
         read->request.op = OP_KINDS;
     }
     submit(read);
@@ -431,7 +401,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
     start_history(observe, topic);
     topic->reads++;
     leader_cache_fini(&topic->cache);
-    leader_cache_init(&topic->cache, observe->seed);
+    leader_cache_init(&topic->cache, observe->map.seed);
     leader_cache_begin_read(&topic->cache);
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
         subscribers_reset(CONTAINER_OF(at, struct subscribers, of_topic));
@@ -457,7 +427,7 @@ struct subscribers *topic_join(struct observe_worker *worker, struct str kind, s
 {
     struct observe *observe = worker->observe;
     lock(observe);
-    struct topic *topic = find(observe, kind, election);
+    struct topic *topic = election_map_find(&observe->map, kind, election);
     bool fresh = topic == NULL;
     if (fresh) {
         topic = add(observe, kind, election);

@@ -403,7 +403,7 @@ void assign_shards(struct api_call *call)
     *state = (struct assign_call){
         .call = call,
         .in = in,
-        .kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT),
+        .kind = call_kind(in->kind),
         .group_name = str_of(in->group),
         .member = str_of(in->member),
         .waiter.on_round = on_round,

@@ -41,7 +41,7 @@ static struct election_request *request_new(struct api_call *call, enum election
     int64_t timeout_ms = call->worker->api->options.operation_timeout_ms;
     *request = (struct election_request){
         .op = op,
-        .kind = kind[0] != '\0' ? str_of(kind) : STR(KIND_DEFAULT),
+        .kind = call_kind(kind),
         .election = str_of(election),
         .start = call->arrived,
         .deadline = mono_min(call->deadline, mono_add_ms(call->arrived, timeout_ms)),

@@ -15,7 +15,7 @@
 struct control_update {
     struct loop_message message;
     struct control *control;
-    struct control_update *next;
+    struct list link;
     struct api_call *call;
     struct loop *loop; /* The loop of the call's worker. */
     enum readiness_state state;
@@ -28,9 +28,8 @@ struct control {
     struct loop *loop; /* The loop of worker 0, which owns this struct. */
     struct standby_state_request standby_state;
     bool is_busy;
-    bool is_started; /* control_new() has returned, so workers must be notified of changes. */
-    struct control_update *first;
-    struct control_update **end;
+    bool is_started;     /* control_new() has returned, so workers must be notified of changes. */
+    struct list updates; /* SetStatus calls in arrival order. They are written one at a time. */
     struct loop_timer timer;
 };
 
@@ -57,6 +56,11 @@ static void set_state(struct control *control, enum readiness_state state)
 
 static void schedule_next(struct control *control);
 
+static struct control_update *first_update(const struct control *control)
+{
+    return CONTAINER_OF(control->updates.next, struct control_update, link);
+}
+
 static void on_update_done(struct loop *loop, struct loop_message *message)
 {
     struct control_update *update = CONTAINER_OF(message, struct control_update, message);
@@ -73,17 +77,17 @@ static void on_update_done(struct loop *loop, struct loop_message *message)
 static void on_standby_state(struct standby_state_request *standby_state)
 {
     struct control *control = standby_state->user;
-    struct control_update *update = standby_state->write ? control->first : NULL;
-    bool standby = strcmp(standby_state->text, state_names[READINESS_STANDBY]) == 0;
-    bool is_stored = standby || strcmp(standby_state->text, state_names[READINESS_ACTIVE]) == 0;
+    struct control_update *update = standby_state->write ? first_update(control) : NULL;
+    /* The configured default applies unless the store has a valid state. */
+    bool standby = control->api->options.standby
+                       ? strcmp(standby_state->text, state_names[READINESS_ACTIVE]) != 0
+                       : strcmp(standby_state->text, state_names[READINESS_STANDBY]) == 0;
     control->is_busy = false;
     if (standby_state->err == EA_OK) {
-        standby = is_stored ? standby : control->api->options.standby;
         set_state(control, standby ? READINESS_STANDBY : READINESS_ACTIVE);
     }
     if (update != NULL) {
-        control->first = update->next;
-        control->end = control->first == NULL ? &control->first : control->end;
+        list_remove(&update->link);
         update->err = standby_state->err;
         memcpy(update->reason, standby_state->reason, sizeof update->reason);
         update->message.deliver = on_update_done;
@@ -112,8 +116,8 @@ static void submit(struct control *control, const struct control_update *update)
 static void schedule_next(struct control *control)
 {
     bool known = readiness_state(control->api) != READINESS_UNKNOWN;
-    if (control->first != NULL) {
-        submit(control, control->first);
+    if (!list_is_empty(&control->updates)) {
+        submit(control, first_update(control));
     } else if (!known || control->standby_state.again_ms > 0) {
         loop_timer_start(
             control->loop, &control->timer,
@@ -133,9 +137,7 @@ static void on_update(struct loop *loop, struct loop_message *message)
 {
     struct control_update *update = CONTAINER_OF(message, struct control_update, message);
     struct control *control = update->control;
-    update->next = NULL;
-    *control->end = update;
-    control->end = &update->next;
+    list_insert(&control->updates, &update->link);
     if (!control->is_busy) {
         schedule_next(control);
     }
@@ -148,7 +150,7 @@ struct control *control_new(struct api *api)
     struct control *control = mem_zalloc(sizeof *control);
     control->api = api;
     control->loop = api->workers[0].loop;
-    control->end = &control->first;
+    list_init(&control->updates);
     control->timer.fire = on_timer;
     submit(control, NULL);
     control->is_started = true;
@@ -157,9 +159,9 @@ struct control *control_new(struct api *api)
 
 void control_free(struct control *control)
 {
-    while (control->first != NULL) {
-        struct control_update *update = control->first;
-        control->first = update->next;
+    for (struct list *at = control->updates.next; at != &control->updates;) {
+        struct control_update *update = CONTAINER_OF(at, struct control_update, link);
+        at = at->next;
         mem_free(update);
     }
     loop_timer_stop(control->loop, &control->timer);

@@ -6,6 +6,7 @@
 #include "base/log.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "core/election_map.h"
 #include "metrics/elections.h"
 
 #define ROUND_INTERVAL_MS 50
@@ -259,11 +260,6 @@ int group_pick_slot(struct group *group, int first)
 
 /* --- Records --- */
 
-static uint64_t hash_of(const struct groups *groups, struct str kind, struct str name)
-{
-    return str_hash(name, str_hash(kind, groups->seed));
-}
-
 static void group_free(struct group *group)
 {
     struct groups *groups = group->home->groups;
@@ -308,7 +304,7 @@ static struct group *group_new(struct api_worker *worker, struct str kind, struc
     list_init(&group->arrived);
     list_init(&group->waiting);
     list_insert(&group->home->all, &group->of_worker);
-    map_add(&groups->map, &group->node, hash_of(groups, kind, name));
+    map_add(&groups->map, &group->node, election_hash(kind, name, groups->seed));
     atomic_store(&groups->count, groups->map.nodes);
     return group;
 }
@@ -316,7 +312,7 @@ static struct group *group_new(struct api_worker *worker, struct str kind, struc
 struct group *group_open(struct api_worker *worker, struct str kind, struct str name, int32_t term_ms)
 {
     struct groups *groups = worker->api->groups;
-    uint64_t hash = hash_of(groups, kind, name);
+    uint64_t hash = election_hash(kind, name, groups->seed);
     struct group *group = NULL;
     store_subscribe(worker->store, STORE_EVENTS);
     uv_mutex_lock(&groups->lock);
@@ -382,7 +378,7 @@ void groups_notify(struct groups *groups, struct str kind, struct str election)
     uv_mutex_lock(&groups->lock);
     if (kind.n > 0) {
         /* Names are not compared, because a hash collision only costs an extra round. */
-        uint64_t hash = hash_of(groups, kind, name.group);
+        uint64_t hash = election_hash(kind, name.group, groups->seed);
         for (struct map_node *node = map_first(&groups->map, hash); node != NULL;
              node = map_next(node, hash)) {
             notify(node, NULL);

@@ -91,7 +91,7 @@ static void on_done(void *user)
 
 static enum err validate(struct election_heartbeat *request, const PB(BeatRequest) * in, struct error *error)
 {
-    request->kind = in->kind[0] != '\0' ? str_of(in->kind) : STR(KIND_DEFAULT);
+    request->kind = call_kind(in->kind);
     request->election = str_of(in->election);
     request->candidate = str_of(in->candidate);
     request->priority =

@@ -26,8 +26,7 @@ struct pods_call {
     bool posted; /* The message is in transit, or another thread is encoding the response. */
     struct api_call *call;
     struct api_worker *worker;
-    struct pods_call *next; /* Links the worker's GetPods calls. */
-    struct pods_call **link;
+    struct list of_worker; /* Link in api_worker.pods. */
     struct kube_pods_query query;
     struct arena arena;
     PB(Pods) response;
@@ -159,10 +158,7 @@ static enum err client_error(enum err err)
 
 static void free_call(struct pods_call *pods)
 {
-    *pods->link = pods->next;
-    if (pods->next != NULL) {
-        pods->next->link = pods->link;
-    }
+    list_remove(&pods->of_worker);
     arena_reset(&pods->arena);
     mem_free(pods);
 }
@@ -248,12 +244,7 @@ void pods_get(struct api_call *call)
     arena_init(&pods->arena, NULL, 0);
     pods->call = call;
     pods->worker = worker;
-    pods->next = worker->pods;
-    pods->link = &worker->pods;
-    if (pods->next != NULL) {
-        pods->next->link = &pods->next;
-    }
-    worker->pods = pods;
+    list_insert(&worker->pods, &pods->of_worker);
     pods->query.kube = options->kube;
     pods->query.cache = options->kube_cache;
     pods->query.ns = request->namespace_; /* The request's strings stay valid until the call ends. */
@@ -273,8 +264,9 @@ void pods_get(struct api_call *call)
 static bool any_posted(const struct api *api)
 {
     for (unsigned i = 0; i < api->options.n_workers; i++) {
-        for (const struct pods_call *pods = api->workers[i].pods; pods != NULL; pods = pods->next) {
-            if (pods->posted) {
+        const struct list *all = &api->workers[i].pods;
+        for (struct list *at = all->next; at != all; at = at->next) {
+            if (CONTAINER_OF(at, struct pods_call, of_worker)->posted) {
                 return true;
             }
         }
@@ -295,8 +287,10 @@ void pods_cancel_all(struct api *api)
         }
     }
     for (unsigned i = 0; i < api->options.n_workers; i++) {
-        while (api->workers[i].pods != NULL) {
-            struct pods_call *pods = api->workers[i].pods;
+        struct list *all = &api->workers[i].pods;
+        for (struct list *at = all->next; at != all;) {
+            struct pods_call *pods = CONTAINER_OF(at, struct pods_call, of_worker);
+            at = at->next;
             assert(!pods->posted);
             kube_pods_cancel(&pods->query);
             call_fail(pods->call, EA_UNAVAILABLE, STR("the agent is shutting down"));

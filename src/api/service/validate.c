@@ -14,8 +14,7 @@
 
 static enum err check_kind(struct election_call *state, const char *kind, struct error *error)
 {
-    struct str given = str_of(kind);
-    state->request.kind = given.n > 0 ? given : STR(KIND_DEFAULT);
+    state->request.kind = call_kind(kind);
     return name_check_kind(state->request.kind, error);
 }
 

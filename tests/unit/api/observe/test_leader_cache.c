@@ -46,7 +46,7 @@ static bool row(struct leader_cache *standings, const char *election, const char
 static void note(void *arg, const struct leader_cache_entry *standing)
 {
     char *text = arg;
-    snprintf(text + strlen(text), 100, "%.*s=%.*s/%u ", STR_ARG(standing->election),
+    snprintf(text + strlen(text), 100, "%.*s=%.*s/%u ", STR_ARG(standing->key.election),
              STR_ARG(standing->leader), (unsigned)standing->token);
 }
 
@@ -70,7 +70,7 @@ static void what_is_led_is_shown_until_it_ends(void **state)
     assert_string_equal(shown(*state), "e=b/2 ");
     assert_true(change(*state, ACTION_EXPIRED, "e", "b", 2));
     assert_string_equal(shown(*state), "");
-    assert_int_equal(((struct leader_cache *)*state)->elections.nodes, 0);
+    assert_int_equal(((struct leader_cache *)*state)->elections.table.nodes, 0);
 }
 
 static void a_change_that_was_told_is_no_news(void **state)
@@ -106,7 +106,7 @@ static void a_row_that_comes_late_revives_nobody(void **state)
     assert_true(row(*state, "g", "a", 3));
     assert_string_equal(shown(*state), "g=a/3 ");
     leader_cache_end_read(*state);
-    assert_int_equal(((struct leader_cache *)*state)->elections.nodes, 1);
+    assert_int_equal(((struct leader_cache *)*state)->elections.table.nodes, 1);
     assert_string_equal(shown(*state), "g=a/3 ");
 }
 
