@@ -245,7 +245,9 @@ struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agen
     bool is_eligible = waiter->is_handover_target || wait_queue_is_first(&waiter->entry);
     if (is_active_agent && waiter->entry.queue != NULL) {
         action.offered_token = waiter->offered_token;
-        action.version = waiter->offered_token != 0 ? waiter->work->offered_version : action.version;
+        if (waiter->offered_token != 0) {
+            action.version = waiter->work->offered_version;
+        }
         action.should_campaign = is_eligible && (waiter->saw_vacancy || !waiter->is_exclusive) &&
                                  !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
                                  !is_blocked_by_handover(scheduler, waiter) &&
@@ -253,8 +255,9 @@ struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agen
     }
     action.is_handover = waiter->is_handover_target || waiter->is_handover;
     waiter->offered_token = 0;
-    waiter->won_by_handover =
-        action.offered_token != 0 ? waiter->won_by_handover : waiter->is_handover_target;
+    if (action.offered_token == 0) {
+        waiter->won_by_handover = waiter->is_handover_target;
+    }
     waiter->work->takes_handover = action.offered_token != 0 && waiter->won_by_handover;
     waiter->saw_vacancy = false;
     waiter->is_handover_target = false;
@@ -319,7 +322,9 @@ static const struct waiter *first_with_options(const struct waiter *first)
     const struct waiter *found = NULL;
     for (const struct waiter *at = first; at != NULL; at = queue_next(at)) {
         bool is_earlier = found == NULL || at->entry.arrival < found->entry.arrival;
-        found = election_options_are_set(&at->candidacy.options) && is_earlier ? at : found;
+        if (election_options_are_set(&at->candidacy.options) && is_earlier) {
+            found = at;
+        }
     }
     return found;
 }

@@ -17,7 +17,9 @@ static void notify_leaders(struct scheduler *scheduler, const struct election_ev
         if (event->token > at->token || (event->token == at->token && has_ended)) {
             bool was_predecessor =
                 event->action == ACTION_HANDED_OVER && str_eq(event->previous, at->candidacy.candidate);
-            at->successor_token = was_predecessor ? event->token : at->successor_token;
+            if (was_predecessor) {
+                at->successor_token = event->token;
+            }
             queue_notify(at, WAITER_LEASE_CHANGED);
         }
     }
@@ -119,8 +121,9 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
     /* Also mark queued waiters, whose client may have left without the agent having noticed yet. */
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
-        at->work->reported_token =
-            str_eq(at->candidacy.candidate, request->candidate) ? token : at->work->reported_token;
+        if (str_eq(at->candidacy.candidate, request->candidate)) {
+            at->work->reported_token = token;
+        }
     }
     uv_mutex_unlock(&scheduler->lock);
 }
@@ -134,7 +137,9 @@ bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_req
     }
     uv_mutex_lock(&scheduler->lock);
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
-    at = request->candidate.n > 0 ? queue_find(at, request->candidate) : at;
+    if (request->candidate.n > 0) {
+        at = queue_find(at, request->candidate);
+    }
     uv_mutex_unlock(&scheduler->lock);
     return at != NULL;
 }

@@ -139,7 +139,9 @@ void succession_poll(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     struct peer_message message = peers_message_of(&waiter->candidacy, PEER_LEADER_PRIORITY, waiter->token);
     message.candidate = str_from(NULL, 0);
-    message.priority = waiter->is_shutting_down ? INT32_MAX : message.priority;
+    if (waiter->is_shutting_down) {
+        message.priority = INT32_MAX;
+    }
     uv_mutex_lock(&scheduler->lock);
     struct remote_candidate *remote = find_remote_challenger(waiter, NULL);
     if (remote != NULL) {

@@ -99,7 +99,9 @@ bool election_limit_admit(struct api_call *call)
     }
     struct str kind = protobuf_get_text(call->request, STR("kind"));
     struct str election = protobuf_get_text(call->request, STR("election"));
-    kind = kind.n == 0 ? STR(KIND_DEFAULT) : kind;
+    if (kind.n == 0) {
+        kind = STR(KIND_DEFAULT);
+    }
     if (name_check_kind(kind, NULL) != EA_OK || name_check("election", election, NULL) != EA_OK) {
         return true; /* The handler reports the invalid name. */
     }

@@ -94,8 +94,9 @@ void hold_event_renewed(struct hold_session *session)
      * The lease may have been renewed after the heartbeat that `expires_in` counts from. Never report more
      * than one term.
      */
-    response.expires_in =
-        response.expires_in < session->hold.term_ms ? response.expires_in : session->hold.term_ms;
+    if (response.expires_in > session->hold.term_ms) {
+        response.expires_in = session->hold.term_ms;
+    }
     session->owes_reply = false;
     send_event(session, &response);
 }

@@ -45,25 +45,21 @@ static enum err validate(const struct api *api, const PB(HoldRequest) * in,
         in->priority_given_case == GRPC__ELECTION_AGENT__V1__HOLD_REQUEST__PRIORITY_GIVEN_PRIORITY
             ? in->priority
             : PRIORITY_DEFAULT;
-    enum err err = name_check_kind(candidacy->kind, error);
-    err = err == EA_OK ? name_check("election", candidacy->election, error) : err;
-    err = err == EA_OK ? name_check("candidate", candidacy->candidate, error) : err;
-    err = err == EA_OK ? range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error)
-                       : err;
-    err = err == EA_OK ? range_check("priority", candidacy->priority, 0, PRIORITY_MAX, error) : err;
-    if (err == EA_OK) {
-        err =
-            validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &candidacy->options, error);
+    if (name_check_kind(candidacy->kind, error) != EA_OK ||
+        name_check("election", candidacy->election, error) != EA_OK ||
+        name_check("candidate", candidacy->candidate, error) != EA_OK ||
+        range_check_ms("term", in->term, options->min_term_ms, options->max_term_ms, error) != EA_OK ||
+        range_check("priority", candidacy->priority, 0, PRIORITY_MAX, error) != EA_OK ||
+        validate_options(in->fail_back_delay, in->min_tenure, in->lock_delay, &candidacy->options, error) !=
+            EA_OK ||
+        validate_metadata(in->metadata, error) != EA_OK) {
+        return error->code;
     }
-    err = err == EA_OK ? validate_metadata(in->metadata, error) : err;
-    if (err == EA_OK && in->token >= HLC_LIMIT) {
-        err = error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
-                        (unsigned long long)in->token);
+    if (in->token >= HLC_LIMIT) {
+        return error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
+                         (unsigned long long)in->token);
     }
-    if (err == EA_OK && atomic_load(&api->draining)) {
-        err = error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING));
-    }
-    return err;
+    return atomic_load(&api->draining) ? error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING)) : EA_OK;
 }
 
 /* Copies *text to `to` with a null terminator, and points *text at the copy. Returns the next free byte. */

@@ -201,7 +201,9 @@ static void report_lost(struct hold_session *session, enum hold_code code)
     if (!is_in(session, TO(RESUMING)) || session->call->is_bidi) {
         hold_event_lost(session, code);
     }
-    session->past = session->hold.token > session->past ? session->hold.token : session->past;
+    if (session->hold.token > session->past) {
+        session->past = session->hold.token;
+    }
     session->owes_reply = false;
     hold_lost(&session->hold);
 }
@@ -219,7 +221,9 @@ static void lose_lease(struct hold_session *session, enum hold_code code)
     } else if (is_expired && hold_is_silent(&session->hold, now_of(session))) {
         code = HOLD_CODE_HEARTBEAT_TIMEOUT;
         /* An HTTP client cannot signal that it has recovered, and must not be elected again. */
-        session->ending = session->call->is_bidi ? session->ending : ENDING_DETACH;
+        if (!session->call->is_bidi) {
+            session->ending = ENDING_DETACH;
+        }
     }
     report_lost(session, code);
     return_to_queue(session, code == HOLD_CODE_DRAIN_TIMEOUT);
@@ -289,7 +293,10 @@ static void proceed(struct hold_session *session)
     } else if (ending != ENDING_STEP_DOWN && hold_is_expired(&session->hold, now_of(session))) {
         lose_lease(session, HOLD_CODE_RENEWAL_FAILED);
     } else {
-        session->version = ending == ENDING_RELEASE ? session->version : (struct lease_version){0};
+        if (ending != ENDING_RELEASE) {
+            /* The client has confirmed that it stopped, so later renewals must not prevent the release. */
+            session->version = (struct lease_version){0};
+        }
         release_lease(session, HOLD_CODE_RESIGNED);
     }
 }

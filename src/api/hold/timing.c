@@ -79,7 +79,9 @@ bool hold_heartbeat(struct hold_timing *hold, struct mono now)
 void hold_elected(struct hold_timing *hold, uint64_t token, struct mono start)
 {
     hold->token = token;
-    hold->last_activity = hold->has_heartbeats ? hold->last_activity : start;
+    if (!hold->has_heartbeats) {
+        hold->last_activity = start;
+    }
     hold_renewed(hold, start);
 }
 

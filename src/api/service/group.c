@@ -322,7 +322,9 @@ struct group *group_open(struct api_worker *worker, struct str kind, struct str 
             group = other;
         }
     }
-    group = group != NULL ? group : group_new(worker, kind, name);
+    if (group == NULL) {
+        group = group_new(worker, kind, name);
+    }
     uv_mutex_unlock(&groups->lock);
     group->calls++;
     group->term_ms = term_ms;

@@ -100,11 +100,13 @@ static enum err validate(struct election_heartbeat *request, const PB(BeatReques
             : PRIORITY_DEFAULT;
     request->stands = !in->absent;
     request->live_us = (int64_t)in->live * 1000;
-    enum err err = name_check_kind(request->kind, error);
-    err = err == EA_OK ? name_check("election", request->election, error) : err;
-    err = err == EA_OK ? name_check("candidate", request->candidate, error) : err;
-    err = err == EA_OK ? range_check("priority", request->priority, 0, PRIORITY_MAX, error) : err;
-    return err == EA_OK ? range_check_ms("live", in->live, 1, LIVE_MAX_MS, error) : err;
+    if (name_check_kind(request->kind, error) != EA_OK ||
+        name_check("election", request->election, error) != EA_OK ||
+        name_check("candidate", request->candidate, error) != EA_OK ||
+        range_check("priority", request->priority, 0, PRIORITY_MAX, error) != EA_OK) {
+        return error->code;
+    }
+    return range_check_ms("live", in->live, 1, LIVE_MAX_MS, error);
 }
 
 void heartbeat_election(struct api_call *call)

@@ -117,7 +117,9 @@ static void on_handover_failed(struct election_request *request)
 {
     struct waiting_call *waiting = ((struct election_call *)request->user)->waiting;
     request->op = OP_HANDOVER;
-    request->err = request->err == EA_OK || request->err == EA_NOT_FOUND ? EA_HELD : request->err;
+    if (request->err == EA_OK || request->err == EA_NOT_FOUND) {
+        request->err = EA_HELD;
+    }
     waiting->on_decided(request);
 }
 
