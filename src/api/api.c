@@ -13,8 +13,6 @@
 #include "api/service/control.h"
 #include "api/service/group.h"
 #include "api/service/handlers.h"
-#include "api/service/pods.h"
-#include "api/service/wait.h"
 #include "api/transport/rest.h"
 #include "base/mem.h"
 #include "scheduler/scheduler.h"

@@ -14,8 +14,6 @@
 #include "api/service/control.h"
 #include "api/service/election.h"
 #include "api/service/handlers.h"
-#include "api/service/path_alias.h"
-#include "api/service/wait.h"
 #include "base/mem.h"
 #include "core/lease.h"
 #include "scheduler/succession.h"

@@ -63,3 +63,16 @@ struct str election_store_error(const struct api_call *call, const struct electi
  */
 void info_respond_election(struct election_call *state, int64_t left_ms);
 void info_respond_list(struct election_call *state);
+
+/*
+ * Queues the call in the scheduler. A campaign waits for at most state->wait_ms. A handover gives the leader
+ * state->drain_ms to stop. `on_decided` then receives the result as if it were the store's completion
+ * callback.
+ */
+void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request));
+
+/*
+ * Call after a successful grant. Returns false if no check is needed. Otherwise reads the election's other
+ * name, and later either calls done(state) or resigns the lease and fails the call.
+ */
+bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state));

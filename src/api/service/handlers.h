@@ -38,6 +38,18 @@ void jobs_list(struct api_call *call);
 
 /* pods.c */
 void pods_get(struct api_call *call);
+/*
+ * Fails the GetPods calls that still wait for the API server. Call it on the main thread after the loops have
+ * stopped.
+ */
+void pods_cancel_all(struct api *api);
+
+/* wait.c */
+/*
+ * Fails this worker's waiting calls with EA_LEAVING during a shutdown, so that their clients move to another
+ * agent.
+ */
+void wait_drain(struct api_worker *worker);
 
 /* control.c */
 void control_get_status(struct api_call *call);

@@ -5,7 +5,7 @@
  * After granting a new lease over HTTP, the agent reads the other name. Both sides write before they read, so
  * at least one sees the other and releases its lease before responding.
  */
-#include "api/service/path_alias.h"
+#include "api/service/election.h"
 
 #include "base/mem.h"
 

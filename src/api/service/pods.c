@@ -11,7 +11,6 @@
 
 #include "api/codec/pb.h"
 #include "api/service/handlers.h"
-#include "api/service/pods.h"
 #include "base/mem.h"
 #include "kube/pods/pods.h"
 

@@ -2,9 +2,10 @@
  * Calls that wait in the scheduler: campaigns with `wait`, and handovers that drain the leader or have a
  * local waiter as their target. See scheduler/DESIGN.md.
  */
-#include "api/service/wait.h"
 
 #include "api/service/control.h"
+#include "api/service/election.h"
+#include "api/service/handlers.h"
 #include "base/mem.h"
 #include "scheduler/waiter.h"
 
