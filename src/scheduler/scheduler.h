@@ -60,5 +60,3 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
 /* Visits each election that has a local waiter. `visit` must not call the scheduler. */
 void scheduler_each_waiting(struct scheduler *scheduler,
                             void (*visit)(void *user, struct str kind, struct str election), void *user);
-
-const char *scheduler_check(const struct scheduler *scheduler);

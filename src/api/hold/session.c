@@ -647,38 +647,3 @@ void hold_session_shutdown(struct hold_session *session)
     succession_shutdown(&session->waiter);
     arm_timer(session);
 }
-
-const char *hold_session_check(const struct hold_session *session)
-{
-    bool is_campaigning = is_in(session, TO(CAMPAIGNING));
-    bool registered = waiter_is(&session->waiter, WAITER_LEADING);
-    bool armed = wheel_started(&session->timer.entry);
-    const struct {
-        bool holds;
-        const char *violation;
-    } invariants[] = {
-        {(session->hold.token != 0) == is_in(session, LEADS | TO(RESUMING)),
-         "the fencing token does not match the state"},
-        {(session->deadline.us != MONO_NEVER.us) ==
-             is_in(session, TO(DRAINING) | TO(CLOSING) | TO(PASSING) | TO(YIELDING)),
-         "the deadline does not match the state"},
-        {is_campaigning == (!registered && !waiter_is(&session->waiter, WAITER_IDLE)),
-         "the waiter does not match the state"},
-        {registered == is_in(session, LEADS | TO(PASSING)) || is_in(session, TO(RESIGNING)),
-         "the registration as leader does not match the state"},
-        {(session->operation != NULL) == (is_campaigning || session->is_busy),
-         "a store operation is leaked or missing"},
-        {armed != session->is_busy || is_in(session, TO(CAMPAIGNING) | TO(SILENT)),
-         "not exactly one of the timer and a store operation is pending"},
-        {session->ending == ENDING_NONE || session->is_busy || is_in(session, TO(PASSING)) ||
-             (is_campaigning && session->waiter.is_leaving),
-         "the client's ending is not being carried out"},
-        {!session->owes_reply || is_in(session, LEADS), "a reply is owed without a lease"},
-    };
-    for (size_t i = 0; i < ARRAY_LENGTH(invariants); i++) {
-        if (!invariants[i].holds) {
-            return invariants[i].violation;
-        }
-    }
-    return NULL;
-}

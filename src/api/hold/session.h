@@ -112,8 +112,6 @@ void hold_session_heartbeat(struct hold_session *session, uint64_t number);
 void hold_session_stop(struct hold_session *session, enum session_ending ending);
 void hold_session_shutdown(struct hold_session *session);
 
-const char *hold_session_check(const struct hold_session *session);
-
 /* These send the event of the same name to the client (events.c). */
 void hold_event_standing(struct hold_session *session, const struct election_lease *leader);
 void hold_event_elected(struct hold_session *session, const struct election_options *options);

@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "../../unit/api/hold/invariants.h"
+#include "../../unit/scheduler/invariants.h"
 #include "api/hold/session.h"
 #include "ssim.h"
 

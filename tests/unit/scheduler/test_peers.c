@@ -9,6 +9,7 @@
 #include "../base/sm_table.h"
 #include "base/buf.h"
 #include "base/mem.h"
+#include "invariants.h"
 #include "model_store.h"
 #include "scheduler/succession.h"
 #include "store/driver.h"

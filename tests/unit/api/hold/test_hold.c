@@ -16,6 +16,7 @@
 #include "base/random.h"
 #include "holders.h"
 #include "http/conn.h"
+#include "invariants.h"
 #include "model_store.h"
 
 /* --- a store that answers by hand --- */
