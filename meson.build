@@ -163,6 +163,7 @@ install_data(
   'src/core/DESIGN.md',
   'src/store/redis/quorum/DESIGN.md',
   'src/core/shards/DESIGN.md',
+  'src/scheduler/DESIGN.md',
   'src/store/embedded/DESIGN.md',
   'src/store/record/DESIGN.md',
   'src/store/redis/DESIGN.md',
