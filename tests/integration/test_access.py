@@ -211,6 +211,14 @@ def test_roles(site, protocol):
     assert site.metric("election_agent_denied_total") == sum(not includes(role, row.role) for role in ROLES for row in TABLE.values())
 
 
+def test_head_of_an_event_stream_is_authorized_like_get(site):
+    site = site({"reader": "observer orders", "other": "observer billing"})
+    for path in ("/election/orders/job-1/events", "/elections/orders/events"):
+        for caller, status in ((None, 401), ("other", 403), ("reader", 200)):
+            assert site.agent.http("HEAD", path, None, site.callers.header(caller))[0] == status, (path, caller)
+        assert site.agent.http("GET", path, None, site.callers.header("other"))[0] == 403, path
+
+
 @each_protocol
 def test_kind_and_election_patterns(site, protocol):
     site = site({patterns: f"admin {patterns}" for patterns in PATTERNS})

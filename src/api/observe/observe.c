@@ -61,6 +61,12 @@ void observe_elections(struct api_call *call)
         call_fail(call, err, str_of(error.text));
         return;
     }
+    if (call->ex->method == HTTP_METHOD_HEAD) {
+        /* HEAD has passed the same checks as GET, but gets only the headers: the stream would never end. */
+        (void)call_send_event(call, STR(""), STR(""));
+        call_finish(call);
+        return;
+    }
     struct observer *observer = arena_zalloc(call->arena, sizeof *observer);
     observer->call = call;
     observer->include_vacant = in->include_vacant;

@@ -310,10 +310,6 @@ static void run_method(const struct rest_route *route, const struct route_match 
         rest_fail(ex, 415, EA_INVALID, STR("the body must not be compressed (content-encoding)"));
         return;
     }
-    if (route->method->format == RESPONSE_EVENTS && ex->method == HTTP_METHOD_HEAD) {
-        sse_call_head(ex); /* HEAD gets only the headers, because the stream would never end. */
-        return;
-    }
     struct api_call *call = call_new(worker, route->method, ex);
     call->protocol = &protocol;
     call->is_rest = true;

@@ -24,12 +24,6 @@ bool sse_call_is_requested(const struct exchange *ex)
     return accept.n > 0 && memmem(accept.p, accept.n, type.p, type.n) != NULL;
 }
 
-void sse_call_head(struct exchange *ex)
-{
-    sse_start(ex);
-    exchange_finish(ex, NULL, 0);
-}
-
 enum err sse_call_read(ProtobufCMessage *request, const struct exchange *ex, struct arena *arena,
                        struct error *error)
 {

@@ -9,9 +9,6 @@
 /* Returns whether the Accept header lists text/event-stream, as it does for a browser's EventSource. */
 bool sse_call_is_requested(const struct exchange *ex);
 
-/* Responds to HEAD with the headers that GET would return. */
-void sse_call_head(struct exchange *ex);
-
 /*
  * Copies the Last-Event-ID header of a reconnecting client into the request. Returns EA_INVALID if the value
  * is invalid.
