@@ -15,15 +15,14 @@
 #include "electctl/output.h"
 #include "electctl/target.h"
 
-#define REQUEST_TIMEOUT_MS \
-    INT64_C(10000) /* An agent responds within its redis.operation_timeout, which is 3 s by default. */
-#define PAGE_SIZE         100
-#define JOBS_PAGE_SIZE    250
-#define STEP_DOWN_NAME    "electctl/step-down"
-#define STEP_DOWN_TERM_MS 10000
-#define LEASE_EXPIRY_MAX_MS \
-    (CONFIG_HOUR_US /       \
-     1000) /* A drain can take this much longer, because an unresponsive leader's lease must expire first. */
+/* An agent responds within its redis.operation_timeout, which is 3 s by default. */
+#define REQUEST_TIMEOUT_MS INT64_C(10000)
+#define PAGE_SIZE          100
+#define JOBS_PAGE_SIZE     250
+#define STEP_DOWN_NAME     "electctl/step-down"
+#define STEP_DOWN_TERM_MS  10000
+/* A drain can take this much longer, because an unresponsive leader's lease must expire first. */
+#define LEASE_EXPIRY_MAX_MS (CONFIG_HOUR_US / 1000)
 
 /* --- sessions --- */
 

@@ -8,8 +8,8 @@
 
 #define FRAME_HEAD_BYTES 9
 #define CONTROL_BYTES    64 /* payload bytes kept per frame; enough for PING and the start of DATA */
-#define MESSAGE_BYTES \
-    7 /* Bytes kept per gRPC response: the 5-byte prefix, and a first field that is a boolean. */
+/* Bytes kept per gRPC response: the 5-byte prefix, and a first field that is a boolean. */
+#define MESSAGE_BYTES 7
 
 struct load_client {
     struct load_client *next; /* next in the idle list, or in the connection's queue */
