@@ -3,7 +3,6 @@
  * (failover/failover.h) chooses, feeds responses and events back to it, and calls the program's on_change and
  * logger.
  */
-#include "client/engine_uv.h"
 #include "client/internal.h"
 #include "client/setting_names.h"
 
@@ -11,6 +10,9 @@
 #include <setjmp.h>
 #include <stdio.h>
 #include <string.h>
+
+#include <jansson.h>
+#include <uv.h>
 
 #define STEPS_MAX 64 /* loop iterations per election_dispatch(); remaining work waits for the next call */
 
@@ -495,6 +497,16 @@ void engine_dispatch(struct election *e)
 
 /* --- opening and closing --- */
 
+/*
+ * libelection links private copies of libuv and jansson. Make them allocate from the instance's pool, because
+ * libuv aborts the process when an allocation fails.
+ */
+static void replace_allocators(void)
+{
+    (void)uv_replace_allocator(mem_try_alloc, mem_try_realloc, mem_try_zalloc, mem_free);
+    json_set_alloc_funcs(mem_try_alloc, mem_free);
+}
+
 static size_t pool_bytes(const struct election_config *config)
 {
     const char *urls = str_of(config->store).n > 0 ? config->store : config->redis_urls;
@@ -547,6 +559,7 @@ static void init_failover(struct election *e)
 
 enum err engine_open(struct election *e, struct error *error)
 {
+    static pthread_once_t allocators_once = PTHREAD_ONCE_INIT;
     e->source = (struct mem_source){.pool = &e->pool, .exhausted = on_out_of_memory};
     e->tap = (struct log_tap){.take = status_log, .level = (enum log_level)e->settings.program.log_level};
     if (!pool_init(&e->pool, pool_bytes(&e->settings.program))) {
@@ -554,7 +567,7 @@ enum err engine_open(struct election *e, struct error *error)
     }
     struct engine_scope before = engine_enter(e);
     volatile enum err err = EA_NOMEM;
-    use_pool_in_libraries();
+    (void)pthread_once(&allocators_once, replace_allocators);
     if (setjmp(e->out_of_memory) == 0) {
         struct election_config program = e->settings.program;
         err = settings_load(&e->settings, &program, error);

@@ -1,5 +1,5 @@
 # libelection. Everything it consists of is linked into it, libuv and jansson too, and nothing but election_* can be seen
-# from outside. Of those two it has copies of its own because it gives them another allocator (engine_uv.h), which is the
+# from outside. Of those two it has copies of its own because it gives them another allocator (engine.c), which is the
 # whole process's where they are shared.
 uv_archive = cc.find_library('uv_a', required: false).found() ? 'uv_a' : 'uv' # renamed in libuv 1.45
 own_deps = [cc.find_library(uv_archive, has_headers: ['uv.h'], static: true), cc.find_library('jansson', has_headers: ['jansson.h'], static: true)]
@@ -18,7 +18,7 @@ client_version_h = configure_file(
 client_inc = [src_inc, include_directories('../../include')]
 client_lib = static_library(
   'client',
-  files('agent_store.c', 'callbacks.c', 'drivers.c', 'engine.c', 'engine_uv.c', 'failover/failover.c', 'failover/requests.c', 'job.c', 'library.c', 'peers.c', 'setting_names.c', 'settings.c', 'shared_lease.c', 'status.c'),
+  files('agent_store.c', 'callbacks.c', 'drivers.c', 'engine.c', 'failover/failover.c', 'failover/requests.c', 'job.c', 'library.c', 'peers.c', 'setting_names.c', 'settings.c', 'shared_lease.c', 'status.c'),
   client_version_h,
   include_directories: client_inc,
   dependencies: [agent_client_dep, http_client_dep, store_postgres_dep, store_redis_dep, net_dep, core_dep, base_dep],

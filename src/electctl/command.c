@@ -6,7 +6,6 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
-#include "electctl/help.h"
 #include "election.h"
 
 #define SHOWN_BYTES 80

@@ -80,6 +80,9 @@ int command_fail(const struct error *error);
 /* Writes the text to standard output and frees it. Returns `code`; command_main() reports write errors. */
 int command_print(struct buf *text, int code);
 
+/* Appends the help for `command`, or the overview of all commands if it is NULL. */
+void help_write(const struct command *command, struct buf *out);
+
 #define C(name, function, options, store, min_args, max_args, arguments, summary, example) \
     extern const struct option options_##options[];                                        \
     int command_##function(const struct invocation *invocation);

@@ -1,9 +1,9 @@
-#include "electctl/completion.h"
+/* Shell completion from the table of commands. The shell scripts call `electctl completion words`. */
+#include "electctl/command.h"
 
 #include <string.h>
 
 #include "config/value.h"
-#include "electctl/command.h"
 
 /* The result of parsing the words that the user has typed so far. */
 struct completion_state {
@@ -132,7 +132,11 @@ static void complete_argument(struct buf *out, const struct completion_state *st
     }
 }
 
-void completion_add(char *const *args, struct buf *out)
+/*
+ * Appends one line of the form "match\tdescription" for each possible completion. `args` are the words after
+ * "electctl". The last one is being typed and may be empty. If nothing matches, the shell offers file names.
+ */
+static void complete(char *const *args, struct buf *out)
 {
     struct completion_state state = {.prefix = ""};
     for (; args[0] != NULL && args[1] != NULL; args++) {
@@ -211,7 +215,7 @@ int command_completion(const struct invocation *invocation)
     } shells[] = {{"bash", bash}, {"zsh", zsh}, {"fish", fish}};
     struct buf text = BUF_EMPTY;
     if (strcmp(invocation->args[0], "words") == 0) {
-        completion_add(invocation->args + 1, &text);
+        complete(invocation->args + 1, &text);
         return command_print(&text, OUTCOME_SUCCESS);
     }
     for (size_t i = 0; i < sizeof shells / sizeof shells[0]; i++) {

@@ -1,4 +1,5 @@
-#include "electctl/help.h"
+/* Generates the text of --help and `electctl help` from the tables of commands and options. */
+#include "electctl/command.h"
 
 #include <string.h>
 
@@ -52,7 +53,8 @@ static void write_options(const char *title, const struct option *table, const c
     }
 }
 
-bool help_write_group(const char *first, struct buf *out)
+/* Appends the commands of the group `first`, such as "elect". Returns false if there is no such group. */
+static bool write_group(const char *first, struct buf *out)
 {
     size_t n = strlen(first);
     size_t before = out->n;
@@ -119,7 +121,7 @@ int command_help(const struct invocation *invocation)
     int used = 0;
     if (invocation->n_args > 0 && (command = command_find(invocation->args, &used)) == NULL) {
         struct error error;
-        if (invocation->n_args == 1 && help_write_group(invocation->args[0], &text)) {
+        if (invocation->n_args == 1 && write_group(invocation->args[0], &text)) {
             return command_print(&text, OUTCOME_SUCCESS);
         }
         (void)command_unknown(invocation->args, &error);
