@@ -39,6 +39,7 @@ electctl_lib = static_library(
     'run/wait.c',
     'run/zone.c',
     'schema.c',
+    'session.c',
     'shards.c',
     'target.c',
     'watch.c',

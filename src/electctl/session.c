@@ -1,0 +1,137 @@
+#include "electctl/session.h"
+
+#include <stdio.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "electctl/target.h"
+
+/* An agent responds within its redis.operation_timeout, which is 3 s by default. */
+#define REQUEST_TIMEOUT_MS INT64_C(10000)
+
+#define JOBS_PAGE_SIZE 250
+
+static void open_session(struct ctl_session *session, const struct invocation *invocation,
+                         int64_t extra_timeout_ms, enum direct_access access)
+{
+    struct error error = ERROR_NONE;
+    *session = (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind};
+    struct election_config config = {.store = NULL};
+    enum err err = invocation->command->store ? target_select(&config, invocation, NULL, &error) : EA_OK;
+    if (err == EA_OK) {
+        err = config.store != NULL
+                  ? direct_open(&session->direct, invocation, &config, access, &error)
+                  : request_open(&session->agent, invocation->global, str_of(invocation->global->host),
+                                 REQUEST_TIMEOUT_MS + extra_timeout_ms, &error);
+    }
+    if (err != EA_OK) {
+        session->response = (struct ctl_response){.err = err == EA_INVALID ? EA_CONFIG : err, .result = err};
+        target_translate(invocation, session->response.error.text, sizeof error.text, error.text);
+    }
+}
+
+void session_open(struct ctl_session *session, const struct invocation *invocation, int64_t extra_timeout_ms)
+{
+    open_session(session, invocation, extra_timeout_ms, DIRECT_WRITE);
+}
+
+void session_open_read_only(struct ctl_session *session, const struct invocation *invocation)
+{
+    open_session(session, invocation, 0, DIRECT_READ);
+}
+
+static void read_jobs(struct ctl_session *session, struct str page_token)
+{
+    struct buf path = BUF_EMPTY;
+    if (session->direct != NULL) {
+        const struct election_request request = {
+            .op = OP_LIST_CHECKPOINTS, .after = page_token, .page_size = JOBS_PAGE_SIZE};
+        direct_election(session->direct, &request, &session->fields, &session->response);
+    } else if (session->agent.loop != NULL) {
+        buf_format(&path, "/jobs?page_size=%d&page_token=", JOBS_PAGE_SIZE);
+        buf_add_url_component(&path, page_token);
+        request_send(&session->agent, "GET", buf_str(&path), STR(""), &session->response);
+    }
+    buf_fini(&path);
+}
+
+enum err session_open_jobs(struct ctl_session *session, const struct invocation *invocation)
+{
+    json_t *jobs = json_array();
+    char *token = mem_text(STR(""));
+    open_session(session, invocation, 0, DIRECT_READ_ALL);
+    do {
+        read_jobs(session, str_of(token));
+        const char *next = response_text(&session->response, "next_page_token");
+        /* A cache that ignores the query string returns the same page again. */
+        bool repeated = token[0] != '\0' && strcmp(token, next) == 0;
+        if (!repeated) {
+            (void)json_array_extend(jobs, json_object_get(session->response.json, "jobs"));
+        }
+        mem_free(token);
+        token = mem_text(str_of(repeated ? "" : next));
+    } while (session->response.result == EA_OK && token[0] != '\0');
+    if (session->response.result == EA_OK) {
+        json_decref(session->response.json);
+        session->response.json = json_pack("{s:O}", "jobs", jobs);
+    } else if (session->response.status == 404 && session->response.json != NULL) {
+        session->response.result = EA_NOT_ENABLED;
+        (void)json_object_set_new(session->response.json, "message",
+                                  json_string("the agent cannot list jobs; upgrade it, or use --store"));
+    }
+    json_decref(jobs);
+    mem_free(token);
+    return session->response.result;
+}
+
+const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES])
+{
+    static const char *const texts[BLOCK_COUNT][2] = {
+        [BLOCK_HOLD_OFF] = {"hold-off", "the store may have lost leases, and waits until they have expired"},
+        [BLOCK_LOCK_DELAY] = {"lock delay", "the last lease expired, so its holder may still be working"},
+        [BLOCK_STANDBY] = {"agent in standby", "activate it with electctl control set-status active"},
+    };
+    enum election_block block = election_block_parse(str_of(response_text(response, "blocked")));
+    int64_t left_ms = response_number(response, "blocked_for");
+    char span[OUTPUT_DURATION_BYTES];
+    char until[WALL_TEXT_BYTES];
+    out[0] = '\0';
+    if (block != BLOCK_NONE && left_ms > 0 && left_ms <= INT32_MAX) {
+        wall_format((struct wall){clock_wall(&clock_system).us + left_ms * 1000}, until);
+        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s for %s, until %s: %s", texts[block][0],
+                       output_duration_ms(left_ms, span), until, texts[block][1]);
+    } else if (block != BLOCK_NONE) {
+        (void)snprintf(out, BLOCK_TEXT_BYTES, "%s: %s", texts[block][0], texts[block][1]);
+    }
+    return out;
+}
+
+int session_close(struct ctl_session *session, enum outcome outcome)
+{
+    response_fini(&session->response);
+    request_close(&session->agent);
+    if (session->direct != NULL) {
+        direct_close(session->direct);
+    }
+    return (int)outcome;
+}
+
+enum outcome session_send(struct ctl_session *session, const char *method, const char *path, const char *body)
+{
+    if (session->agent.loop != NULL) {
+        request_send(&session->agent, method, str_of(path), str_of(body), &session->response);
+    }
+    return output_failure(&session->response, session->invocation->global->output);
+}
+
+enum err session_submit(struct ctl_session *session, struct election_request request)
+{
+    request.kind = str_of(session->kind);
+    request.election = str_of(session->invocation->args[0]);
+    if (session->direct != NULL) {
+        direct_election(session->direct, &request, &session->fields, &session->response);
+    } else if (session->agent.loop != NULL) {
+        request_election(&session->agent, &request, &session->fields, &session->response);
+    }
+    return session->response.result;
+}
