@@ -25,12 +25,6 @@ bool candidate_name_matches(const char *candidate, const char *name)
     return rest[0] == '\0' || (digits >= SUFFIX_DIGITS_MIN && rest[1 + digits] == '\0');
 }
 
-static const char *name_of(const json_t *candidate)
-{
-    const char *name = json_string_value(json_object_get(candidate, "name"));
-    return name != NULL ? name : "";
-}
-
 static bool is_leading(const json_t *candidate)
 {
     return json_is_true(json_object_get(candidate, "leading"));
@@ -62,13 +56,13 @@ const char *candidate_name_resolve(const json_t *info, const char *name, struct 
     json_t *candidate;
     json_array_foreach(json_object_get(info, "candidates"), i, candidate)
     {
-        exact = exact || strcmp(name_of(candidate), name) == 0;
-        if (is_live(candidate, now) && candidate_name_matches(name_of(candidate), name)) {
-            found = name_of(candidate);
+        exact = exact || strcmp(object_text(candidate, "name"), name) == 0;
+        if (is_live(candidate, now) && candidate_name_matches(object_text(candidate, "name"), name)) {
+            found = object_text(candidate, "name");
             matches++;
             add_name(&matching, found);
         } else if (is_live(candidate, now) && !is_leading(candidate)) {
-            add_name(&waiting, name_of(candidate));
+            add_name(&waiting, object_text(candidate, "name"));
         }
     }
     output_escape(&shown, name);

@@ -73,6 +73,12 @@ int command_print(struct buf *text, int code)
 
 /* --- command lookup --- */
 
+bool command_is_in_group(const struct command *command, const char *group)
+{
+    size_t n = strlen(group);
+    return strncmp(command->name, group, n) == 0 && command->name[n] == ' ';
+}
+
 const struct command *command_find(char *const *args, int *used)
 {
     for (const struct command *command = commands; command->name != NULL; command++) {
@@ -94,7 +100,7 @@ static void list_subcommands(const char *first, struct buf *out)
 {
     size_t n = strlen(first);
     for (const struct command *command = commands; command->name != NULL; command++) {
-        if (strncmp(command->name, first, n) == 0 && command->name[n] == ' ') {
+        if (command_is_in_group(command, first)) {
             buf_format(out, "%s%s", out->n > 0 ? ", " : "", command->name + n + 1);
         }
     }

@@ -65,6 +65,9 @@ extern const struct command commands[]; /* ends with an entry whose name is NULL
 extern const struct option options_shared[];
 extern const struct option options_store[];
 
+/* Whether the command has a two-word name that starts with `group`, such as "elect". */
+bool command_is_in_group(const struct command *command, const char *group);
+
 /* Returns the command that `args` begins with, or NULL. *used receives the number of words in its name. */
 const struct command *command_find(char *const *args, int *used);
 

@@ -46,9 +46,8 @@ static const struct option *option_of(const struct completion_state *state, cons
 
 static bool is_group(const char *word)
 {
-    size_t n = strlen(word);
     for (const struct command *c = commands; c->name != NULL; c++) {
-        if (strncmp(c->name, word, n) == 0 && c->name[n] == ' ') {
+        if (command_is_in_group(c, word)) {
             return true;
         }
     }
@@ -83,13 +82,12 @@ static void read_word(struct completion_state *state, char *word)
 
 static void complete_command(struct buf *out, const struct completion_state *state)
 {
-    size_t skip = state->group != NULL ? strlen(state->group) + 1 : 0;
     const char *group = "";
     for (const struct command *c = commands; c->name != NULL; c++) {
         const char *space = strchr(c->name, ' ');
         size_t n = space != NULL ? (size_t)(space - c->name) : strlen(c->name);
-        if (skip > 0) {
-            if (space != NULL && skip == n + 1 && strncmp(c->name, state->group, n) == 0) {
+        if (state->group != NULL) {
+            if (space != NULL && command_is_in_group(c, state->group)) {
                 add_match(out, state, space + 1, strlen(space + 1), c->summary);
             }
         } else if (space == NULL) {

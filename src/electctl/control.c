@@ -119,9 +119,7 @@ int command_active_zone(const struct invocation *invocation)
                         session.response.status);
         outcome = (enum outcome)command_fail(&error);
     } else if (invocation->global->output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:s%}", "active_zone", zone.p, zone.n);
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:s%}", "active_zone", zone.p, zone.n));
     } else {
         char shown[256];
         (void)str_escape(zone, shown, sizeof shown);

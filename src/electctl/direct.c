@@ -41,11 +41,7 @@ static void set_text(json_t *object, const char *key, struct str text)
 
 static void set_time(json_t *object, const char *key, struct wall at)
 {
-    char text[WALL_TEXT_BYTES] = "";
-    if (at.us != 0) {
-        wall_format(at, text);
-    }
-    set_text(object, key, str_of(text));
+    (void)json_object_set_new(object, key, output_json_time(at));
 }
 
 static json_t *new_leader(struct str name, uint64_t token)
@@ -131,8 +127,7 @@ static void fail(struct direct *direct, enum err err, const char *reason)
     target_translate(direct->invocation, text, sizeof text, reason);
     response_fini(direct->response);
     direct->response->result = err;
-    direct->response->json =
-        json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(str_of(text)));
+    direct->response->json = output_json_error(err, str_of(text));
 }
 
 static void on_done(struct election_request *request)

@@ -311,9 +311,7 @@ int command_step_down(const struct invocation *invocation)
             &session, (struct election_request){.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME)});
     }
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:o}", "previous", output_json_string(str_of(leader)));
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:o}", "previous", output_json_string(str_of(leader))));
     } else if (outcome == OUTCOME_SUCCESS) {
         struct buf line = BUF_EMPTY;
         output_escape(&line, leader);
@@ -381,10 +379,10 @@ static void print_leaders(const json_t *all)
                             (const char *const[]){"ELECTION", "LEADER", "TOKEN", metadata ? "METADATA" : ""});
     json_array_foreach(all, i, row)
     {
-        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "election")));
-        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "name")));
-        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "token")));
-        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(row, "metadata")));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "election"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "name"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "token"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "metadata"));
     }
     output_table_print(&table, stdout);
 }
@@ -404,9 +402,7 @@ int command_leaders(const struct invocation *invocation)
         outcome = session_send(&session, "GET", path.p, NULL);
     } while (outcome == OUTCOME_SUCCESS && collect_page(&session, all, &path));
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:s,s:O}", "kind", session.kind, "leaders", all);
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:s,s:O}", "kind", session.kind, "leaders", all));
     } else if (outcome == OUTCOME_SUCCESS) {
         print_leaders(all);
     }

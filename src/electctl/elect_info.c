@@ -13,12 +13,6 @@
 #define EVENTS_SHOWN 20
 #define AGE_BYTES    (OUTPUT_DURATION_BYTES + 8)
 
-static const char *text_of(const json_t *object, const char *name)
-{
-    const char *text = json_string_value(json_object_get(object, name));
-    return text != NULL ? text : "";
-}
-
 /*
  * Formats an RFC 3339 time as an age such as "3.0 s ago", by this host's clock. Returns `at` unchanged if it
  * is not a time.
@@ -75,16 +69,16 @@ static void add_job(struct output_table *table, const json_t *info)
     const json_t *attempt = json_object_get(job, "last_attempt");
     const json_t *success = json_object_get(info, "last_success");
     char result[JOBS_RESULT_BYTES];
-    add_text(table, "job state", text_of(job, "state"));
-    add_text(table, "schedule", text_of(job, "schedule"));
-    add_text(table, "due by", text_of(job, "due_at"));
-    add_timestamp(table, "last attempt", text_of(attempt, "at"));
+    add_text(table, "job state", object_text(job, "state"));
+    add_text(table, "schedule", object_text(job, "schedule"));
+    add_text(table, "due by", object_text(job, "due_at"));
+    add_timestamp(table, "last attempt", object_text(attempt, "at"));
     add_text(table, "  result", jobs_describe_attempt(attempt, result));
-    add_text(table, "  host", text_of(attempt, "host"));
-    add_timestamp(table, "last success", text_of(success, "finished_at"));
-    add_timestamp(table, "  invoked", text_of(success, "invoked_at"));
-    add_text(table, "  host", text_of(success, "host"));
-    add_text(table, "  candidate", text_of(success, "candidate"));
+    add_text(table, "  host", object_text(attempt, "host"));
+    add_timestamp(table, "last success", object_text(success, "finished_at"));
+    add_timestamp(table, "  invoked", object_text(success, "invoked_at"));
+    add_text(table, "  host", object_text(success, "host"));
+    add_text(table, "  candidate", object_text(success, "candidate"));
 }
 
 static void print_summary(const struct ctl_response *response)
@@ -132,10 +126,10 @@ static void print_candidates(const json_t *candidates)
     output_table_add_header(&table, (const char *const[]){"CANDIDATE", "PRIORITY", "SEEN", ""});
     json_array_foreach(candidates, i, row)
     {
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "name"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "name"));
         output_table_format(&table, STYLE_PLAIN, "%d",
                             (int)json_integer_value(json_object_get(row, "priority")));
-        output_table_add(&table, STYLE_PLAIN, format_age(text_of(row, "last_seen"), shown));
+        output_table_add(&table, STYLE_PLAIN, format_age(object_text(row, "last_seen"), shown));
         output_table_add(&table, STYLE_GOOD, json_is_true(json_object_get(row, "leading")) ? "leads" : "");
     }
     (void)putchar('\n');
@@ -153,10 +147,10 @@ static void print_events(const json_t *events)
     output_table_add_header(&table, (const char *const[]){"TIME", "EVENT", "CANDIDATE", "TOKEN"});
     for (size_t i = n > EVENTS_SHOWN ? n - EVENTS_SHOWN : 0; i < n; i++) {
         const json_t *row = json_array_get(events, i);
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "at"));
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "action"));
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "leader"));
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "token"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "at"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "action"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "leader"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "token"));
     }
     (void)putchar('\n');
     output_table_print(&table, stdout);
@@ -231,10 +225,8 @@ const struct option options_election[] = {
 static void print_options(const int32_t *ms, enum output output)
 {
     if (output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:i,s:i,s:i}", option_names[0], ms[0], option_names[1], ms[1],
-                                  option_names[2], ms[2]);
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:i,s:i,s:i}", option_names[0], ms[0], option_names[1], ms[1],
+                                  option_names[2], ms[2]));
         return;
     }
     struct output_table table = {.columns = 2};
@@ -300,10 +292,10 @@ static void print_pods(const json_t *items)
         const json_t *status = json_object_get(row, "status");
         const json_t *set = json_object_get(row, "replicaSet");
         const char *state = state_of(status);
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "name"));
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "deployment"));
-        output_table_add(&table, STYLE_PLAIN, text_of(row, "ip"));
-        output_table_add(&table, STYLE_PLAIN, text_of(status, "phase"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "name"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "deployment"));
+        output_table_add(&table, STYLE_PLAIN, object_text(row, "ip"));
+        output_table_add(&table, STYLE_PLAIN, object_text(status, "phase"));
         output_table_add(&table, strcmp(state, "ready") == 0 ? STYLE_GOOD : STYLE_BAD, state);
         output_table_format(&table, STYLE_PLAIN, "%d",
                             (int)json_integer_value(json_object_get(set, "revision")));

@@ -56,10 +56,9 @@ static void write_options(const char *title, const struct option *table, const c
 /* Appends the commands of the group `first`, such as "elect". Returns false if there is no such group. */
 static bool write_group(const char *first, struct buf *out)
 {
-    size_t n = strlen(first);
     size_t before = out->n;
     for (const struct command *c = commands; c->name != NULL; c++) {
-        if (strncmp(c->name, first, n) == 0 && c->name[n] == ' ') {
+        if (command_is_in_group(c, first)) {
             buf_format(out, "  %s %s", c->name, c->arguments);
             write_wrapped(str_of(c->summary), out);
         }

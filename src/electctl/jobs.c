@@ -10,53 +10,39 @@
 #define FORGET_TERM_MS 10000
 #define SECONDS_BYTES  19 /* length of an RFC 3339 time without its fraction and zone */
 
-static const char *text_of(const json_t *object, const char *name)
-{
-    const char *text = json_string_value(json_object_get(object, name));
-    return text != NULL ? text : "";
-}
-
 /* Returns an integer field. The API encodes 64-bit integers as strings, so both forms are accepted. */
 static int64_t number_of(const json_t *object, const char *name)
 {
     int64_t number = 0;
-    return str_to_i64(str_of(text_of(object, name)), &number)
+    return str_to_i64(str_of(object_text(object, name)), &number)
                ? number
                : json_integer_value(json_object_get(object, name));
 }
 
 /* --- formatting one job --- */
 
-static json_t *new_time(struct wall at)
-{
-    char text[WALL_TEXT_BYTES] = "";
-    if (at.us != 0) {
-        wall_format(at, text);
-    }
-    return json_string(text);
-}
-
 void jobs_add_record(json_t *info, const struct job_record *record)
 {
     const struct job_success *success = &record->success;
     const struct job_attempt *attempt = &record->attempt;
     struct wall now = clock_wall(&clock_system);
-    bool has_leader = text_of(info, "leader")[0] != '\0';
+    bool has_leader = object_text(info, "leader")[0] != '\0';
     if (success->invoked.us != 0) {
         (void)json_object_set_new(info, "last_success",
-                                  json_pack("{s:o,s:o,s:s,s:s}", "invoked_at", new_time(success->invoked),
-                                            "finished_at", new_time(success->finished), "host", success->host,
+                                  json_pack("{s:o,s:o,s:s,s:s}", "invoked_at",
+                                            output_json_time(success->invoked), "finished_at",
+                                            output_json_time(success->finished), "host", success->host,
                                             "candidate", success->candidate));
     }
     if (record->forgotten) {
         return;
     }
     json_t *job = json_pack("{s:s,s:s,s:o}", "state", job_state_name(job_state(record, has_leader, now)),
-                            "schedule", record->schedule, "due_at", new_time(record->due));
+                            "schedule", record->schedule, "due_at", output_json_time(record->due));
     if (attempt->result != JOB_RESULT_NONE) {
         (void)json_object_set_new(
             job, "last_attempt",
-            json_pack("{s:o,s:s,s:i,s:s,s:I,s:I}", "at", new_time(attempt->started), "result",
+            json_pack("{s:o,s:s,s:i,s:s,s:I,s:I}", "at", output_json_time(attempt->started), "result",
                       job_result_name(job_attempt_result(record, has_leader, now)), "status", attempt->status,
                       "host", attempt->host, "duration", (json_int_t)attempt->duration_ms, "attempts",
                       (json_int_t)attempt->number));
@@ -66,7 +52,7 @@ void jobs_add_record(json_t *info, const struct job_record *record)
 
 const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BYTES])
 {
-    const char *result = text_of(attempt, "result");
+    const char *result = object_text(attempt, "result");
     struct buf text = BUF_EMPTY;
     char span[OUTPUT_DURATION_BYTES];
     buf_format(&text, "%s", result);
@@ -88,7 +74,7 @@ const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BY
 
 static bool needs_attention(const json_t *job)
 {
-    const char *state = text_of(job, "state");
+    const char *state = object_text(job, "state");
     return strcmp(state, job_state_name(JOB_FAILED)) == 0 || strcmp(state, job_state_name(JOB_OVERDUE)) == 0;
 }
 
@@ -115,13 +101,13 @@ static void print_jobs(const json_t *jobs)
     {
         const json_t *attempt = json_object_get(job, "last_attempt");
         const json_t *success = json_object_get(job, "last_success");
-        add_cell(&table, text_of(job, "kind"));
-        add_cell(&table, text_of(job, "election"));
-        output_table_add(&table, needs_attention(job) ? STYLE_BAD : STYLE_GOOD, text_of(job, "state"));
-        add_cell(&table, text_of(job, "schedule"));
-        add_time(&table, text_of(success, "at"));
-        add_time(&table, text_of(job, "due_at"));
-        add_cell(&table, text_of(text_of(attempt, "result")[0] != '\0' ? attempt : success, "host"));
+        add_cell(&table, object_text(job, "kind"));
+        add_cell(&table, object_text(job, "election"));
+        output_table_add(&table, needs_attention(job) ? STYLE_BAD : STYLE_GOOD, object_text(job, "state"));
+        add_cell(&table, object_text(job, "schedule"));
+        add_time(&table, object_text(success, "at"));
+        add_time(&table, object_text(job, "due_at"));
+        add_cell(&table, object_text(object_text(attempt, "result")[0] != '\0' ? attempt : success, "host"));
         add_cell(&table, jobs_describe_attempt(attempt, text));
     }
     output_table_print(&table, stdout);
@@ -140,15 +126,13 @@ static enum outcome list(struct ctl_session *session)
     enum outcome outcome = output_failure(&session->response, invocation->global->output);
     json_array_foreach(all, i, job)
     {
-        if (!one_kind || strcmp(text_of(job, "kind"), session->kind) == 0) {
+        if (!one_kind || strcmp(object_text(job, "kind"), session->kind) == 0) {
             healthy = healthy && !needs_attention(job);
             (void)json_array_append(jobs, job);
         }
     }
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:O}", "jobs", jobs);
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:O}", "jobs", jobs));
     } else if (outcome == OUTCOME_SUCCESS) {
         print_jobs(jobs);
     }
@@ -163,11 +147,7 @@ static enum outcome fail_forget(struct ctl_session *session, enum err err, const
 {
     struct buf text = BUF_EMPTY;
     buf_format(&text, "cannot forget job \"%s\": %s \"%s\"", session->invocation->args[0], reason, name);
-    struct ctl_response response = {
-        .result = err,
-        .json = json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(buf_str(&text)))};
-    enum outcome outcome = output_failure(&response, session->invocation->global->output);
-    response_fini(&response);
+    enum outcome outcome = output_error(err, buf_str(&text), session->invocation->global->output);
     buf_fini(&text);
     return outcome;
 }
@@ -233,10 +213,8 @@ static enum outcome forget(struct ctl_session *session)
     /* If this fails, the lease expires by itself. */
     (void)session_submit(session, (struct election_request){.op = OP_RESIGN, .candidate = STR(FORGET_NAME)});
     if (outcome == OUTCOME_SUCCESS && output == OUTPUT_JSON) {
-        json_t *value = json_pack("{s:o,s:s}", "kind", output_json_string(str_of(session->kind)), "election",
-                                  session->invocation->args[0]);
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:o,s:s}", "kind", output_json_string(str_of(session->kind)), "election",
+                                  session->invocation->args[0]));
     } else if (outcome == OUTCOME_SUCCESS) {
         struct buf line = BUF_EMPTY;
         output_escape(&line, session->invocation->args[0]);

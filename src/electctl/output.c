@@ -203,11 +203,17 @@ enum outcome output_failure(const struct ctl_response *response, enum output out
     } else if (response->json != NULL) {
         output_json(response->json);
     } else {
-        json_t *value = json_pack("{s:o}", "message", output_json_string(buf_str(&message)));
-        output_json(value);
-        json_decref(value);
+        output_json_new(json_pack("{s:o}", "message", output_json_string(buf_str(&message))));
     }
     buf_fini(&message);
+    return outcome;
+}
+
+enum outcome output_error(enum err err, struct str message, enum output output)
+{
+    struct ctl_response response = {.result = err, .json = output_json_error(err, message)};
+    enum outcome outcome = output_failure(&response, output);
+    response_fini(&response);
     return outcome;
 }
 
@@ -220,8 +226,28 @@ json_t *output_json_string(struct str text)
     return value;
 }
 
+json_t *output_json_time(struct wall at)
+{
+    char text[WALL_TEXT_BYTES] = "";
+    if (at.us != 0) {
+        wall_format(at, text);
+    }
+    return json_string(text);
+}
+
+json_t *output_json_error(enum err err, struct str message)
+{
+    return json_pack("{s:s,s:o}", "code", err_name(err), "message", output_json_string(message));
+}
+
 void output_json(const json_t *value)
 {
     (void)json_dumpf(value, stdout, JSON_COMPACT);
     (void)fputc('\n', stdout);
+}
+
+void output_json_new(json_t *value)
+{
+    output_json(value);
+    json_decref(value);
 }

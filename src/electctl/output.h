@@ -61,8 +61,20 @@ enum outcome output_outcome(const struct ctl_response *response);
  */
 enum outcome output_failure(const struct ctl_response *response, enum output output);
 
+/* Like output_failure(), for an error that electctl has detected itself. */
+enum outcome output_error(enum err err, struct str message, enum output output);
+
 /* Returns a new JSON string. Invalid UTF-8, which JSON cannot represent, becomes U+FFFD. */
 json_t *output_json_string(struct str text);
 
+/* Returns a new JSON string with an RFC 3339 time. The string is empty if `at` is 0. */
+json_t *output_json_time(struct wall at);
+
+/* Returns a new JSON object in the format of the agent's error responses. */
+json_t *output_json_error(enum err err, struct str message);
+
 /* Prints `value` to standard output as one line. */
 void output_json(const json_t *value);
+
+/* Like output_json(), but also releases `value`. */
+void output_json_new(json_t *value);

@@ -128,10 +128,15 @@ void response_fini(struct ctl_response *response)
     *response = (struct ctl_response){0};
 }
 
+const char *object_text(const json_t *object, const char *name)
+{
+    const char *text = json_string_value(json_object_get(object, name));
+    return text != NULL ? text : "";
+}
+
 const char *response_text(const struct ctl_response *response, const char *name)
 {
-    const char *text = json_string_value(json_object_get(response->json, name));
-    return text != NULL ? text : "";
+    return object_text(response->json, name);
 }
 
 int64_t response_number(const struct ctl_response *response, const char *name)

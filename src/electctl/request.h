@@ -58,3 +58,6 @@ void response_fini(struct ctl_response *response);
 const char *response_text(const struct ctl_response *response, const char *name);
 int64_t response_number(const struct ctl_response *response, const char *name);
 bool response_flag(const struct ctl_response *response, const char *name);
+
+/* Returns a string field of a JSON object, or "" if there is none. `object` may be NULL. */
+const char *object_text(const json_t *object, const char *name);

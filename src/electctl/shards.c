@@ -151,12 +151,7 @@ static enum outcome fail_not_found(const struct ctl_session *session, struct str
 {
     struct str message = arena_format(arena, "group \"%.*s\" of kind %s has no members and no shard leaders",
                                       STR_ARG(group), session->kind);
-    struct ctl_response response = {.result = EA_NOT_FOUND,
-                                    .json = json_pack("{s:s,s:o}", "code", err_name(EA_NOT_FOUND), "message",
-                                                      output_json_string(message))};
-    enum outcome outcome = output_failure(&response, session->invocation->global->output);
-    response_fini(&response);
-    return outcome;
+    return output_error(EA_NOT_FOUND, message, session->invocation->global->output);
 }
 
 static enum outcome show(const struct ctl_session *session, struct str group, const json_t *leaders,

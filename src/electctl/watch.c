@@ -51,35 +51,35 @@ static const struct event_format *find_format(const char *action)
 /* Prints a line such as "TIME  ELECTION  alice is elected, token 17". */
 static void print_event(const struct watch_command *watch, const json_t *event)
 {
-    const char *election = json_string_value(json_object_get(event, "election"));
-    const char *leader = json_string_value(json_object_get(event, "leader"));
-    const char *token = json_string_value(json_object_get(event, "token"));
-    const char *kind = json_string_value(json_object_get(event, "kind"));
-    const char *at = json_string_value(json_object_get(event, "at"));
-    const char *action = json_string_value(json_object_get(event, "action"));
-    const struct event_format *format = find_format(action != NULL ? action : "");
+    const char *election = object_text(event, "election");
+    const char *leader = object_text(event, "leader");
+    const char *token = object_text(event, "token");
+    const char *kind = object_text(event, "kind");
+    const char *at = object_text(event, "at");
+    const char *action = object_text(event, "action");
+    const struct event_format *format = find_format(action);
     if (format == NULL) { /* skip `complete`, and actions that newer agents may add */
         return;
     }
     struct output_table table = {.columns = 3};
     struct buf text = BUF_EMPTY;
     struct buf name = BUF_EMPTY;
-    if (strcmp(watch->invocation->global->kind, "*") == 0 && kind != NULL) {
+    if (strcmp(watch->invocation->global->kind, "*") == 0 && kind[0] != '\0') {
         buf_format(&name, "%s/", kind);
     }
-    buf_format(&name, "%s", election != NULL ? election : "");
+    buf_format(&name, "%s", election);
     buf_add(&name, "", 1);
-    if (leader != NULL && leader[0] != '\0') {
-        buf_format(&text, "%s %s, token %s", leader, format->text, token != NULL ? token : "");
+    if (leader[0] != '\0') {
+        buf_format(&text, "%s %s, token %s", leader, format->text, token);
     } else {
         buf_format(&text, "%s", format->text);
     }
-    const char *metadata = json_string_value(json_object_get(event, "metadata"));
-    if (str_of(metadata).n > 0) {
+    const char *metadata = object_text(event, "metadata");
+    if (metadata[0] != '\0') {
         buf_format(&text, ", metadata %s", metadata);
     }
     buf_add(&text, "", 1);
-    output_table_add(&table, STYLE_FAINT, at != NULL ? at : "");
+    output_table_add(&table, STYLE_FAINT, at);
     output_table_add(&table, STYLE_HEAD, name.p);
     output_table_add(&table, format->style, text.p);
     output_table_print(&table, stdout);
@@ -104,8 +104,8 @@ static void on_event(struct agent_watch *stream, struct str json)
 {
     struct watch_command *watch = stream->user;
     json_t *value = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
-    if (str_eq(str_of(json_string_value(json_object_get(value, "action"))), STR("error"))) {
-        report_break(watch, json_string_value(json_object_get(value, "message")));
+    if (strcmp(object_text(value, "action"), "error") == 0) {
+        report_break(watch, object_text(value, "message"));
     } else if (watch->broken) {
         (void)fprintf(stderr, "electctl: reconnected\n");
         watch->broken = false;

@@ -199,8 +199,7 @@ static void print_json(const struct bench *bench, double seconds)
                                   json_integer(histogram_at(&bench->all, percentiles[i].ppm)));
     }
     (void)json_object_set_new(value, "delay_us", delays);
-    output_json(value);
-    json_decref(value);
+    output_json_new(value);
 }
 
 static void print_result(const struct bench *bench, double seconds)

@@ -99,14 +99,12 @@ static void print_json(const struct simulation *simulation)
         (void)json_object_set_new(faults, fault_names[i].key,
                                   json_integer((json_int_t)simulation->injected[i]));
     }
-    json_t *value = json_pack(
+    output_json_new(json_pack(
         "{s:I,s:I,s:I,s:I,s:o,s:{s:I,s:I,s:I}}", "violations", (json_int_t)simulation->violations, "tenures",
         (json_int_t)count_leases(simulation), "requests", (json_int_t)simulation->n_requests, "unanswered",
         (json_int_t)simulation->n_failed, "injected", faults, "without_leader_us", "p50",
         histogram_at(&simulation->gaps, 500000), "p99", histogram_at(&simulation->gaps, 990000), "longest",
-        histogram_at(&simulation->gaps, 1000000));
-    output_json(value);
-    json_decref(value);
+        histogram_at(&simulation->gaps, 1000000)));
 }
 
 static void add_faults(const struct simulation *simulation, struct buf *out)

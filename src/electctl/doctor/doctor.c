@@ -44,13 +44,13 @@ static void print_findings(const struct doctor *doctor)
     json_t *finding;
     json_array_foreach(doctor->findings, i, finding)
     {
-        const char *grade = json_string_value(json_object_get(finding, "grade"));
+        const char *grade = object_text(finding, "grade");
         enum text_style style = strcmp(grade, grades[GRADE_GOOD]) == 0    ? STYLE_GOOD
                                 : strcmp(grade, grades[GRADE_WRONG]) == 0 ? STYLE_BAD
                                                                           : STYLE_PLAIN;
         output_table_add(&table, style, grade);
-        output_table_add(&table, STYLE_HEAD, json_string_value(json_object_get(finding, "about")));
-        output_table_add(&table, STYLE_PLAIN, json_string_value(json_object_get(finding, "text")));
+        output_table_add(&table, STYLE_HEAD, object_text(finding, "about"));
+        output_table_add(&table, STYLE_PLAIN, object_text(finding, "text"));
     }
     output_table_print(&table, stdout);
 }
@@ -225,9 +225,7 @@ int command_doctor(const struct invocation *invocation)
         code = target_fail(invocation, &error);
     } else {
         if (invocation->global->output == OUTPUT_JSON) {
-            json_t *value = json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings);
-            output_json(value);
-            json_decref(value);
+            output_json_new(json_pack("{s:b,s:O}", "healthy", doctor.healthy, "findings", doctor.findings));
         } else {
             print_findings(&doctor);
         }

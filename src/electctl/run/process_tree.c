@@ -1,7 +1,6 @@
 #include "electctl/run/process_tree.h"
 
 #include <dirent.h>
-#include <fcntl.h>
 #include <sched.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -11,6 +10,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/mem.h"
 
 #define STAT_BYTES 512
@@ -34,17 +34,13 @@ struct processes {
  * Parses /proc/NAME/stat, which starts with "pid (comm) state ppid pgrp session". `comm` can itself contain
  * parentheses.
  */
-static bool read_process(int proc, const char *name, struct process *out)
+static bool read_process(const char *name, struct process *out)
 {
     char path[64];
     char text[STAT_BYTES];
     char state = '\0';
-    int n = snprintf(path, sizeof path, "%s/stat", name);
-    int fd = n > 0 && n < (int)sizeof path ? openat(proc, path, O_RDONLY | O_CLOEXEC) : -1;
-    ssize_t got = fd >= 0 ? read(fd, text, sizeof text - 1) : -1;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
+    int n = snprintf(path, sizeof path, "/proc/%s/stat", name);
+    ssize_t got = n > 0 && n < (int)sizeof path ? file_read_head(path, text, sizeof text - 1) : -1;
     if (got <= 0) {
         return false; /* the process has just exited */
     }
@@ -68,7 +64,7 @@ static void read_all(struct processes *processes)
             processes->cap = processes->cap > 0 ? 2 * processes->cap : 64;
             processes->all = mem_realloc(processes->all, processes->cap * sizeof processes->all[0]);
         }
-        processes->n += read_process(dirfd(proc), entry->d_name, &processes->all[processes->n]);
+        processes->n += read_process(entry->d_name, &processes->all[processes->n]);
     }
     if (proc != NULL) {
         (void)closedir(proc);
@@ -177,13 +173,9 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
 
 bool process_has_name(pid_t pid, const char *name)
 {
+    char path[32];
     char text[32];
-    (void)snprintf(text, sizeof text, "/proc/%d/comm", (int)pid);
-    int fd = open(text, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return false;
-    }
-    ssize_t n = read(fd, text, sizeof text);
-    (void)close(fd);
+    (void)snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
+    ssize_t n = file_read_head(path, text, sizeof text);
     return n == (ssize_t)strlen(name) + 1 && memcmp(text, name, strlen(name)) == 0;
 }
