@@ -106,7 +106,9 @@ void status_log(struct log_tap *tap, enum log_level level, const char *part, con
     if (program->logger == NULL) {
         return;
     }
-    n = n < FIELDS_MAX ? n : FIELDS_MAX;
+    if (n > FIELDS_MAX) {
+        n = FIELDS_MAX;
+    }
     for (size_t i = 0; i < n; i++) {
         field_value(&fields[i], values[i]);
         out[i] = (struct election_field){fields[i].name, values[i]};
@@ -292,7 +294,9 @@ static const char *escape_html(const char *text, char out[HTML_BYTES])
     while (rest.n > 0) {
         uint32_t code;
         size_t n = str_utf8_next(rest, &code);
-        n = n > 0 ? n : 1;
+        if (n == 0) {
+            n = 1;
+        }
         if (used + n > SHOWN_NAME) {
             at += (size_t)snprintf(out + at, HTML_BYTES - at, "…");
             break;

@@ -39,9 +39,11 @@ static const struct option *find_option(const struct option *table, const char *
 
 static const struct option *option_of(const struct completion_state *state, const char *word)
 {
-    const struct option *options = state->command != NULL ? find_option(state->command->options, word) : NULL;
-    options = options != NULL ? options : find_option(options_store, word);
-    return options != NULL ? options : find_option(options_shared, word);
+    const struct option *option = state->command != NULL ? find_option(state->command->options, word) : NULL;
+    if (option == NULL) {
+        option = find_option(options_store, word);
+    }
+    return option != NULL ? option : find_option(options_shared, word);
 }
 
 static bool is_group(const char *word)

@@ -262,8 +262,9 @@ int command_handover(const struct invocation *invocation)
     if (target != NULL) {
         bool overrides = leader[0] != '\0' && options->drain_us == 0 && options->token == NULL;
         request.candidate = str_of(target);
-        request.from = options->from != NULL && candidate_name_matches(leader, options->from) ? str_of(leader)
-                                                                                              : request.from;
+        if (options->from != NULL && candidate_name_matches(leader, options->from)) {
+            request.from = str_of(leader);
+        }
         session.fields.drain_ms = options->drain_us / 1000;
         outcome = submit_or_report(&session, request);
         if (outcome == OUTCOME_SUCCESS && overrides) {

@@ -253,7 +253,9 @@ int command_options(const struct invocation *invocation)
         session_open_read_only(&session, invocation);
     }
     enum err err = session_submit(&session, (struct election_request){.op = OP_INFO});
-    err = err == EA_NOT_FOUND ? EA_OK : err;
+    if (err == EA_NOT_FOUND) {
+        err = EA_OK;
+    }
     for (size_t i = 0; i < ARRAY_LENGTH(ms); i++) {
         bool changes = option_source(given, options_election[i].value.key) == OPTION_ARGUMENT;
         ms[i] =

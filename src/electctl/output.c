@@ -103,7 +103,9 @@ void output_table_print(struct output_table *table, FILE *file)
     size_t widths[OUTPUT_COLUMNS_MAX] = {0};
     for (size_t i = 0; i < table->n; i++) {
         size_t *width = &widths[i % table->columns];
-        *width = table->cells[i].width > *width ? table->cells[i].width : *width;
+        if (table->cells[i].width > *width) {
+            *width = table->cells[i].width;
+        }
     }
     for (size_t row = 0; row < table->n; row += table->columns) {
         size_t last = row + table->columns;

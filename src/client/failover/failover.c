@@ -61,6 +61,14 @@ void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms)
     f->pause_until = mono_max(f->pause_until, mono_add_ms(now, ms));
 }
 
+/* Ensures that this node never leads under `token` or a lower token again. */
+void failover_exclude_token(struct failover *f, uint64_t token)
+{
+    if (token > f->past) {
+        f->past = token;
+    }
+}
+
 /* --- the known leader --- */
 
 static struct failover_node *find_node(struct failover *f, const char *name)
@@ -93,7 +101,9 @@ void failover_set_leader(struct failover *f, const char *leader, uint64_t token,
     bool same = strcmp(f->leader, leader) == 0;
     char previous[ELECTION_NAME_BYTES];
     if (same && (token == 0 || token == f->leader_token || f->leader_token == 0)) {
-        f->leader_token = token != 0 ? token : f->leader_token;
+        if (token != 0) {
+            f->leader_token = token;
+        }
         return;
     }
     set_name(previous, f->leader);
@@ -162,7 +172,7 @@ static void stop_leading(struct failover *f, struct mono now, bool holds_lease)
     f->holds_lease = holds_lease;
     f->must_resign = false;
     f->renew_until = holds_lease ? mono_add_ms(now, f->settings.ttl_ms) : now;
-    f->past = f->token > f->past ? f->token : f->past;
+    failover_exclude_token(f, f->token);
     /*
      * Withdraw the candidacy immediately, so that other nodes neither wait for this node nor hand over to it.
      */
@@ -539,8 +549,12 @@ struct mono failover_next_wakeup(const struct failover *f)
         at = mono_min(at, mono_add_ms(f->renewed_at, f->settings.max_drift_ms));
         break;
     case ELECTION_STOPPING:
-        at = f->is_in_on_stop ? mono_min(at, f->on_stop_deadline) : at;
-        at = f->is_closing && f->is_in_on_start ? mono_min(at, f->close_deadline) : at;
+        if (f->is_in_on_stop) {
+            at = mono_min(at, f->on_stop_deadline);
+        }
+        if (f->is_closing && f->is_in_on_start) {
+            at = mono_min(at, f->close_deadline);
+        }
         break;
     case ELECTION_OVER:
         at = MONO_NEVER;

@@ -8,6 +8,7 @@ void failover_record(struct failover *f, enum election_act act, const char *node
                      const char *reason);
 bool failover_is_self(const struct failover *f, const char *name);
 void failover_pause_for_ms(struct failover *f, struct mono now, int64_t ms);
+void failover_exclude_token(struct failover *f, uint64_t token);
 void failover_set_leader(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_clear_leader(struct failover *f);
 void failover_lose_lease(struct failover *f, struct mono now, const char *reason);

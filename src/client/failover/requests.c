@@ -140,7 +140,7 @@ static void accept_grant(struct failover *f, const struct failover_response *res
         failover_begin_leading(f, f->token, now, wall);
         return;
     }
-    f->past = f->token > f->past ? f->token : f->past;
+    failover_exclude_token(f, f->token);
     f->is_handing_over = false;
     failover_set_state(f, ELECTION_GIVING);
 }
@@ -207,7 +207,9 @@ static void on_renew_response(struct failover *f, const struct failover_response
         }
     }
     if (response->outcome == FAILOVER_OK && str_of(response->successor).n > 0) {
-        f->challenged_at = f->challenged_at.us != 0 ? f->challenged_at : now;
+        if (f->challenged_at.us == 0) {
+            f->challenged_at = now;
+        }
         if (failover_has_elapsed(f->challenged_at, now, f->settings.fail_back_delay_ms, 0)) {
             failover_preempt(f, response->successor, now);
         }
@@ -251,7 +253,7 @@ static void on_read_response(struct failover *f, const struct failover_response 
     }
     if (!f->is_safe_to_campaign && failover_is_self(f, response->leader)) {
         f->is_held_by_same_name = true;
-        f->past = response->token > f->past ? response->token : f->past;
+        failover_exclude_token(f, response->token);
         return;
     }
     f->is_request_due = f->is_request_due || !f->is_safe_to_campaign;

@@ -241,7 +241,9 @@ static void print_bars(const struct histogram *all)
             doubling++;
         }
         counts[doubling] += all->counts[i];
-        largest = counts[doubling] > largest ? counts[doubling] : largest;
+        if (counts[doubling] > largest) {
+            largest = counts[doubling];
+        }
     }
     for (unsigned i = 0; i < ARRAY_LENGTH(counts); i++) {
         char span[OUTPUT_DURATION_BYTES];

@@ -66,9 +66,13 @@ static void stop_leading(struct simulated_candidate *candidate, bool releases)
     struct simulated_election *election = candidate->election;
     if (releases) {
         safety_check_release(&election->checker, candidate->token, now_of(candidate));
-        candidate->past = candidate->token > candidate->past ? candidate->token : candidate->past;
+        if (candidate->token > candidate->past) {
+            candidate->past = candidate->token;
+        }
     }
-    election->leader = election->leader == candidate ? NULL : election->leader;
+    if (election->leader == candidate) {
+        election->leader = NULL;
+    }
     candidate->state = CANDIDATE_CAMPAIGNING;
     candidate->token = 0;
 }

@@ -29,10 +29,14 @@ int64_t histogram_end(size_t bucket)
 
 void histogram_add(struct histogram *histogram, int64_t us)
 {
-    us = us > 0 ? us : 0;
+    if (us < 0) {
+        us = 0;
+    }
     histogram->n++;
     histogram->counts[bucket_of((uint64_t)us)]++;
-    histogram->longest_us = us > histogram->longest_us ? us : histogram->longest_us;
+    if (us > histogram->longest_us) {
+        histogram->longest_us = us;
+    }
 }
 
 void histogram_merge(struct histogram *histogram, const struct histogram *other)
@@ -41,8 +45,9 @@ void histogram_merge(struct histogram *histogram, const struct histogram *other)
         histogram->counts[i] += other->counts[i];
     }
     histogram->n += other->n;
-    histogram->longest_us =
-        other->longest_us > histogram->longest_us ? other->longest_us : histogram->longest_us;
+    if (other->longest_us > histogram->longest_us) {
+        histogram->longest_us = other->longest_us;
+    }
 }
 
 int64_t histogram_at(const struct histogram *histogram, unsigned ppm)

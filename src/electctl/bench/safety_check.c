@@ -20,7 +20,9 @@ static struct granted_lease *find_lease(struct safety_check *checker, uint64_t t
         if (lease->token == token) {
             return lease;
         }
-        oldest = mono_before(lease->until, oldest->until) ? lease : oldest;
+        if (mono_before(lease->until, oldest->until)) {
+            oldest = lease;
+        }
     }
     *oldest = (struct granted_lease){.token = 0};
     return oldest;
@@ -65,7 +67,9 @@ void safety_check_grant(struct safety_check *checker, const char *candidate_name
         buf_format(report, "%s leads again with token %" PRIu64 ", which had been released\n", candidate_name,
                    token);
     }
-    checker->highest = token > checker->highest ? token : checker->highest;
+    if (token > checker->highest) {
+        checker->highest = token;
+    }
     if (!mono_before(now, until)) {
         return; /* the response arrived after its own lease deadline */
     }

@@ -106,7 +106,9 @@ int64_t cron_shortest_interval_s(const struct cron *cron)
     int64_t last = first;
     int64_t shortest = DAY_MINUTES;
     for (int64_t next; (next = first_minute(cron, last + 1)) < DAY_MINUTES; last = next) {
-        shortest = next - last < shortest ? next - last : shortest;
+        if (next - last < shortest) {
+            shortest = next - last;
+        }
     }
     int64_t overnight = DAY_MINUTES - last + first;
     return (overnight < shortest && matches_days(cron, 2) ? overnight : shortest) * MINUTE_S;
@@ -204,7 +206,9 @@ static struct str take_word(struct str *rest)
         n++;
     }
     struct str word = str_from(rest->p, n);
-    *rest = n > 0 ? str_from(rest->p + n, rest->n - n) : *rest;
+    if (n > 0) {
+        *rest = str_from(rest->p + n, rest->n - n);
+    }
     return word;
 }
 
@@ -257,14 +261,17 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
         valid = parse_value(field, first, &low) && parse_value(field, last, &high);
     } else if (!str_eq(first, STR("*"))) {
         valid = parse_value(field, first, &low);
-        high = stepped ? high : low;
+        if (!stepped) {
+            high = low;
+        }
     }
     if (!valid) {
         return error_set(error, EA_CONFIG, "%s \"%s\": expected values from %u to %u%s", field->name, shown,
                          field->low, field->high, field->names != NULL ? ", or names" : "");
     }
-    /* in a range such as fri-sun, Sunday means 7 */
-    high = field->names == weekdays && high == 0 && low > 0 ? SUNDAY : high;
+    if (field->names == weekdays && high == 0 && low > 0) {
+        high = SUNDAY; /* at the end of a range such as fri-sun, Sunday means 7 */
+    }
     if (low > high) {
         return error_set(error, EA_CONFIG,
                          "%s \"%s\": the range ends before it starts; use a list of two ranges", field->name,

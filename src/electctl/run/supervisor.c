@@ -195,9 +195,13 @@ static void on_signal(struct supervisor *s, int signal)
     bool ends = signal == SIGTERM || signal == SIGINT || signal == SIGQUIT;
     pid_t group = atomic_load(&s->run->shared->group);
     if (s->command == 0) {
-        s->exit_signal = ends || signal == SIGHUP ? signal : s->exit_signal;
+        if (ends || signal == SIGHUP) {
+            s->exit_signal = signal;
+        }
     } else if (ends || signal == SIGTSTP || signal == SIGCONT) {
-        s->exit_signal = ends ? signal : s->exit_signal;
+        if (ends) {
+            s->exit_signal = signal;
+        }
         /* Signal the whole process group, as a terminal would. */
         (void)kill(-group, signal == SIGTERM ? s->run->options->stop_signal : signal);
     } else {
@@ -273,7 +277,9 @@ static void on_children(struct supervisor *s)
         /* A child's name and session can be read only until it is reaped. */
         pid_t pid = info.si_pid;
         bool is_job = s->is_setsid && s->code == 0 && getsid(pid) == pid && pid != s->health.pid;
-        s->is_setsid = pid == s->command ? process_has_name(pid, "setsid") : s->is_setsid;
+        if (pid == s->command) {
+            s->is_setsid = process_has_name(pid, "setsid");
+        }
         info.si_pid = 0;
         if (waitid(P_PID, (id_t)pid, &info, WEXITED | WSTOPPED | WNOHANG) != 0 || info.si_pid == 0) {
             continue; /* the child was suspended and has been continued since */

@@ -47,7 +47,11 @@ enum err zone_check(const char *name, struct error *error)
     char path[PATH_MAX];
     char magic[4];
     char shown[SHOWN_BYTES];
-    name = name == NULL ? "" : name[0] == ':' ? name + 1 : name;
+    if (name == NULL) {
+        name = "";
+    } else if (name[0] == ':') {
+        name++;
+    }
     if (needs_no_file(name)) {
         return EA_OK;
     }
