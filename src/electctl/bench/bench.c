@@ -18,7 +18,6 @@
 
 #define SECOND_NS   INT64_C(1000000000)
 #define PROGRESS_NS (3 * SECOND_NS)
-#define DRAIN_NS    (5 * SECOND_NS)
 #define NAME_BYTES  64
 
 struct bench_options {
