@@ -326,12 +326,8 @@ static bool step_waiting(struct supervisor *s, struct mono now, int *code)
     }
     int status = wait_check(&s->wait, now);
     if (status >= 0) {
-        *code = status != 0 && s->code != 0 ? s->code
-                                            /*
-                                             * If an earlier attempt failed, exit with its status instead of
-                                             * the reason for not retrying.
-                                             */
-                                            : status;
+        /* If an earlier attempt failed, exit with its status instead of the reason for not retrying. */
+        *code = status != 0 && s->code != 0 ? s->code : status;
         return true;
     }
     now = clock_mono(&clock_system);
