@@ -151,12 +151,8 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
         return error_set(error, EA_CONFIG, "%s: missing argument; usage: electctl %s %s", command->name,
                          command->name, command->arguments);
     }
-    for (int i = 0; i < invocation->n_args && command->max_args >= 0;
-         /*
-          * Arguments are not checked if their number is unlimited, because they then belong to another
-          * program.
-          */
-         i++) {
+    /* An unlimited number of arguments belongs to another program, so those are not checked. */
+    for (int i = 0; i < invocation->n_args && command->max_args >= 0; i++) {
         if (invocation->args[i][0] == '\0') {
             return error_set(error, EA_CONFIG, "empty argument; usage: electctl %s %s", command->name,
                              command->arguments);
