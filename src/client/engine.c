@@ -79,7 +79,7 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
     if (e->n_changes == CHANGES_MAX) {
         return; /* unreachable: the list is emptied after each step, and a step adds fewer changes */
     }
-    struct pending_change *change = &e->changes[e->n_changes++];
+    struct unreported_change *change = &e->changes[e->n_changes++];
     (void)snprintf(change->leader, sizeof change->leader, "%s", leader);
     (void)snprintf(change->previous, sizeof change->previous, "%s", previous);
     change->token = token;
@@ -148,7 +148,7 @@ static void notify_changes(struct election *e)
     const struct election_config *program = &e->settings.program;
     lock(e);
     for (unsigned i = 0; i < e->n_changes; i++) {
-        struct pending_change change = e->changes[i];
+        struct unreported_change change = e->changes[i];
         unlock(e);
         if (program->on_change != NULL) {
             struct election_change reported = {.leader = change.leader,

@@ -77,7 +77,7 @@ struct callback_thread {
 enum phase { PHASE_OPEN, PHASE_CLOSING, PHASE_CLOSED };
 
 /* A leader change that has not been passed to on_change yet. */
-struct pending_change {
+struct unreported_change {
     char leader[ELECTION_NAME_BYTES];
     char previous[ELECTION_NAME_BYTES];
     uint64_t token;
@@ -133,7 +133,7 @@ struct election {
     char entry_reasons[ELECTION_ENTRIES_MAX][64];
     uint64_t n_entries; /* total ever added; `entries` is a ring buffer */
     uint64_t n_logged;  /* how many of those entries have been logged */
-    struct pending_change changes[CHANGES_MAX];
+    struct unreported_change changes[CHANGES_MAX];
     unsigned n_changes;
     bool store_up;
     char store_reason[STORE_REASON_BYTES];
