@@ -9,6 +9,8 @@
 #include "core/lease.h"
 #include "qsim.h"
 
+#include "invariants.h"
+
 #define WALL_START_US INT64_C(1767225600000000)
 
 struct quorum_now agent_now(const struct qsim *sim, unsigned agent)

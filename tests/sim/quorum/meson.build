@@ -5,6 +5,7 @@ qsim_exe = executable(
   'checks.c',
   'client.c',
   'foreign.c',
+  'invariants.c',
   'main.c',
   'network.c',
   'node.c',

@@ -112,37 +112,6 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
     s->was_recovering = s->was_recovering && !ready;
 }
 
-/* Returns true if this node has accepted another attempt's claim for `token`, or could still accept it. */
-static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
-{
-    if (s->has_own_lease && s->expect.token == token) {
-        return true;
-    }
-    /*
-     * Only a committed lease rules out the claim. An uncommitted one may be undone before the claim arrives.
-     */
-    bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
-    return !held_by_other && !s->was_recovering && s->fence < token;
-}
-
-/*
- * Returns true if this node's grant must not be replaced yet (I8). The grant belongs to the same candidate
- * and is on a minority, but a concurrent attempt may still be claiming it on other nodes. It may be replaced
- * once this attempt's own claims have made a majority for it impossible.
- */
-static bool must_defer_claim(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
-{
-    uint64_t token = s->expect.token;
-    if (token <= a->resigned_token || attempt_tried(a, token) || q->faults.claim_all_at_once) {
-        return false;
-    }
-    unsigned n = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        n += may_accept_token(&a->slots[i], token) ? 1 : 0;
-    }
-    return n >= q->majority;
-}
-
 static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
@@ -150,7 +119,7 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
     /* a later token arrived after this attempt chose its own */
     bool greater = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
-        greater || must_defer_claim(q, a, s)) {
+        greater || claim_must_wait(q, a, s)) {
         return;
     }
     HOLDS(q, I8, a->n_tried > 0 && a->tried[a->n_tried - 1].token == a->claim.token);
@@ -484,78 +453,11 @@ static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slo
     }
 }
 
-/*
- * Whether a token is proven not to have a majority. That requires a majority of ready nodes that replied
- * without it (I5).
- */
-enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
-
-static enum absence_proof prove_absent(const struct quorum *q, const struct attempt *a, uint64_t token)
-{
-    unsigned without = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        bool is_reliable = slot_is_current(a, s) && (!s->was_recovering || q->faults.count_recovering);
-        without +=
-            is_reliable && (s->result == QUORUM_MISSING || s->result == QUORUM_OTHER ||
-                            s->result == QUORUM_BARE || (s->result == QUORUM_OK && s->seen.token != token))
-                ? 1
-                : 0;
-    }
-    return without >= q->majority                           ? PROOF_COMPLETE
-           : without + attempt_pending(q, a) >= q->majority ? PROOF_PENDING
-                                                            : PROOF_IMPOSSIBLE;
-}
-
-static enum absence_proof prove_all_absent(const struct quorum *q, const struct attempt *a)
-{
-    enum absence_proof worst = PROOF_COMPLETE;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        if (slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token > a->resigned_token) {
-            enum absence_proof proof = prove_absent(q, a, s->seen.token);
-            worst = proof > worst ? proof : worst;
-        }
-    }
-    return worst;
-}
-
-static unsigned count_claimable(const struct quorum *q, const struct attempt *a)
-{
-    unsigned n = 0;
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        bool ready = slot_is_current(a, s) && !s->was_recovering;
-        n += ready && (s->result == QUORUM_BARE ||
-                       (s->result == QUORUM_OK && quorum_owner_is(s->seen.owner, a->claim.owner)))
-                 ? 1
-                 : 0;
-    }
-    return n;
-}
-
-bool campaign_can_claim(const struct quorum *q, const struct attempt *a)
-{
-    for (unsigned i = 0; i < q->n; i++) {
-        const struct attempt_slot *s = &a->slots[i];
-        /*
-         * An unexpected grant may still be gaining a majority, since other nodes may have replied before it
-         * reached them (I8). This does not apply to the expected token, which won earlier.
-         */
-        bool is_unexpected =
-            slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;
-        if (is_unexpected && must_defer_claim(q, a, s)) {
-            return false;
-        }
-    }
-    return count_claimable(q, a) >= q->majority && prove_all_absent(q, a) == PROOF_COMPLETE;
-}
-
 /* Decides the next step after a RENEW round has found no grant that can be adopted. */
 static void evaluate_claimable(struct quorum *q, struct attempt *a)
 {
-    enum absence_proof proof = prove_all_absent(q, a);
-    unsigned n = count_claimable(q, a);
+    enum absence_proof proof = claim_prove_grants_absent(q, a);
+    unsigned n = claim_count_eligible(q, a);
     if (proof == PROOF_IMPOSSIBLE) {
         fail(q, a, EA_UNAVAILABLE, reason_unproven);
     } else if (proof == PROOF_COMPLETE && n >= q->majority) {
@@ -594,7 +496,7 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
 }
 
 /*
- * Sends the deferred claims that have become safe (see must_defer_claim()). Returns how many are still
+ * Sends the deferred claims that have become safe (see claim_must_wait()). Returns how many are still
  * deferred.
  */
 static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
@@ -606,7 +508,7 @@ static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
             !s->in_flight && !slot_is_current(a, s) && s->has_own_lease && s->expect.token != 0;
         if (is_deferred) {
             send_claim(q, a, s);
-            n_deferred += !s->in_flight && must_defer_claim(q, a, s) ? 1 : 0;
+            n_deferred += !s->in_flight && claim_must_wait(q, a, s) ? 1 : 0;
         }
     }
     return n_deferred;

@@ -10,6 +10,7 @@
  *   campaign.c, renew.c, resign.c, handover.c, read.c
  *                     one file for each operation
  *   renew_round.c     the RENEW round that campaigns and renewals share
+ *   claim.c           decides when a new token may replace the candidate's own grant
  *   leader.c          decides whether a set of replies shows a leader
  *   campaign_queue.c  runs the campaigns for one election in order
  *   coalesce.c        serves identical reads and renewals with one attempt
@@ -575,13 +576,26 @@ void campaign_queue_enter(struct quorum *q, struct attempt *a);
  */
 void campaign_queue_leave(struct quorum *q, struct attempt *a);
 
-/* --- campaign.c --- */
+/* --- claim.c --- */
+
+/*
+ * Whether a token is proven not to have a majority. That requires a majority of ready nodes that replied
+ * without it (I5).
+ */
+enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
+
+/* Returns the weakest such proof among the grants that the candidate has not given up. */
+enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struct attempt *a);
+/* Returns how many ready nodes hold the candidate's lease, either uncommitted or under this attempt's owner. */
+unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a);
+/* Returns true if the grant on this node must not be replaced yet, because it may still reach a majority (I8). */
+bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
 /*
  * Returns true if a RENEW round shows that a new token may be claimed: a majority of ready nodes holds the
  * candidate's lease, and none of its existing grants can have a majority (I5).
  */
-bool campaign_can_claim(const struct quorum *q, const struct attempt *a);
+bool claim_is_allowed(const struct quorum *q, const struct attempt *a);
 
 /* --- coalesce.c --- */
 
@@ -669,6 +683,11 @@ void node_suspect(struct quorum *q, struct node *node);
 void node_send_next(struct quorum *q, struct node *node);
 void node_send(struct quorum *q, struct node *node, enum quorum_verb verb);
 
+/* The periodic work: reads every node, retries undos, and advances restores and recoveries. */
+void node_poll(struct quorum *q);
+
+/* --- bounds.c --- */
+
 /*
  * Return true if a majority of nodes is verified to store a ceiling, or a longest term, of at least this
  * value. Otherwise they start raising the nodes and return false, and the attempt must block.
@@ -687,7 +706,6 @@ void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64
 void bounds_reset_node(struct node *node);
 /* Discards the verified bounds, because a majority of nodes may have lost data. */
 void bounds_reset(struct quorum *q);
-void node_poll(struct quorum *q);
 
 /* --- holdoff.c --- */
 

@@ -3,9 +3,10 @@ quorum_lib = static_library(
   'quorum',
   files(
     'attempt.c',
+    'bounds.c',
     'campaign.c',
     'campaign_queue.c',
-    'check.c',
+    'claim.c',
     'coalesce.c',
     'command.c',
     'handover.c',

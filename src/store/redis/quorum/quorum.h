@@ -219,6 +219,3 @@ struct quorum_status {
 
 void quorum_status(const struct quorum *quorum, struct quorum_status *out);
 enum quorum_node_state quorum_node_state(const struct quorum *quorum, unsigned node);
-
-/* Asserts what must hold between two calls; slow, for tests. */
-void quorum_check(const struct quorum *quorum);

@@ -302,7 +302,7 @@ static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const s
         refill(q, a);
         return;
     }
-    if (campaign_can_claim(q, a) && is_latest(q, a)) {
+    if (claim_is_allowed(q, a) && is_latest(q, a)) {
         claim_uncommitted(q, a);
         return;
     }

@@ -2,6 +2,8 @@
  * Checks the quorum's internal invariants between calls. It visits every attempt, lease and node, so only the
  * simulation uses it. The numbers refer to src/store/redis/quorum/DESIGN.md.
  */
+#include "invariants.h"
+
 #include "store/redis/quorum/internal.h"
 
 static void check_slot(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)

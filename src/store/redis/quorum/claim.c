@@ -1,0 +1,98 @@
+/*
+ * The rules for claiming a new token when the candidate may already have a grant on some nodes. A claim must
+ * not replace a grant that has a majority (I5), or one that a concurrent attempt may still complete (I8).
+ * Campaigns and renewals both use these rules.
+ */
+#include "store/redis/quorum/internal.h"
+
+/* Returns true if this node has accepted another attempt's claim for `token`, or could still accept it. */
+static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
+{
+    if (s->has_own_lease && s->expect.token == token) {
+        return true;
+    }
+    /*
+     * Only a committed lease rules out the claim. An uncommitted one may be undone before the claim arrives.
+     */
+    bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
+    return !held_by_other && !s->was_recovering && s->fence < token;
+}
+
+/*
+ * Returns true if this node's grant must not be replaced yet (I8). The grant belongs to the same candidate
+ * and is on a minority, but a concurrent attempt may still be claiming it on other nodes. It may be replaced
+ * once this attempt's own claims have made a majority for it impossible.
+ */
+bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
+{
+    uint64_t token = s->expect.token;
+    if (token <= a->resigned_token || attempt_tried(a, token) || q->faults.claim_all_at_once) {
+        return false;
+    }
+    unsigned n = 0;
+    for (unsigned i = 0; i < q->n; i++) {
+        n += may_accept_token(&a->slots[i], token) ? 1 : 0;
+    }
+    return n >= q->majority;
+}
+
+static enum absence_proof prove_absent(const struct quorum *q, const struct attempt *a, uint64_t token)
+{
+    unsigned without = 0;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        bool is_reliable = slot_is_current(a, s) && (!s->was_recovering || q->faults.count_recovering);
+        without +=
+            is_reliable && (s->result == QUORUM_MISSING || s->result == QUORUM_OTHER ||
+                            s->result == QUORUM_BARE || (s->result == QUORUM_OK && s->seen.token != token))
+                ? 1
+                : 0;
+    }
+    return without >= q->majority                           ? PROOF_COMPLETE
+           : without + attempt_pending(q, a) >= q->majority ? PROOF_PENDING
+                                                            : PROOF_IMPOSSIBLE;
+}
+
+enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struct attempt *a)
+{
+    enum absence_proof worst = PROOF_COMPLETE;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        if (slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token > a->resigned_token) {
+            enum absence_proof proof = prove_absent(q, a, s->seen.token);
+            worst = proof > worst ? proof : worst;
+        }
+    }
+    return worst;
+}
+
+unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a)
+{
+    unsigned n = 0;
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        bool ready = slot_is_current(a, s) && !s->was_recovering;
+        n += ready && (s->result == QUORUM_BARE ||
+                       (s->result == QUORUM_OK && quorum_owner_is(s->seen.owner, a->claim.owner)))
+                 ? 1
+                 : 0;
+    }
+    return n;
+}
+
+bool claim_is_allowed(const struct quorum *q, const struct attempt *a)
+{
+    for (unsigned i = 0; i < q->n; i++) {
+        const struct attempt_slot *s = &a->slots[i];
+        /*
+         * An unexpected grant may still be gaining a majority, since other nodes may have replied before it
+         * reached them (I8). This does not apply to the expected token, which won earlier.
+         */
+        bool is_unexpected =
+            slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;
+        if (is_unexpected && claim_must_wait(q, a, s)) {
+            return false;
+        }
+    }
+    return claim_count_eligible(q, a) >= q->majority && claim_prove_grants_absent(q, a) == PROOF_COMPLETE;
+}
