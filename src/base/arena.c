@@ -61,7 +61,9 @@ void *arena_alloc_slow(struct arena *arena, size_t n)
 {
     size_t previous_bytes = arena->blocks != NULL ? arena->blocks->bytes : 0;
     size_t bytes = previous_bytes == 0 ? BLOCK_BYTES : 2 * previous_bytes;
-    bytes = bytes > BLOCK_BYTES_MAX ? BLOCK_BYTES_MAX : bytes;
+    if (bytes > BLOCK_BYTES_MAX) {
+        bytes = BLOCK_BYTES_MAX;
+    }
     assert(n < SIZE_MAX / 2);
     n = (n + ALIGNMENT - 1) & ~(size_t)(ALIGNMENT - 1);
     bool is_dedicated = arena->exact || n > bytes / 2;

@@ -119,7 +119,9 @@ static void add_escaped(struct log_line *line, struct str s)
     while (s.n > 0 && !line->is_truncated) {
         size_t plain = str_plain(s);
         size_t available = space_left(line, 1);
-        plain = plain < available ? plain : available;
+        if (plain > available) {
+            plain = available;
+        }
         add(line, str_from(s.p, plain), 1);
         s.p += plain;
         s.n -= plain;
@@ -254,7 +256,9 @@ static void deliver(enum log_level level, const struct log_line *line)
         begin_line(&note, LOG_WARNING, "log", "lines were lost because the log output was blocked");
         add_field(&note, &LOG_UINT("lines", lost_lines));
         add_tail(&note);
-        lost_lines = write_line(LOG_WARNING, &note) ? 0 : lost_lines;
+        if (write_line(LOG_WARNING, &note)) {
+            lost_lines = 0;
+        }
     }
     if (lost_lines > 0 || !write_line(level, line)) {
         lost_lines++;

@@ -519,7 +519,9 @@ size_t str_escape(struct str s, char *out, size_t cap)
         }
         memcpy(out + n, piece, written);
         n += written;
-        cut = n + 3 <= cap - 1 ? n : cut;
+        if (n + 3 <= cap - 1) {
+            cut = n;
+        }
         s.p += used;
         s.n -= used;
     }

@@ -116,7 +116,9 @@ static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *po
     }
     *pos = position(tick, level);
     uint64_t furthest = position(wheel->tick, level) + WHEEL_SLOTS - 1;
-    *pos = *pos < furthest ? *pos : furthest;
+    if (*pos > furthest) {
+        *pos = furthest;
+    }
     return level;
 }
 
@@ -172,7 +174,9 @@ static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *
         return false;
     }
     unsigned rotation = (unsigned)(now % WHEEL_SLOTS);
-    busy = rotation > 0 ? busy >> rotation | busy << (WHEEL_SLOTS - rotation) : busy;
+    if (rotation > 0) {
+        busy = busy >> rotation | busy << (WHEEL_SLOTS - rotation);
+    }
     assert((busy & 1) == 0); /* the current slot was emptied before time entered it */
     *pos = now + (unsigned)__builtin_ctzll(busy);
     return true;
@@ -327,7 +331,9 @@ struct mono wheel_next(const struct wheel *wheel)
         } else if (level > 0) {
             tick = (pos - 1) << (LEVEL_BITS * level); /* the time at which draining of the slot starts */
         }
-        next = tick < next ? tick : next;
+        if (tick < next) {
+            next = tick;
+        }
     }
     return next == NO_TICK ? MONO_NEVER : (struct mono){(int64_t)next * US_PER_MS};
 }

@@ -23,7 +23,7 @@ static void check_attempt(const struct quorum *q, const struct attempt *a)
     HOLDS(q, I25, over || wheel_started(&a->timer));
     HOLDS(q, I9, a->prev == NULL ? q->attempts == a : a->prev->next == a);
     HOLDS(q, I24, !a->is_coalescable || (a->request != NULL && !a->is_queue_head));
-    HOLDS(q, I24, a->waiters == NULL || a->is_queue_head);
+    HOLDS(q, I24, a->waiters.head == NULL || a->is_queue_head);
     HOLDS(q, I1, a->n_tried <= QUORUM_CLAIMS_MAX);
     for (unsigned i = 1; i < a->n_tried; i++) {
         HOLDS(q, I1, a->tried[i].token > a->tried[i - 1].token);
@@ -46,7 +46,7 @@ static void check_attempts(const struct quorum *q)
         undos += a->undo_counted ? 1 : 0;
     }
     HOLDS(q, I25,
-          n == q->n_attempts && blocked == q->n_blocked && q->completed == NULL && q->finished == NULL);
+          n == q->n_attempts && blocked == q->n_blocked && q->completed.head == NULL && q->finished == NULL);
     HOLDS(q, I10, undos == q->n_undos && undos <= q->options.undos_max);
 }
 
@@ -66,17 +66,13 @@ static void check_node(const struct quorum *q, const struct node *node)
 static void check_known_leases(const struct quorum *q)
 {
     uint64_t n_under_replicated = 0;
-    const struct known_lease *last = NULL;
-    for (const struct known_lease *lease = q->under_replicated; lease != NULL;
-         lease = lease->under_replicated_next) {
-        HOLDS(q, I19,
-              lease->missing_nodes != 0 && lease->under_replicated_prev == last && lease->claim.token != 0);
-        last = lease;
+    for (struct list *at = q->under_replicated.next; at != &q->under_replicated; at = at->next) {
+        const struct known_lease *lease = CONTAINER_OF(at, struct known_lease, link);
+        HOLDS(q, I19, lease->missing_nodes != 0 && at->next->prev == at && lease->claim.token != 0);
         n_under_replicated++;
     }
     HOLDS(q, I19,
-          n_under_replicated == q->n_under_replicated && last == q->under_replicated_last &&
-              q->known_leases.nodes <= q->known_leases_max);
+          n_under_replicated == q->n_under_replicated && q->known_leases.nodes <= q->known_leases_max);
 }
 
 void quorum_check(const struct quorum *q)

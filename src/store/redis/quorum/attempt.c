@@ -31,15 +31,15 @@ const struct sm_state attempt_phases[PHASE_COUNT] = {
                                       SM_TO(PHASE_CLAIM) | SM_TO(PHASE_EXECUTE) | SM_TO(PHASE_DONE)},
     [PHASE_SET] = {"set", SM_TO(PHASE_RENEW) | SM_TO(PHASE_CLAIM) | SM_TO(PHASE_BLOCKED) | SM_TO(PHASE_WAIT) |
                               SM_TO(PHASE_DONE)},
-    [PHASE_RENEW] = {"look", SM_TO(PHASE_RENEW) | SM_TO(PHASE_SET) | SM_TO(PHASE_CLAIM) |
-                                 SM_TO(PHASE_BLOCKED) | SM_TO(PHASE_WAIT) | SM_TO(PHASE_DONE)},
+    [PHASE_RENEW] = {"renew", SM_TO(PHASE_RENEW) | SM_TO(PHASE_SET) | SM_TO(PHASE_CLAIM) |
+                                  SM_TO(PHASE_BLOCKED) | SM_TO(PHASE_WAIT) | SM_TO(PHASE_DONE)},
     [PHASE_CLAIM] = {"claim", SM_TO(PHASE_CLAIM) | SM_TO(PHASE_RENEW) | SM_TO(PHASE_BLOCKED) |
                                   SM_TO(PHASE_WAIT) | SM_TO(PHASE_DONE)},
     [PHASE_WAIT] = {"wait", SM_TO(PHASE_WAIT) | SM_TO(PHASE_BLOCKED) | SM_TO(PHASE_SET) | SM_TO(PHASE_RENEW) |
                                 SM_TO(PHASE_EXECUTE) | SM_TO(PHASE_DONE)},
-    [PHASE_EXECUTE] = {"ask",
+    [PHASE_EXECUTE] = {"execute",
                        SM_TO(PHASE_EXECUTE) | SM_TO(PHASE_BLOCKED) | SM_TO(PHASE_WAIT) | SM_TO(PHASE_DONE)},
-    [PHASE_DONE] = {"over", 0, .final = true},
+    [PHASE_DONE] = {"done", 0, .final = true},
 };
 
 /* --- Allocation --- */
@@ -53,16 +53,6 @@ void attempts_init(struct quorum *q)
 {
     slab_init(&q->small, slots_bytes(q) + SMALL_NAMES_BYTES, 64);
     slab_init(&q->large, slots_bytes(q) + LARGE_NAMES_BYTES, 16);
-}
-
-static struct str copy_name(char **at, struct str name)
-{
-    struct str copy = {*at, name.n};
-    if (name.n > 0) {
-        memcpy(*at, name.p, name.n);
-    }
-    *at += name.n;
-    return copy;
 }
 
 /* Copies the names into the attempt, because its commands can outlive the request that owns the originals. */
@@ -85,7 +75,7 @@ void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str
     a->names.candidate = (struct str){at, name.n};
 }
 
-static void list_append(struct quorum *q, struct attempt *a)
+static void link_attempt(struct quorum *q, struct attempt *a)
 {
     a->prev = q->attempts_last;
     if (a->prev != NULL) {
@@ -97,7 +87,7 @@ static void list_append(struct quorum *q, struct attempt *a)
     q->n_attempts++;
 }
 
-static void list_remove(struct quorum *q, struct attempt *a)
+static void unlink_attempt(struct quorum *q, struct attempt *a)
 {
     if (a->prev != NULL) {
         a->prev->next = a->next;
@@ -135,7 +125,7 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
     for (unsigned i = 0; i < q->n; i++) {
         a->slots[i].cmd.node = i;
     }
-    list_append(q, a);
+    link_attempt(q, a);
     wheel_start(&q->wheel, &a->timer, a->deadline);
     return a;
 }
@@ -143,7 +133,7 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
 void attempt_free(struct quorum *q, struct attempt *a)
 {
     wheel_stop(&q->wheel, &a->timer);
-    list_remove(q, a);
+    unlink_attempt(q, a);
     q->n_undos -= a->undo_counted ? 1 : 0;
     slab_free(a->is_small ? &q->small : &q->large, a);
 }
@@ -209,7 +199,7 @@ void attempt_release_if_done(struct quorum *q, struct attempt *a)
         }
         if (!a->is_finished) { /* defer the free, because a caller may be iterating over the attempts */
             a->is_finished = true;
-            a->waiter_next = q->finished;
+            a->queue_next = q->finished;
             q->finished = a;
         }
         return;
@@ -468,7 +458,9 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
 {
     struct election_request *request = a->request;
     HOLDS(q, I25, request != NULL);
-    reason = err == EA_UNAVAILABLE && reason != NULL ? root_cause(q, reason) : reason;
+    if (err == EA_UNAVAILABLE && reason != NULL) {
+        reason = root_cause(q, reason);
+    }
     coalesce_close(q, a);
     share_result(request);
     a->request = NULL;
@@ -489,9 +481,7 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
             election_request_block(request, BLOCK_HOLD_OFF, mono_add_ms(q->now.mono, holdoff_left_ms(q)));
         }
         request->decided = q->now.mono;
-        request->next = NULL;
-        *q->completed_end = request;
-        q->completed_end = &request->next;
+        QUEUE_PUSH(&q->completed, request, next);
         request = next;
     }
     for (unsigned i = 0; i < q->n; i++) {
@@ -557,7 +547,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
         .elected_at = {(int64_t)token}, /* an estimate: tokens come from the hybrid clock */
         .renewed_at = q->now.wall,
     };
-    q->recent_term_ms = a->term_ms > q->recent_term_ms ? a->term_ms : q->recent_term_ms;
+    q->recent_term_ms = max_i64(q->recent_term_ms, a->term_ms);
     known_leases_put(q, &a->names, a->claim, a->valid_until);
     attempt_complete(q, a, EA_OK, NULL);
     if (attempt_pending(q, a) > 0) {

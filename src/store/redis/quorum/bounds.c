@@ -35,10 +35,8 @@ static void finish_verification(struct quorum *q)
     }
     HOLDS(q, I20, q->is_verifying && (q->verifying_ceiling > 0 || q->verifying_term_ms > 0));
     q->is_verifying = false;
-    q->verified_ceiling =
-        q->verifying_ceiling > q->verified_ceiling ? q->verifying_ceiling : q->verified_ceiling;
-    q->verified_term_ms =
-        q->verifying_term_ms > q->verified_term_ms ? q->verifying_term_ms : q->verified_term_ms;
+    q->verified_ceiling = max_u64(q->verified_ceiling, q->verifying_ceiling);
+    q->verified_term_ms = max_i64(q->verified_term_ms, q->verifying_term_ms);
     attempt_unblock_all(q);
 }
 
@@ -68,7 +66,9 @@ static uint64_t ceiling_to_verify(const struct quorum *q)
     for (unsigned i = 0; i < q->n; i++) {
         uint64_t confirmed = q->nodes[i].confirmed_ceiling;
         bool is_higher = confirmed > q->verified_ceiling && confirmed > highest;
-        highest = is_higher && count_confirmed(q, confirmed, 0) >= q->majority ? confirmed : highest;
+        if (is_higher && count_confirmed(q, confirmed, 0) >= q->majority) {
+            highest = confirmed;
+        }
     }
     return highest;
 }
@@ -79,7 +79,9 @@ static int64_t term_to_verify(const struct quorum *q)
     for (unsigned i = 0; i < q->n; i++) {
         int64_t confirmed = q->nodes[i].confirmed_term_ms;
         bool is_higher = confirmed > q->verified_term_ms && confirmed > highest;
-        highest = is_higher && count_confirmed(q, 0, confirmed) >= q->majority ? confirmed : highest;
+        if (is_higher && count_confirmed(q, 0, confirmed) >= q->majority) {
+            highest = confirmed;
+        }
     }
     return highest;
 }
@@ -116,8 +118,8 @@ static void start_verification(struct quorum *q)
 
 void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64_t max_term_ms)
 {
-    node->confirmed_ceiling = ceiling > node->confirmed_ceiling ? ceiling : node->confirmed_ceiling;
-    node->confirmed_term_ms = max_term_ms > node->confirmed_term_ms ? max_term_ms : node->confirmed_term_ms;
+    node->confirmed_ceiling = max_u64(node->confirmed_ceiling, ceiling);
+    node->confirmed_term_ms = max_i64(node->confirmed_term_ms, max_term_ms);
     bool read = node->last_read_seq > q->verifying_seq;
     if (q->is_verifying && read && ceiling >= q->verifying_ceiling && max_term_ms >= q->verifying_term_ms) {
         node->has_verified = true;
@@ -174,7 +176,7 @@ bool bounds_cover_term(struct quorum *q, int64_t term_ms)
     if (q->faults.ceiling_not_raised || term_ms <= q->verified_term_ms) {
         return true;
     }
-    q->wanted_term_ms = term_ms > q->wanted_term_ms ? term_ms : q->wanted_term_ms;
+    q->wanted_term_ms = max_i64(q->wanted_term_ms, term_ms);
     send_to_all_nodes(q);
     return false;
 }
@@ -194,7 +196,7 @@ void bounds_raise_ahead(struct quorum *q)
     if (node_count(q, QUORUM_NODE_READY) < q->majority) {
         return;
     }
-    uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
+    uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     uint64_t next = q->hlc.last + 1 > wall ? q->hlc.last + 1 : wall;
     if (next < HLC_LIMIT - QUORUM_AHEAD_US && next + QUORUM_AHEAD_US / 2 > q->verified_ceiling) {
         request_ceiling(q, next);

@@ -13,7 +13,6 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-static const char *const reason_timeout = "timed out waiting for a majority of Redis nodes";
 static const char *const reason_split =
     "timed out while competing with other campaigns for a majority of Redis nodes";
 static const char *const reason_unproven =
@@ -21,8 +20,6 @@ static const char *const reason_unproven =
     "and may be valid; retry after it expires";
 static const char *const reason_concurrent =
     "a concurrent request for this candidate is in progress on another agent";
-static const char *const reason_clock = "fencing token range exhausted";
-static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
 
 static void fail(struct quorum *q, struct attempt *a, enum err err, const char *reason)
 {
@@ -74,7 +71,7 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
         .expires = leader_expires(q, a, s),
     };
     bool by_sets = attempt_phase(a) == PHASE_SET;
-    for (struct attempt *w = by_sets ? a->waiters : NULL; w != NULL; w = w->waiter_next) {
+    for (struct attempt *w = by_sets ? a->waiters.head : NULL; w != NULL; w = w->queue_next) {
         if (w->request != NULL && w->shares_result && !str_eq(w->names.candidate, reply->name)) {
             lose_one(q, w, &leader_lease);
         }
@@ -198,12 +195,16 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
          * A lease with the candidate's own name may be left over from an earlier try, so an undo that was
          * pending is still needed.
          */
-        s->written = set && !s->has_own_lease ? WRITE_NONE : set ? s->written_before : s->written;
+        if (set) {
+            s->written = s->has_own_lease ? s->written_before : WRITE_NONE;
+        }
         break;
     case QUORUM_LOST:
         break;
     default:
-        s->written = set ? s->written_before : s->written;
+        if (set) {
+            s->written = s->written_before;
+        }
         break;
     }
 }
@@ -276,7 +277,7 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
 static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
     bool shared = false;
-    for (struct attempt *w = a->waiters; w != NULL; w = w->waiter_next) {
+    for (struct attempt *w = a->waiters.head; w != NULL; w = w->queue_next) {
         bool equal = w->request != NULL && w->shares_result && w->term_ms <= a->term_ms &&
                      w->resigned_token < token && str_eq(w->names.candidate, a->names.candidate);
         if (equal) {
@@ -297,7 +298,7 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claimed)
 {
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        fail(q, a, EA_UNAVAILABLE, reason_late); /* I6, scenario 16: the lease deadline has passed */
+        fail(q, a, EA_UNAVAILABLE, REASON_LATE); /* I6, scenario 16: the lease deadline has passed */
         return;
     }
     if (!holdoff_confirms(q, a)) {
@@ -380,7 +381,7 @@ static void start_claim(struct quorum *q, struct attempt *a)
     }
     uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every fence that was read */
     if (token == 0) {
-        fail(q, a, EA_UNAVAILABLE, reason_clock);
+        fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
         return;
     }
     if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
@@ -398,7 +399,7 @@ static void start_claim(struct quorum *q, struct attempt *a)
 /* Starts the first round of a try. Campaigns that are already queued may share its result. */
 static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
-    for (struct attempt *w = a->waiters; w != NULL; w = w->waiter_next) {
+    for (struct attempt *w = a->waiters.head; w != NULL; w = w->queue_next) {
         w->shares_result = true;
     }
     attempt_start_round(q, a, phase);
@@ -422,7 +423,9 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
         const struct attempt_slot *s = &a->slots[i];
         bool named = slot_is_current(a, s) && s->result == QUORUM_NAME && !s->has_own_lease;
         unsigned same = named ? attempt_count_same_name(q, a, s, &tokens) : 0;
-        max_count = same > max_count ? same : max_count;
+        if (same > max_count) {
+            max_count = same;
+        }
     }
     return n_own == 0 && max_count + attempt_pending(q, a) >= q->majority;
 }
@@ -594,7 +597,7 @@ static void begin_campaign(struct quorum *q, struct attempt *a)
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
     }
     if (a->claim.owner.clock == 0) {
-        fail(q, a, EA_UNAVAILABLE, reason_clock);
+        fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
     } else if (!bounds_cover_term(q, a->term_ms)) {
         attempt_block(q, a, PHASE_QUEUED);
     } else if (known_leases_token(q, &a->names) > a->resigned_token) {
@@ -671,7 +674,7 @@ static void campaign_clean_up(struct quorum *q, struct attempt *a, struct attemp
 
 static void campaign_time_out(struct quorum *q, struct attempt *a)
 {
-    fail(q, a, EA_UNAVAILABLE, attempt_phase(a) == PHASE_WAIT ? reason_split : reason_timeout);
+    fail(q, a, EA_UNAVAILABLE, attempt_phase(a) == PHASE_WAIT ? reason_split : REASON_TIMEOUT);
 }
 
 const struct attempt_ops campaign_ops = {

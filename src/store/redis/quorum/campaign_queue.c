@@ -26,9 +26,7 @@ static void become_head(struct quorum *q, struct attempt *a)
     map_add(&q->queue_heads, &a->map_node, queue_hash(q, a));
     a->is_queue_head = true;
     a->is_queued = true;
-    a->waiter_next = NULL;
-    *q->startable_end = a;
-    q->startable_end = &a->waiter_next;
+    QUEUE_PUSH(&q->startable, a, queue_next);
 }
 
 /*
@@ -52,12 +50,7 @@ void campaign_queue_enter(struct quorum *q, struct attempt *a)
     }
     a->is_queued = true;
     a->shares_result = can_share_result(q, head);
-    if (head->waiters == NULL) {
-        head->waiters = a;
-    } else {
-        head->waiters_last->waiter_next = a;
-    }
-    head->waiters_last = a;
+    QUEUE_PUSH(&head->waiters, a, queue_next);
 }
 
 void campaign_queue_leave(struct quorum *q, struct attempt *a)
@@ -67,19 +60,19 @@ void campaign_queue_leave(struct quorum *q, struct attempt *a)
     }
     a->is_queue_head = false;
     map_remove(&q->queue_heads, &a->map_node);
-    struct attempt *next = a->waiters;
-    struct attempt *last = a->waiters_last;
-    a->waiters = NULL;
+    struct attempt *next = a->waiters.head;
+    struct attempt *last = a->waiters.tail;
+    a->waiters.head = NULL;
     /* skip campaigns that completed while they were waiting */
     while (next != NULL && next->request == NULL) {
         struct attempt *gone = next;
-        next = gone->waiter_next;
+        next = gone->queue_next;
         gone->is_queued = false;
         attempt_release_if_done(q, gone);
     }
     if (next != NULL) {
-        next->waiters = next->waiter_next;
-        next->waiters_last = last;
+        next->waiters.head = next->queue_next;
+        next->waiters.tail = last;
         become_head(q, next);
     }
 }

@@ -60,7 +60,9 @@ enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struc
         const struct attempt_slot *s = &a->slots[i];
         if (slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token > a->resigned_token) {
             enum absence_proof proof = prove_absent(q, a, s->seen.token);
-            worst = proof > worst ? proof : worst;
+            if (proof > worst) {
+                worst = proof;
+            }
         }
     }
     return worst;

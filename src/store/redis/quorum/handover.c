@@ -18,8 +18,6 @@
 static const char *const reason_no_quorum = "handover rolled back: not accepted by a majority of Redis nodes";
 static const char *const reason_timeout =
     "handover rolled back: timed out waiting for a majority of Redis nodes";
-static const char *const reason_clock = "fencing token range exhausted";
-static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
 
 static void handover_start(struct quorum *q, struct attempt *a)
 {
@@ -32,7 +30,7 @@ static void handover_start(struct quorum *q, struct attempt *a)
     }
     a->claim.token = quorum_clock_next(q);
     if (a->claim.owner.clock == 0 || a->claim.token == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
         return;
     }
     bool ceiling = bounds_cover_token(q, a->claim.token);
@@ -85,7 +83,9 @@ static void handover_record(struct quorum *q, struct attempt *a, struct attempt_
                             const struct quorum_reply *reply)
 {
     if (s->cmd.verb == QUORUM_RESTORE) {
-        s->written = reply->answer == QUORUM_OK ? WRITE_NONE : s->written;
+        if (reply->answer == QUORUM_OK) {
+            s->written = WRITE_NONE;
+        }
         return;
     }
     if (s->cmd.verb != QUORUM_HANDOVER) {
@@ -124,7 +124,7 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
 {
     bool had_previous = had_leader(q, a);
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_late);
+        attempt_fail(q, a, EA_UNAVAILABLE, REASON_LATE);
         return;
     }
     if (!holdoff_confirms(q, a)) {

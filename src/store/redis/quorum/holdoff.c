@@ -13,11 +13,6 @@
 /* one election's long term delays other elections by at most this much */
 #define SHARED_TERM_MAX_MS INT64_C(60000)
 
-static int64_t max_ms(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
-
 /* Returns a lower bound for the current time on the node's clock. */
 static int64_t node_now_ms(const struct quorum *q)
 {
@@ -27,9 +22,9 @@ static int64_t node_now_ms(const struct quorum *q)
 
 int64_t quorum_holdoff_left_ms(const struct quorum_holdoff *holdoff, int64_t term_ms, int64_t node_ms)
 {
-    int64_t wait_ms = holdoff->factor * max_ms(holdoff->term_ms, term_ms);
+    int64_t wait_ms = holdoff->factor * max_i64(holdoff->term_ms, term_ms);
     int64_t end_ms = holdoff->start_ms + wait_ms + lease_drift_us(wait_ms) / 1000;
-    return holdoff->nonce != 0 ? max_ms(end_ms - node_ms, 0) : 0;
+    return holdoff->nonce != 0 ? max_i64(end_ms - node_ms, 0) : 0;
 }
 
 bool holdoff_is_active(const struct quorum *q)
@@ -40,12 +35,18 @@ bool holdoff_is_active(const struct quorum *q)
 
 static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
 {
-    term_ms = q->faults.holdoff_stale_terms ? q->nodes[0].max_term_ms : term_ms;
-    term_ms = q->faults.holdoff_no_recent ? 0 : term_ms;
+    if (q->faults.holdoff_stale_terms) {
+        term_ms = q->nodes[0].max_term_ms;
+    }
+    if (q->faults.holdoff_no_recent) {
+        term_ms = 0;
+    }
     /* The cap relies on each election's stored term, which can be evicted together with its lease. */
     bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
-    term_ms = term_ms > SHARED_TERM_MAX_MS && capped ? SHARED_TERM_MAX_MS : term_ms;
-    return max_ms(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
+    if (term_ms > SHARED_TERM_MAX_MS && capped) {
+        term_ms = SHARED_TERM_MAX_MS;
+    }
+    return max_i64(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
 }
 
 static struct quorum_holdoff new_holdoff(const struct quorum *q)
@@ -63,14 +64,14 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
     };
     if (quorum_holdoff_left_ms(previous, node->max_term_ms, now_ms) > 0 && !q->faults.holdoff_not_carried) {
         next.synced_ms = previous->synced_ms;
-        next.factor = max_ms(next.factor, previous->factor);
+        next.factor = max_i64(next.factor, previous->factor);
         if (quorum_holdoff_left_ms(previous, 0, now_ms) > 0) {
-            next.term_ms = max_ms(next.term_ms, previous->term_ms);
+            next.term_ms = max_i64(next.term_ms, previous->term_ms);
         }
     }
     /* Replies from before the loss may still be counted, and lost tokens may be ahead of the clock (I23). */
-    int64_t shortest_ms = max_ms(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
-    next.term_ms = max_ms(next.term_ms, shortest_ms / next.factor);
+    int64_t shortest_ms = max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
+    next.term_ms = max_i64(next.term_ms, shortest_ms / next.factor);
     return next;
 }
 
@@ -83,8 +84,10 @@ static struct quorum_holdoff current_holdoff(const struct quorum *q)
     const struct node *node = &q->nodes[0];
     struct quorum_holdoff holdoff = node->holdoff;
     if (holdoff_is_active(q)) {
-        holdoff = holdoff.nonce == node->marker.nonce ? holdoff : new_holdoff(q);
-        holdoff.term_ms = max_ms(holdoff.term_ms, shared_term_ms(q, q->recent_term_ms));
+        if (holdoff.nonce != node->marker.nonce) {
+            holdoff = new_holdoff(q);
+        }
+        holdoff.term_ms = max_i64(holdoff.term_ms, shared_term_ms(q, q->recent_term_ms));
     }
     if (q->faults.holdoff_restarts) {
         holdoff.start_ms = node_now_ms(q) - mono_sub(q->now.mono, node->recovering_since) / 1000;
@@ -151,7 +154,7 @@ bool holdoff_confirms(struct quorum *q, struct attempt *a)
     if (q->n > 1 || q->faults.holdoff_adopts) {
         return true;
     }
-    int64_t wait_ms = left_ms(q, max_ms(q->faults.holdoff_no_request ? 0 : a->term_ms, a->stored_term_ms));
+    int64_t wait_ms = left_ms(q, max_i64(q->faults.holdoff_no_request ? 0 : a->term_ms, a->stored_term_ms));
     if (wait_ms > 0 || holdoff_is_active(q) || needs_term(q, a)) {
         reject(q, a, wait_ms);
         return false;
@@ -193,6 +196,6 @@ void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quoru
         reply->expires_ms >= 0 && reply->expires_ms < holdoff.synced_ms && !q->faults.holdoff_stale_terms;
     a->holdoff_nonce = holdoff.nonce;
     /* A renewal can have a longer term than the grant. */
-    int64_t term_ms = max_ms(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
+    int64_t term_ms = max_i64(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
     a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : term_ms;
 }

@@ -29,8 +29,10 @@
 #include <stdint.h>
 
 #include "base/hlc.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "base/queue.h"
 #include "base/random.h"
 #include "base/slab.h"
 #include "base/sm.h"
@@ -39,18 +41,30 @@
 #include "store/redis/quorum/fault.h"
 #include "store/redis/quorum/quorum.h"
 
-#define QUORUM_POLL_MS          INT64_C(1000) /* how often each node's marker and clock are read */
-#define QUORUM_RECOVERY_POLL_MS 100 /* the poll interval while a node is being checked or recovering */
-#define QUORUM_AHEAD_US \
-    INT64_C(            \
-        2500000) /* How far ahead of the hybrid clock the token ceiling is raised. This is less than a recovery takes, so a recovered node's floor is already in the past (I23). */
-/* a client's token is implausible if it is further ahead of the wall clock than this */
+/* How often each node's marker and clock are read: normally, and while a node is being checked or recovering. */
+#define QUORUM_POLL_MS          INT64_C(1000)
+#define QUORUM_RECOVERY_POLL_MS 100
+
+/*
+ * How far ahead of the hybrid clock the token ceiling is raised. This is less than a recovery takes, so the
+ * floor that a node copies from the ceilings is in the past when the node rejoins (I23).
+ */
+#define QUORUM_AHEAD_US INT64_C(2500000)
+
+/* A client's token is implausible if it is further ahead of the wall clock than this. */
 #define QUORUM_CLIENT_TOKEN_AHEAD_US INT64_C(60000000)
-#define QUORUM_TIMER_US              1000 /* timers can fire this much late */
-/* the range of the random delay before a campaign retries after a split vote */
-#define QUORUM_SPLIT_MIN_US  10000
-#define QUORUM_SPLIT_MAX_US  50000
+
+#define QUORUM_TIMER_US      1000 /* timers can fire this much late */
 #define QUORUM_STEP_SLACK_US 2000 /* how far a node's clock may jump, in addition to a drift of 1% */
+
+/* The range of the random delay before a campaign retries after a split vote. */
+#define QUORUM_SPLIT_MIN_US 10000
+#define QUORUM_SPLIT_MAX_US 50000
+
+/* Error messages that several operations share. */
+#define REASON_TIMEOUT "timed out waiting for a majority of Redis nodes"
+#define REASON_CLOCK   "fencing token range exhausted"
+#define REASON_LATE    "the lease expired before Redis confirmed it; use a longer term"
 
 /* --- This agent's view of one Redis node --- */
 
@@ -70,8 +84,7 @@ struct node {
     struct quorum_command cmd;
     bool in_flight;
     bool needs_read;
-    bool
-        replication_id_differs; /* at the last read, the marker's replication ID differed from the server's */
+    bool replication_id_differs; /* the last read found another replication ID in the marker */
     bool cmd_is_stale; /* `cmd` was sent before the slot moved to another server, so its reply is ignored */
     struct mono sent_at;
     uint64_t cmd_poll_number; /* the poll that was current when `cmd` was sent */
@@ -220,9 +233,8 @@ struct attempt {
     struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
     struct attempt *prev;     /* links in the list quorum->attempts */
     struct attempt *next;
-    struct attempt *waiters; /* for the head of a campaign queue, the campaigns that wait behind it */
-    struct attempt *waiters_last;
-    struct attempt *waiter_next;
+    QUEUE(struct attempt) waiters; /* for the head of a campaign queue, the campaigns that wait behind it */
+    struct attempt *queue_next;    /* link in `waiters`, quorum->startable or quorum->finished */
     struct wheel_entry timer;
     const struct attempt_ops *ops;
     /* NULL once completed. Coalesced requests are linked behind this one. */
@@ -279,8 +291,7 @@ struct attempt {
 struct known_lease {
     struct map_node node; /* entry in quorum->known_leases, keyed by kind and election */
     struct wheel_entry timer;
-    struct known_lease *under_replicated_prev;
-    struct known_lease *under_replicated_next;
+    struct list link;          /* in quorum->under_replicated while missing_nodes is not 0 */
     struct quorum_names names; /* the strings point into `bytes` */
     struct quorum_claim claim;
     struct mono valid_until; /* the lease deadline from the last grant or renewal through this agent */
@@ -290,8 +301,6 @@ struct known_lease {
     uint32_t missing_nodes; /* bit mask of the nodes that are not known to hold the lease */
     char bytes[];
 };
-
-struct restore;
 
 /* The state of the scan that restores all leases on recovering nodes (resync.c). */
 struct resync {
@@ -327,21 +336,18 @@ struct quorum {
     uint64_t n_attempts;
     uint64_t n_undos;
     uint64_t n_blocked;
-    struct attempt *finished;  /* attempts to free at the end of the current call */
-    struct attempt *startable; /* campaigns that have reached the head of their queue */
-    struct attempt **startable_end;
-    struct election_request *completed; /* requests whose `done` callback has yet to run */
-    struct election_request **completed_end;
+    struct attempt *finished;                 /* attempts to free at the end of the current call */
+    QUEUE(struct attempt) startable;          /* campaigns that have reached the head of their queue */
+    QUEUE(struct election_request) completed; /* requests whose `done` callback has yet to run */
     bool is_completing;
     bool stopped;
     struct map known_leases;
-    struct wheel known_lease_timers;      /* expiry timers of the known leases */
-    struct known_lease *under_replicated; /* the known leases that at least one node may lack */
-    struct known_lease *under_replicated_last;
+    struct wheel known_lease_timers; /* expiry timers of the known leases */
+    struct list under_replicated;    /* the known leases that at least one node may lack */
     uint64_t n_under_replicated;
     uint64_t known_leases_max;
     uint64_t node_generation; /* incremented whenever a node becomes ready or recovering */
-    struct restore *restores;
+    struct list restores;
     unsigned n_restores;
     struct resync resync;
 
@@ -393,6 +399,27 @@ struct quorum {
         }                                                                 \
     } while (0)
 void quorum_fail(const struct quorum *q, const char *message);
+
+static inline uint64_t max_u64(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static inline int64_t max_i64(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+/* Copies `name` to *at, advances *at past it, and returns the copy. */
+static inline struct str copy_name(char **at, struct str name)
+{
+    struct str copy = {*at, name.n};
+    if (name.n > 0) {
+        memcpy(*at, name.p, name.n);
+    }
+    *at += name.n;
+    return copy;
+}
 
 /* --- quorum.c --- */
 
@@ -491,8 +518,10 @@ void attempt_free(struct quorum *q, struct attempt *a);
 /* Returns true if no command of the current round can have reached a node yet. */
 bool attempt_is_unsent(const struct quorum *q, const struct attempt *a);
 
+/* Returns how many of the attempt's commands are in flight. */
 unsigned attempt_pending(const struct quorum *q, const struct attempt *a);
-/* never returns 0, which means "no lease" */
+
+/* Hashes a candidate's name. Never returns 0, which means "no lease". */
 uint64_t attempt_hash_name(const struct quorum *q, struct str name);
 
 /*
@@ -641,7 +670,7 @@ void restores_fini(struct quorum *q);
 
 void resync_poll(struct quorum *q);
 void resync_handle_page(struct quorum *q, const struct quorum_reply *reply);
-void resync_restore_done(struct quorum *q, bool proven);
+void resync_restore_done(struct quorum *q, bool succeeded);
 /* Fails the current resync, because a node has disconnected or must be checked again. */
 void resync_abort(struct quorum *q, const struct node *node);
 void resync_fini(struct quorum *q);

@@ -14,6 +14,7 @@
 void known_leases_init(struct quorum *q)
 {
     map_init(&q->known_leases);
+    list_init(&q->under_replicated);
     wheel_init(&q->known_lease_timers, q->now.mono);
     q->known_leases_max = q->options.running_max != 0 ? q->options.running_max : KNOWN_LEASES_DEFAULT;
 }
@@ -42,33 +43,16 @@ struct known_lease *known_leases_find(const struct quorum *q, const struct quoru
 
 /* --- Tracking the nodes that lack a lease --- */
 
-static void under_replicated_remove(struct quorum *q, struct known_lease *lease)
-{
-    *(lease->under_replicated_prev != NULL ? &lease->under_replicated_prev->under_replicated_next
-                                           : &q->under_replicated) = lease->under_replicated_next;
-    *(lease->under_replicated_next != NULL ? &lease->under_replicated_next->under_replicated_prev
-                                           : &q->under_replicated_last) = lease->under_replicated_prev;
-    q->n_under_replicated--;
-}
-
-static void under_replicated_append(struct quorum *q, struct known_lease *lease)
-{
-    lease->under_replicated_next = NULL;
-    lease->under_replicated_prev = q->under_replicated_last;
-    *(q->under_replicated_last != NULL ? &q->under_replicated_last->under_replicated_next
-                                       : &q->under_replicated) = lease;
-    q->under_replicated_last = lease;
-    q->n_under_replicated++;
-}
-
 void known_lease_set_missing(struct quorum *q, struct known_lease *lease, uint32_t nodes)
 {
     if (lease->missing_nodes != 0) {
-        under_replicated_remove(q, lease);
+        list_remove(&lease->link);
+        q->n_under_replicated--;
     }
     lease->missing_nodes = nodes;
     if (nodes != 0) {
-        under_replicated_append(q, lease);
+        list_insert(&q->under_replicated, &lease->link);
+        q->n_under_replicated++;
     }
 }
 
@@ -115,14 +99,6 @@ void known_leases_sweep(struct quorum *q)
             free_lease(q, lease);
         }
     }
-}
-
-static struct str copy_name(char **at, struct str name)
-{
-    struct str copy = {*at, name.n};
-    memcpy(*at, name.p, name.n);
-    *at += name.n;
-    return copy;
 }
 
 void known_leases_put(struct quorum *q, const struct quorum_names *names, struct quorum_claim claim,

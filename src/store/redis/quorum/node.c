@@ -139,8 +139,7 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
         node->clock_us = 0;
         known_leases_mark_lost(q, node);
     }
-    bool later = mono_before(q->reachable_since, hello->since);
-    q->reachable_since = later ? hello->since : q->reachable_since;
+    q->reachable_since = mono_max(q->reachable_since, hello->since);
     const char *unfit = quorum_hello_unfit(hello, q->options.allow_eviction);
     if (unfit != NULL) {
         node_set_state(q, node, QUORUM_NODE_UNFIT, unfit);

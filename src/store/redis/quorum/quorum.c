@@ -16,7 +16,9 @@
 void quorum_fail(const struct quorum *q, const char *message)
 {
     if (q->faults.broken != NULL) {
-        *q->faults.broken = *q->faults.broken != NULL ? *q->faults.broken : message;
+        if (*q->faults.broken == NULL) {
+            *q->faults.broken = message;
+        }
         return;
     }
     (void)fprintf(stderr, "quorum invariant violated: %s\n", message);
@@ -35,7 +37,7 @@ bool quorum_is_in_range(uint64_t value)
 
 bool quorum_is_plausible_token(const struct quorum *q, uint64_t token)
 {
-    uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
+    uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     return token <= wall + (uint64_t)QUORUM_CLIENT_TOKEN_AHEAD_US;
 }
 
@@ -70,8 +72,7 @@ struct quorum *quorum_new(const struct quorum_options *options, struct quorum_no
     attempts_init(q);
     map_init(&q->queue_heads);
     map_init(&q->coalescable);
-    q->startable_end = &q->startable;
-    q->completed_end = &q->completed;
+    list_init(&q->restores);
     q->poll_number = 1; /* Nodes start with poll number 0, so none counts as read yet. */
     known_leases_init(q);
     for (unsigned i = 0; i < q->n; i++) {
@@ -107,13 +108,10 @@ void quorum_set_faults(struct quorum *q, const struct quorum_faults *faults)
 
 static void start_queued_campaigns(struct quorum *q)
 {
-    while (q->startable != NULL) {
-        struct attempt *a = q->startable;
-        q->startable = a->waiter_next;
-        if (q->startable == NULL) {
-            q->startable_end = &q->startable;
-        }
-        a->waiter_next = NULL;
+    while (q->startable.head != NULL) {
+        struct attempt *a = q->startable.head;
+        QUEUE_REMOVE_HEAD(&q->startable, queue_next);
+        a->queue_next = NULL;
         a->is_queued = false;
         if (a->request != NULL) {
             a->ops->start(q, a);
@@ -126,7 +124,7 @@ static void free_finished(struct quorum *q)
 {
     while (q->finished != NULL) {
         struct attempt *a = q->finished;
-        q->finished = a->waiter_next;
+        q->finished = a->queue_next;
         attempt_free(q, a);
     }
 }
@@ -142,12 +140,9 @@ static void leave_call(struct quorum *q)
     }
     q->is_completing = true;
     start_queued_campaigns(q);
-    while (q->completed != NULL) {
-        struct election_request *request = q->completed;
-        q->completed = request->next;
-        if (q->completed == NULL) {
-            q->completed_end = &q->completed;
-        }
+    while (q->completed.head != NULL) {
+        struct election_request *request = q->completed.head;
+        QUEUE_REMOVE_HEAD(&q->completed, next);
         request->next = NULL;
         request->done(request);
         start_queued_campaigns(q);
@@ -172,9 +167,7 @@ static void reject(struct quorum *q, struct election_request *request, const cha
     request->elected = false;
     request->lease = (struct election_lease){0};
     request->decided = q->now.mono;
-    request->next = NULL;
-    *q->completed_end = request;
-    q->completed_end = &request->next;
+    QUEUE_PUSH(&q->completed, request, next);
 }
 
 static const struct attempt_ops *ops_of(enum election_op op)
@@ -333,7 +326,7 @@ bool quorum_idle(const struct quorum *q)
     for (unsigned i = 0; i < q->n; i++) {
         in_flight = in_flight || q->nodes[i].in_flight;
     }
-    return q->n_attempts == 0 && q->completed == NULL && !in_flight;
+    return q->n_attempts == 0 && q->completed.head == NULL && !in_flight;
 }
 
 /* --- Status --- */
@@ -358,7 +351,7 @@ void quorum_status(const struct quorum *q, struct quorum_status *out)
     };
     for (unsigned i = 0; i < q->n; i++) {
         int64_t wait_ms = recovery_wait_ms(q, &q->nodes[i]);
-        out->wait_ms = wait_ms > out->wait_ms ? wait_ms : out->wait_ms;
+        out->wait_ms = max_i64(out->wait_ms, wait_ms);
     }
 }
 

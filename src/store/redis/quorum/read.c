@@ -7,7 +7,6 @@
 #include "store/redis/quorum/internal.h"
 
 static const char *const reason_no_quorum = "cannot confirm the leader on a majority of Redis nodes";
-static const char *const reason_timeout = "timed out waiting for a majority of Redis nodes";
 
 static void read_start(struct quorum *q, struct attempt *a)
 {
@@ -80,7 +79,9 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
                             (s->result == QUORUM_NONE && !s->was_recovering));
         n_reliable += is_reliable ? 1 : 0;
         unsigned n = count_name(q, a, s->name_hash);
-        max_count = is_reliable && n > max_count ? n : max_count;
+        if (is_reliable && n > max_count) {
+            max_count = n;
+        }
     }
     return max_count + (q->n - n_reliable) < q->majority;
 }
@@ -135,7 +136,7 @@ static void read_clean_up(struct quorum *q, struct attempt *a, struct attempt_sl
 static void read_time_out(struct quorum *q, struct attempt *a)
 {
     static const struct election_lease none;
-    finish(q, a, EA_UNAVAILABLE, reason_timeout, &none);
+    finish(q, a, EA_UNAVAILABLE, REASON_TIMEOUT, &none);
 }
 
 const struct attempt_ops read_ops = {

@@ -36,16 +36,6 @@
 #define TAKEOVER_DELAY_MIN_US INT64_C(10000000)
 #define TAKEOVER_DELAY_MAX_US INT64_C(20000000)
 
-static uint64_t max_token(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
-static int64_t max_term(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
-
 /*
  * Returns how long to wait for a lease with this term to expire. It allows for this agent's clock running 1%
  * faster than the client's.
@@ -235,7 +225,7 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     node->holdoff = reply->holdoff;
     bool has_longer_term = reply->max_term_ms > node->max_term_ms;
     node->max_term_ms = reply->max_term_ms;
-    q->seen_term_ms = max_term(q->seen_term_ms, reply->max_term_ms);
+    q->seen_term_ms = max_i64(q->seen_term_ms, reply->max_term_ms);
     node->poll_number = node->cmd_poll_number;
     bool is_this_server = is_for_this_server(node, &reply->marker);
     bool final = is_this_server && reply->marker.nonce == 0;
@@ -321,13 +311,13 @@ static struct poll_summary summarize_poll(const struct quorum *q)
         if (!read) {
             continue;
         }
-        uint64_t floor = max_token(node->floor, node->ceiling);
-        c.any_floor = max_token(c.any_floor, floor);
-        c.any_term_ms = max_term(c.any_term_ms, node->max_term_ms);
+        uint64_t floor = max_u64(node->floor, node->ceiling);
+        c.any_floor = max_u64(c.any_floor, floor);
+        c.any_term_ms = max_i64(c.any_term_ms, node->max_term_ms);
         if (node_state(node) == QUORUM_NODE_READY) {
             c.ready++;
-            c.ready_floor = max_token(c.ready_floor, floor);
-            c.ready_term_ms = max_term(c.ready_term_ms, node->max_term_ms);
+            c.ready_floor = max_u64(c.ready_floor, floor);
+            c.ready_term_ms = max_i64(c.ready_term_ms, node->max_term_ms);
         } else {
             c.recovering++;
             c.blank += node->marker.blank ? 1 : 0;
@@ -389,16 +379,18 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
     bool is_new_deployment = !q->was_ready && c->ready == 0 && c->blank == c->recovering &&
                              c->blank >= q->majority && waited_for_nodes;
     is_new_deployment = is_new_deployment || (q->faults.fresh_when_quorum && c->blank >= q->majority);
-    int64_t longest_ms = max_term(max_term(q->wanted_term_ms, q->seen_term_ms), c->any_term_ms);
-    int64_t wait_ms = max_term(longest_ms, q->options.operation_timeout_ms);
+    int64_t longest_ms = max_i64(max_i64(q->wanted_term_ms, q->seen_term_ms), c->any_term_ms);
+    int64_t wait_ms = max_i64(longest_ms, q->options.operation_timeout_ms);
     /*
      * The latest ceiling may have been lost too. It was at most QUORUM_AHEAD_US ahead of the clock, so the
      * new floor must be at least that high.
      */
-    uint64_t wall = q->now.wall.us > 0 ? (uint64_t)q->now.wall.us : 0;
-    uint64_t clock = max_token(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
-    clock = clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US ? clock + QUORUM_AHEAD_US : clock;
-    uint64_t floor = max_token(c->any_floor, clock);
+    uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
+    uint64_t clock = max_u64(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
+    if (clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US) {
+        clock = clock + QUORUM_AHEAD_US;
+    }
+    uint64_t floor = max_u64(c->any_floor, clock);
     bool unrecorded = holdoff_is_active(q) && holdoff_update(q) != NULL;
     bool is_done = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0
                              : node->is_resynced || has_waited(q, node, wait_ms);

@@ -11,9 +11,6 @@
 #include "store/redis/quorum/internal.h"
 
 static const char *const reason_no_quorum = "cannot confirm the lease on a majority of Redis nodes";
-static const char *const reason_timeout = "timed out waiting for a majority of Redis nodes";
-static const char *const reason_clock = "fencing token range exhausted";
-static const char *const reason_late = "the lease expired before Redis confirmed it; use a longer term";
 static const char *const reason_concurrent = "a concurrent request modified the lease";
 
 static void claim_uncommitted(struct quorum *q, struct attempt *a);
@@ -35,7 +32,7 @@ static void renew_start(struct quorum *q, struct attempt *a)
         a->expected_token = a->request->token != 0 ? a->request->token : known_leases_token(q, &a->names);
     }
     if (a->claim.owner.clock == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
     } else if (!bounds_cover_term(q, a->term_ms) && !bounds_nodes_store_term(q, a->term_ms)) {
         attempt_block(q, a, PHASE_QUEUED);
     } else {
@@ -51,7 +48,9 @@ static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slo
     } else if (s->cmd.verb == QUORUM_CLAIM) {
         s->has_reply = true;
         s->result = reply->answer;
-        s->seen = reply->answer == QUORUM_OK ? (struct quorum_claim){s->cmd.token, s->cmd.owner} : s->seen;
+        if (reply->answer == QUORUM_OK) {
+            s->seen = (struct quorum_claim){s->cmd.token, s->cmd.owner};
+        }
     } else if (s->cmd.verb == QUORUM_REPAIR && s->refill == REFILL_SENT) {
         s->refill = reply->answer == QUORUM_OK ? REFILL_DONE : REFILL_REJECTED;
     }
@@ -121,7 +120,7 @@ static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_fail_held(q, a, a->request->candidate, token);
     } else if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_late);
+        attempt_fail(q, a, EA_UNAVAILABLE, REASON_LATE);
     } else {
         attempt_win(q, a, token);
     }
@@ -155,7 +154,7 @@ static void claim_uncommitted(struct quorum *q, struct attempt *a)
 {
     uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every token that was read */
     if (token == 0) {
-        attempt_fail(q, a, EA_UNAVAILABLE, reason_clock);
+        attempt_fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
     } else if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
         attempt_block(q, a, PHASE_CLAIM);
     } else {
@@ -383,7 +382,7 @@ static void renew_time_out(struct quorum *q, struct attempt *a)
 {
     struct renew_counts counts = count_replies(q, a);
     bool gone = attempt_phase(a) == PHASE_RENEW && counts.missing >= q->majority;
-    attempt_fail(q, a, gone ? EA_NOT_FOUND : EA_UNAVAILABLE, gone ? NULL : reason_timeout);
+    attempt_fail(q, a, gone ? EA_NOT_FOUND : EA_UNAVAILABLE, gone ? NULL : REASON_TIMEOUT);
 }
 
 const struct attempt_ops renew_ops = {

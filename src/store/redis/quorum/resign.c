@@ -75,7 +75,7 @@ static void resign_record(struct quorum *q, struct attempt *a, struct attempt_sl
     s->seen.token = reply->token;
     s->released = s->released || reply->answer == QUORUM_OK;
     if (reply->answer == QUORUM_OK && is_valid && reply->token > 0) {
-        a->expected_token = reply->token > a->expected_token ? reply->token : a->expected_token;
+        a->expected_token = max_u64(a->expected_token, reply->token);
         a->token_confirmed = true;
     }
     s->has_own_lease = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);

@@ -34,8 +34,7 @@
 struct restore {
     struct election_request request;
     struct quorum *q;
-    struct restore *prev;
-    struct restore *next;
+    struct list link;        /* in quorum->restores */
     bool is_for_resync;      /* started by resync.c */
     bool needs_another_pass; /* an obsolete grant was removed first, so the restore must be repeated */
     struct mono valid_until; /* the deadline of the known lease, if there is one */
@@ -50,18 +49,15 @@ static struct restore *restore_of(const struct attempt *a)
 
 static void unlink_restore(struct quorum *q, struct restore *restore)
 {
-    *(restore->prev != NULL ? &restore->prev->next : &q->restores) = restore->next;
-    if (restore->next != NULL) {
-        restore->next->prev = restore->prev;
-    }
+    list_remove(&restore->link);
     q->n_restores--;
     mem_free(restore);
 }
 
 void restores_fini(struct quorum *q)
 {
-    while (q->restores != NULL) {
-        unlink_restore(q, q->restores);
+    while (!list_is_empty(&q->restores)) {
+        unlink_restore(q, CONTAINER_OF(q->restores.next, struct restore, link));
     }
 }
 
@@ -167,7 +163,9 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         counts.may_know_later =
             counts.may_know_later ||
             (!holds && (s->was_recovering || q->n == 1 ? s->fence_alone : s->fence) > token);
-        counts.left_ms = holds && s->left_ms > counts.left_ms ? s->left_ms : counts.left_ms;
+        if (holds && s->left_ms > counts.left_ms) {
+            counts.left_ms = s->left_ms;
+        }
     }
     return counts;
 }
@@ -429,15 +427,11 @@ const struct attempt_ops restore_ops = {
 
 static struct attempt *new_restore(struct quorum *q, struct str kind, struct str election)
 {
-    /* reserves space for the leader's name, which is not known yet */
+    /* Reserve space in the attempt for the leader's name, which is not known yet. */
     static const char placeholder[NAME_BYTES_MAX];
     struct restore *restore = mem_zalloc(sizeof(*restore) + q->n * (size_t)NAME_BYTES_MAX);
     restore->q = q;
-    restore->next = q->restores;
-    if (restore->next != NULL) {
-        restore->next->prev = restore;
-    }
-    q->restores = restore;
+    list_insert(&q->restores, &restore->link);
     q->n_restores++;
     restore->request = (struct election_request){
         .op = OP_INFO,
@@ -454,11 +448,9 @@ static struct attempt *new_restore(struct quorum *q, struct str kind, struct str
     return a;
 }
 
-void restore_for_resync(struct quorum *q, struct str kind, struct str election)
+/* `lease` is the lease that this agent knows for the election, or NULL. */
+static void start_restore(struct quorum *q, struct attempt *a, const struct known_lease *lease)
 {
-    struct attempt *a = new_restore(q, kind, election);
-    restore_of(a)->is_for_resync = true;
-    const struct known_lease *lease = known_leases_find(q, &a->names);
     if (lease != NULL) {
         a->expected_token = lease->claim.token;
         restore_of(a)->valid_until = lease->valid_until;
@@ -466,6 +458,13 @@ void restore_for_resync(struct quorum *q, struct str kind, struct str election)
     }
     a->ops->start(q, a);
     attempt_release_if_done(q, a);
+}
+
+void restore_for_resync(struct quorum *q, struct str kind, struct str election)
+{
+    struct attempt *a = new_restore(q, kind, election);
+    restore_of(a)->is_for_resync = true;
+    start_restore(q, a, known_leases_find(q, &a->names));
 }
 
 static uint32_t usable_nodes(const struct quorum *q)
@@ -482,8 +481,8 @@ void restore_known_leases(struct quorum *q)
     uint32_t usable = usable_nodes(q);
     uint64_t max_count = q->n_under_replicated < SCAN_MAX ? q->n_under_replicated : SCAN_MAX;
     for (uint64_t i = 0;
-         i < max_count && q->n_restores < RESTORES_MAX && !q->stopped && q->under_replicated != NULL; i++) {
-        struct known_lease *lease = q->under_replicated;
+         i < max_count && q->n_restores < RESTORES_MAX && !q->stopped && q->n_under_replicated > 0; i++) {
+        struct known_lease *lease = CONTAINER_OF(q->under_replicated.next, struct known_lease, link);
         known_lease_set_missing(q, lease, lease->missing_nodes); /* moves the lease to the end of the list */
         bool may_retry =
             lease->node_generation != q->node_generation || !mono_before(q->now.mono, lease->restore_at);
@@ -494,11 +493,6 @@ void restore_known_leases(struct quorum *q)
         }
         lease->restore_at = mono_add_us(q->now.mono, RETRY_DELAY_US);
         lease->node_generation = q->node_generation;
-        struct attempt *a = new_restore(q, lease->names.kind, lease->names.election);
-        a->expected_token = lease->claim.token;
-        restore_of(a)->valid_until = lease->valid_until;
-        attempt_set_candidate(q, a, lease->names.candidate);
-        a->ops->start(q, a);
-        attempt_release_if_done(q, a);
+        start_restore(q, new_restore(q, lease->names.kind, lease->names.election), lease);
     }
 }
