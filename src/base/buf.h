@@ -38,10 +38,16 @@ void buf_format(struct buf *b, const char *format, ...) __attribute__((format(pr
 /* Appends `s` as a quoted JSON string. Invalid UTF-8 becomes U+FFFD, so the result is always valid JSON. */
 void buf_add_json(struct buf *b, struct str s);
 
-/* Appends `s`, writing each byte for which `is_literal` returns false as %XX. str_percent_decode() reverses this. */
+/*
+ * Appends `s`, writing each byte for which `is_literal` returns false as %XX. str_percent_decode() reverses
+ * this.
+ */
 void buf_add_percent(struct buf *b, struct str s, bool (*is_literal)(unsigned char byte));
 
-/* Appends `s` as a URL path segment or query value: all but the unreserved characters of RFC 3986 are percent-encoded. */
+/*
+ * Appends `s` as a URL path segment or query value: all but the unreserved characters of RFC 3986 are
+ * percent-encoded.
+ */
 void buf_add_url_component(struct buf *b, struct str s);
 
 static inline struct str buf_str(const struct buf *b)

@@ -1,9 +1,14 @@
-/* Looks up variables in an environment that the caller supplies, so that tests need not change the real one. */
+/*
+ * Looks up variables in an environment that the caller supplies, so that tests need not change the real one.
+ */
 #pragma once
 
 #include "base/str.h"
 
-/* `env` is NULL or a NULL-terminated array of "NAME=value". Returns a pointer into it, or NULL if `name` is not set. */
+/*
+ * `env` is NULL or a NULL-terminated array of "NAME=value". Returns a pointer into it, or NULL if `name` is
+ * not set.
+ */
 static inline const char *env_get(char *const *env, struct str name)
 {
     for (; env != NULL && *env != NULL; env++) {

@@ -13,5 +13,8 @@ enum postgres_form {
     POSTGRES_FORM_KEYWORDS, /* host=db dbname=app */
 };
 
-/* `scheme` may be NULL. It receives the start of a URL up to and including "://", and is empty for other forms. */
+/*
+ * `scheme` may be NULL. It receives the start of a URL up to and including "://", and is empty for other
+ * forms.
+ */
 enum postgres_form postgres_url_form(struct str text, struct str *scheme);

@@ -71,9 +71,11 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
         .expires = leader_expires(q, a, s),
     };
     bool by_sets = attempt_phase(a) == PHASE_SET;
-    for (struct attempt *w = by_sets ? a->waiters.head : NULL; w != NULL; w = w->queue_next) {
-        if (w->request != NULL && w->shares_result && !str_eq(w->names.candidate, reply->name)) {
-            lose_one(q, w, &leader_lease);
+    for (struct attempt *waiter = by_sets ? a->waiters.head : NULL; waiter != NULL;
+         waiter = waiter->queue_next) {
+        if (waiter->request != NULL && waiter->shares_result &&
+            !str_eq(waiter->names.candidate, reply->name)) {
+            lose_one(q, waiter, &leader_lease);
         }
     }
     known_leases_remove(q, &a->names, a->names.candidate);
@@ -277,18 +279,18 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
 static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
     bool shared = false;
-    for (struct attempt *w = a->waiters.head; w != NULL; w = w->queue_next) {
-        bool equal = w->request != NULL && w->shares_result && w->term_ms <= a->term_ms &&
-                     w->resigned_token < token && str_eq(w->names.candidate, a->names.candidate);
+    for (struct attempt *waiter = a->waiters.head; waiter != NULL; waiter = waiter->queue_next) {
+        bool equal = waiter->request != NULL && waiter->shares_result && waiter->term_ms <= a->term_ms &&
+                     waiter->resigned_token < token && str_eq(waiter->names.candidate, a->names.candidate);
         if (equal) {
-            w->valid_until = lease_valid_until(w->request->start, w->term_ms);
+            waiter->valid_until = lease_valid_until(waiter->request->start, waiter->term_ms);
         }
         /* I6: never succeed after the lease deadline */
-        if (equal && mono_before(q->now.mono, w->valid_until)) {
-            HOLDS(q, I24, w->term_ms <= a->term_ms && w->round == 0);
-            w->request->renewed = true;
-            w->claim.owner = a->claim.owner;
-            attempt_win(q, w, token);
+        if (equal && mono_before(q->now.mono, waiter->valid_until)) {
+            HOLDS(q, I24, waiter->term_ms <= a->term_ms && waiter->round == 0);
+            waiter->request->renewed = true;
+            waiter->claim.owner = a->claim.owner;
+            attempt_win(q, waiter, token);
             shared = true;
         }
     }
@@ -399,8 +401,8 @@ static void start_claim(struct quorum *q, struct attempt *a)
 /* Starts the first round of a try. Campaigns that are already queued may share its result. */
 static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
-    for (struct attempt *w = a->waiters.head; w != NULL; w = w->queue_next) {
-        w->shares_result = true;
+    for (struct attempt *waiter = a->waiters.head; waiter != NULL; waiter = waiter->queue_next) {
+        waiter->shares_result = true;
     }
     attempt_start_round(q, a, phase);
 }

@@ -65,10 +65,10 @@ void campaign_queue_leave(struct quorum *q, struct attempt *a)
     a->waiters.head = NULL;
     /* skip campaigns that completed while they were waiting */
     while (next != NULL && next->request == NULL) {
-        struct attempt *gone = next;
-        next = gone->queue_next;
-        gone->is_queued = false;
-        attempt_release_if_done(q, gone);
+        struct attempt *completed = next;
+        next = completed->queue_next;
+        completed->is_queued = false;
+        attempt_release_if_done(q, completed);
     }
     if (next != NULL) {
         next->waiters.head = next->queue_next;

@@ -19,6 +19,10 @@ static const char *const reason_no_quorum = "handover rolled back: not accepted 
 static const char *const reason_timeout =
     "handover rolled back: timed out waiting for a majority of Redis nodes";
 
+/*
+ * Chooses the new token and starts the round. This runs again after the attempt was blocked, and for the
+ * retry with a higher token.
+ */
 static void handover_start(struct quorum *q, struct attempt *a)
 {
     if (!holdoff_admits(q, a)) {

@@ -41,7 +41,9 @@
 #include "store/redis/quorum/fault.h"
 #include "store/redis/quorum/quorum.h"
 
-/* How often each node's marker and clock are read: normally, and while a node is being checked or recovering. */
+/*
+ * How often each node's marker and clock are read: normally, and while a node is being checked or recovering.
+ */
 #define QUORUM_POLL_MS          INT64_C(1000)
 #define QUORUM_RECOVERY_POLL_MS 100
 
@@ -615,9 +617,14 @@ enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
 
 /* Returns the weakest such proof among the grants that the candidate has not given up. */
 enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struct attempt *a);
-/* Returns how many ready nodes hold the candidate's lease, either uncommitted or under this attempt's owner. */
+/*
+ * Returns how many ready nodes hold the candidate's lease, either uncommitted or under this attempt's owner.
+ */
 unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a);
-/* Returns true if the grant on this node must not be replaced yet, because it may still reach a majority (I8). */
+/*
+ * Returns true if the grant on this node must not be replaced yet, because it may still reach a majority
+ * (I8).
+ */
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
 /*

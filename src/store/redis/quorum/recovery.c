@@ -66,6 +66,10 @@ static struct quorum_marker make_marker(const struct node *node, uint64_t nonce,
     return marker;
 }
 
+/*
+ * Replaces the marker, provided that it is unchanged since the last read, and raises the node's floor,
+ * ceiling and longest term. A value of 0 leaves a bound unchanged.
+ */
 static void write_marker(struct quorum *q, struct node *node, struct quorum_marker next, uint64_t floor,
                          uint64_t ceiling, int64_t max_term_ms)
 {
@@ -169,6 +173,7 @@ static void report_delay(struct quorum *q, struct node *node)
     q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, reason);
 }
 
+/* Handles a marker that has a recovery nonce. A new nonce restarts the recovery from its first step. */
 static void note_recovering(struct quorum *q, struct node *node, bool same_nonce)
 {
     if (!same_nonce || node_state(node) != QUORUM_NODE_RECOVERING) {
@@ -227,6 +232,10 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     node->max_term_ms = reply->max_term_ms;
     q->seen_term_ms = max_i64(q->seen_term_ms, reply->max_term_ms);
     node->poll_number = node->cmd_poll_number;
+    /*
+     * A marker for another process means that the server has restarted or failed over. A marker for this
+     * process is either final, or has the nonce of a recovery in progress.
+     */
     bool is_this_server = is_for_this_server(node, &reply->marker);
     bool final = is_this_server && reply->marker.nonce == 0;
     node->evicted = is_this_server && (reply->evicted || (node->evicted && !final));
@@ -302,29 +311,30 @@ struct poll_summary {
 
 static struct poll_summary summarize_poll(const struct quorum *q)
 {
-    struct poll_summary c = {.nonces_predate_poll = true, .complete = true, .all_connected = true};
+    struct poll_summary summary = {.nonces_predate_poll = true, .complete = true, .all_connected = true};
     for (unsigned i = 0; i < q->n; i++) {
         const struct node *node = &q->nodes[i];
         bool read = node_usable(node) && node->poll_number == q->poll_number;
-        c.all_connected = c.all_connected && node_connected(node);
-        c.complete = c.complete && (read || !node_connected(node));
+        summary.all_connected = summary.all_connected && node_connected(node);
+        summary.complete = summary.complete && (read || !node_connected(node));
         if (!read) {
             continue;
         }
         uint64_t floor = max_u64(node->floor, node->ceiling);
-        c.any_floor = max_u64(c.any_floor, floor);
-        c.any_term_ms = max_i64(c.any_term_ms, node->max_term_ms);
+        summary.any_floor = max_u64(summary.any_floor, floor);
+        summary.any_term_ms = max_i64(summary.any_term_ms, node->max_term_ms);
         if (node_state(node) == QUORUM_NODE_READY) {
-            c.ready++;
-            c.ready_floor = max_u64(c.ready_floor, floor);
-            c.ready_term_ms = max_i64(c.ready_term_ms, node->max_term_ms);
+            summary.ready++;
+            summary.ready_floor = max_u64(summary.ready_floor, floor);
+            summary.ready_term_ms = max_i64(summary.ready_term_ms, node->max_term_ms);
         } else {
-            c.recovering++;
-            c.blank += node->marker.blank ? 1 : 0;
-            c.nonces_predate_poll = c.nonces_predate_poll && node->recovering_since_poll < q->poll_number;
+            summary.recovering++;
+            summary.blank += node->marker.blank ? 1 : 0;
+            summary.nonces_predate_poll =
+                summary.nonces_predate_poll && node->recovering_since_poll < q->poll_number;
         }
     }
-    return c;
+    return summary;
 }
 
 /*
@@ -340,27 +350,27 @@ static bool has_waited(const struct quorum *q, const struct node *node, int64_t 
  * Takes the next recovery step for a node while only a minority is recovering. It first copies the bounds
  * from the ready nodes. It writes the final marker once the leases are restored or have expired.
  */
-static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
+static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
     struct quorum_marker final = make_marker(node, 0, false);
     if (!node->has_bounds) {
-        if (c->ready < q->witnesses) {
+        if (summary->ready < q->witnesses) {
             return;
         }
         /*
          * The ceilings of the ready nodes are above every token that was issued, so they become this node's
          * floor.
          */
-        bool stores_bounds = node->floor >= c->ready_floor && node->ceiling >= c->ready_floor &&
-                             node->max_term_ms >= c->ready_term_ms;
+        bool stores_bounds = node->floor >= summary->ready_floor && node->ceiling >= summary->ready_floor &&
+                             node->max_term_ms >= summary->ready_term_ms;
         if (!stores_bounds) {
             struct quorum_marker next = q->faults.final_with_floor ? final : node->marker;
-            write_marker(q, node, next, c->ready_floor, c->ready_floor, c->ready_term_ms);
+            write_marker(q, node, next, summary->ready_floor, summary->ready_floor, summary->ready_term_ms);
             return;
         }
-        HOLDS(q, I21, node->recovering_since_poll < node->poll_number && c->ready >= q->witnesses);
+        HOLDS(q, I21, node->recovering_since_poll < node->poll_number && summary->ready >= q->witnesses);
         node->has_bounds = true;
-        node->wait_ms = c->ready_term_ms;
+        node->wait_ms = summary->ready_term_ms;
     }
     if (node->is_resynced || has_waited(q, node, node->wait_ms) || q->faults.final_with_floor) {
         HOLDS(q, I22, node->is_resynced || has_waited(q, node, node->wait_ms));
@@ -372,14 +382,14 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
  * Takes the next recovery step for a node after a majority has lost data, or in a new deployment. Too few
  * ready nodes remain to supply the bounds, so the floor also depends on this agent's clock.
  */
-static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *c)
+static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
-    bool waited_for_nodes = c->all_connected || mono_sub(q->now.mono, q->reachable_since) >=
-                                                    q->options.operation_timeout_ms * 1000;
-    bool is_new_deployment = !q->was_ready && c->ready == 0 && c->blank == c->recovering &&
-                             c->blank >= q->majority && waited_for_nodes;
-    is_new_deployment = is_new_deployment || (q->faults.fresh_when_quorum && c->blank >= q->majority);
-    int64_t longest_ms = max_i64(max_i64(q->wanted_term_ms, q->seen_term_ms), c->any_term_ms);
+    bool waited_for_nodes = summary->all_connected || mono_sub(q->now.mono, q->reachable_since) >=
+                                                          q->options.operation_timeout_ms * 1000;
+    bool is_new_deployment = !q->was_ready && summary->ready == 0 && summary->blank == summary->recovering &&
+                             summary->blank >= q->majority && waited_for_nodes;
+    is_new_deployment = is_new_deployment || (q->faults.fresh_when_quorum && summary->blank >= q->majority);
+    int64_t longest_ms = max_i64(max_i64(q->wanted_term_ms, q->seen_term_ms), summary->any_term_ms);
     int64_t wait_ms = max_i64(longest_ms, q->options.operation_timeout_ms);
     /*
      * The latest ceiling may have been lost too. It was at most QUORUM_AHEAD_US ahead of the clock, so the
@@ -388,22 +398,22 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
     uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     uint64_t clock = max_u64(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
     if (clock < HLC_LIMIT - 1 - QUORUM_AHEAD_US) {
-        clock = clock + QUORUM_AHEAD_US;
+        clock += QUORUM_AHEAD_US;
     }
-    uint64_t floor = max_u64(c->any_floor, clock);
+    uint64_t floor = max_u64(summary->any_floor, clock);
     bool unrecorded = holdoff_is_active(q) && holdoff_update(q) != NULL;
     bool is_done = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0
                              : node->is_resynced || has_waited(q, node, wait_ms);
     node->wait_ms = wait_ms;
     if (is_new_deployment) {
-        HOLDS(q, I21, c->ready == 0 && c->blank == c->recovering && node->marker.blank);
+        HOLDS(q, I21, summary->ready == 0 && summary->blank == summary->recovering && node->marker.blank);
         write_marker(q, node, make_marker(node, 0, false), 0, 0, 0);
     } else if (is_done) {
         HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
         q->memory_was_lost = true;
-        write_marker(q, node, make_marker(node, 0, false), floor, floor, c->any_term_ms);
-        /* Store the hold-off record and the longest term now, so that current leaders can keep renewing. */
+        write_marker(q, node, make_marker(node, 0, false), floor, floor, summary->any_term_ms);
     } else if (unrecorded || node->max_term_ms < longest_ms) {
+        /* Store the hold-off record and the longest term now, so that current leaders can keep renewing. */
         write_marker(q, node, node->marker, 0, 0, longest_ms);
     }
 }
@@ -437,9 +447,14 @@ void recovery_advance(struct quorum *q)
         report_delay(q, &q->nodes[i]);
     }
     repoll_if_nonce_is_new(q);
-    struct poll_summary c = summarize_poll(q);
-    bool majority_is_recovering = c.recovering > q->n - q->majority;
-    bool conclusive = c.complete && c.nonces_predate_poll && c.recovering + c.ready >= q->majority;
+    struct poll_summary summary = summarize_poll(q);
+    bool majority_is_recovering = summary.recovering > q->n - q->majority;
+    /*
+     * Recovery without witnesses needs a complete poll that has read a majority and started after every nonce
+     * was written.
+     */
+    bool conclusive =
+        summary.complete && summary.nonces_predate_poll && summary.recovering + summary.ready >= q->majority;
     if (majority_is_recovering) {
         bounds_reset(q);
     }
@@ -448,15 +463,19 @@ void recovery_advance(struct quorum *q)
         if (node_state(node) != QUORUM_NODE_RECOVERING) {
             continue;
         }
+        /*
+         * Nodes that lost data together rejoin one by one. The last of them is no longer part of a recovering
+         * majority, but may still have too few witnesses, so remember that it was.
+         */
         node->in_majority_loss = node->in_majority_loss || (majority_is_recovering && conclusive);
         if (majority_is_recovering ||
-            (node->in_majority_loss && !node->has_bounds && c.ready < q->witnesses)) {
+            (node->in_majority_loss && !node->has_bounds && summary.ready < q->witnesses)) {
             if (conclusive && !node->in_flight) {
-                recover_without_witnesses(q, node, &c);
+                recover_without_witnesses(q, node, &summary);
             }
         } else if (node->poll_number == q->poll_number && !node->in_flight &&
                    node->recovering_since_poll < q->poll_number) {
-            recover_with_witnesses(q, node, &c);
+            recover_with_witnesses(q, node, &summary);
         }
     }
 }

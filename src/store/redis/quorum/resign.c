@@ -102,7 +102,7 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
  * later token. The same token under another owner is still the same lease. An uncommitted lease settles
  * nothing by itself: the candidate's own may still be claimed, and another candidate's may be undone.
  */
-static bool is_settled(const struct attempt *a, const struct attempt_slot *s)
+static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
     bool later = s->result == QUORUM_NO && s->seen.token > a->expected_token;
     bool was_forced = force_raises_fence(a, s) && s->cmd.force && s->cmd.token >= a->expected_token;
@@ -112,7 +112,7 @@ static bool is_settled(const struct attempt *a, const struct attempt_slot *s)
 /* The number of nodes in each situation during a resignation. */
 struct resign_counts {
     unsigned released;    /* this attempt deleted the lease */
-    unsigned settled;     /* the lease cannot return; see is_settled() */
+    unsigned sealed;      /* the lease cannot return; see is_sealed() */
     unsigned other_owner; /* the node still has the lease, under another owner */
     unsigned not_found;   /* the node is ready, and had no lease that matched the request */
 };
@@ -126,7 +126,7 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
         if (!slot_is_current(a, s)) {
             continue;
         }
-        counts.settled += is_settled(a, s) ? 1 : 0;
+        counts.sealed += is_sealed(a, s) ? 1 : 0;
         counts.other_owner += s->result == QUORUM_NO && s->has_own_lease &&
                                       s->seen.token == a->expected_token && a->expected_token != 0
                                   ? 1
@@ -155,9 +155,9 @@ static void force_fences(struct quorum *q, struct attempt *a)
 {
     for (unsigned i = 0; i < q->n; i++) {
         struct attempt_slot *s = &a->slots[i];
-        bool unsettled =
-            slot_is_current(a, s) && force_raises_fence(a, s) && !is_settled(a, s) && !s->in_flight;
-        if (unsettled && node_usable(&q->nodes[i])) {
+        bool needs_fence =
+            slot_is_current(a, s) && force_raises_fence(a, s) && !is_sealed(a, s) && !s->in_flight;
+        if (needs_fence && node_usable(&q->nodes[i])) {
             send_resign(q, a, s, true);
         }
     }
@@ -191,7 +191,7 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
         force_fences(q, a);
     }
     struct resign_counts counts = count_replies(q, a);
-    if (counts.released > 0 && counts.settled >= q->majority) {
+    if (counts.released > 0 && counts.sealed >= q->majority) {
         succeed(q, a);
     } else if (counts.other_owner >= q->majority) {
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
@@ -209,8 +209,8 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
  */
 static void resign_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    bool unsettled = s->has_reply && force_raises_fence(a, s) && !is_settled(a, s);
-    if (unsettled && mono_before(q->now.mono, a->deadline) && may_force_fence(q, a)) {
+    bool needs_fence = s->has_reply && force_raises_fence(a, s) && !is_sealed(a, s);
+    if (needs_fence && mono_before(q->now.mono, a->deadline) && may_force_fence(q, a)) {
         prepare_command(q, a, s, true);
         attempt_send_uncounted(q, a, s);
     }

@@ -233,6 +233,7 @@ static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, boo
     }
 }
 
+/* Completes the restore after its writes, and records which nodes still lack the lease. */
 static void finish(struct quorum *q, struct attempt *a)
 {
     bool succeeded = !restore_of(a)->needs_another_pass;
@@ -367,6 +368,7 @@ static bool has_conflicting_grant(const struct quorum *q, const struct attempt *
     return false;
 }
 
+/* Applies the cases that are listed at the top of this file, once all nodes have replied. */
 static void decide(struct quorum *q, struct attempt *a)
 {
     if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {

@@ -60,6 +60,7 @@ void resync_fini(struct quorum *q)
     }
 }
 
+/* Ends the resync. After success, the nodes that are still recovering under the same nonce may rejoin. */
 static void finish(struct quorum *q)
 {
     struct resync *resync = &q->resync;
@@ -144,6 +145,10 @@ void resync_poll(struct quorum *q)
     bool wanted = false;
     unsigned ready = node_count(q, QUORUM_NODE_READY);
     unsigned recovering = node_count(q, QUORUM_NODE_RECOVERING);
+    /*
+     * To find every active lease, the scan must cover enough ready nodes to overlap every majority. With
+     * fewer ready nodes, it must cover all nodes.
+     */
     bool has_enough_nodes = ready >= q->witnesses || ready + recovering == q->n;
     if (q->n == 1 || resync->is_active || !has_enough_nodes || mono_before(q->now.mono, resync->retry_at)) {
         return;
