@@ -25,11 +25,11 @@ endforeach
 
 # Scripted exchanges between the quorum protocol and simulated nodes.
 foreach path : [
-  'quorum/test_admission',
   'quorum/test_campaign',
-  'quorum/test_extend',
   'quorum/test_handover',
   'quorum/test_read',
+  'quorum/test_recovery',
+  'quorum/test_renew',
   'quorum/test_resign',
 ]
   name = path.replace('test_', '').replace('/', '_')
