@@ -51,14 +51,14 @@ bool api_ready(const struct api *api, char reason[API_REASON_BYTES])
     return readiness_check(api, reason) == EA_OK;
 }
 
-bool api_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest)
+bool api_enter(struct api_worker *worker, uint64_t address_key, struct http_caller *connection)
 {
-    return connection_limit_acquire(worker, who, guest);
+    return connection_limit_acquire(worker, address_key, connection);
 }
 
-void api_leave(void *user, const struct http_caller *guest)
+void api_leave(void *user, const struct http_caller *connection)
 {
-    connection_limit_release(user, guest);
+    connection_limit_release(user, connection);
 }
 
 void api_event(struct api *api, const struct election_event *event)

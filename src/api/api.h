@@ -91,8 +91,8 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
  * limit that it must be closed without a response. Otherwise, call api_leave() when it closes
  * (http_server_options.on_leave).
  */
-bool api_enter(struct api_worker *worker, uint64_t who, struct http_caller *guest);
-void api_leave(void *user, const struct http_caller *guest);
+bool api_enter(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
+void api_leave(void *user, const struct http_caller *connection);
 
 /* Sets limits.rate after a reload. 0 means no limit. Any thread. */
 void api_set_rate(struct api *api, uint64_t rate);

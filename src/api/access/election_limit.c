@@ -23,15 +23,15 @@ static bool is_full(struct api *api, struct mono now)
 {
     struct election_limit *limit = &api->election_limit;
     uint64_t max_elections = atomic_load_explicit(&limit->max_elections, memory_order_relaxed);
-    uint64_t counted = atomic_load_explicit(&limit->counted, memory_order_relaxed);
-    uint64_t admitted = atomic_load_explicit(&limit->admitted, memory_order_relaxed);
+    uint64_t counted = atomic_load_explicit(&limit->n_counted, memory_order_relaxed);
+    uint64_t admitted = atomic_load_explicit(&limit->n_admitted, memory_order_relaxed);
     int64_t age_us = now.us - atomic_load_explicit(&limit->counted_at_us, memory_order_relaxed);
     if (age_us >= RECOUNT_US || (counted + admitted >= max_elections && age_us != 0)) {
         admitted = 0;
         counted = 0;
-        atomic_store_explicit(&limit->admitted, 0, memory_order_relaxed);
+        atomic_store_explicit(&limit->n_admitted, 0, memory_order_relaxed);
         store_count(api->options.store, add_kind, &counted);
-        atomic_store_explicit(&limit->counted, counted, memory_order_relaxed);
+        atomic_store_explicit(&limit->n_counted, counted, memory_order_relaxed);
         atomic_store_explicit(&limit->counted_at_us, now.us, memory_order_relaxed);
     }
     return counted + admitted >= max_elections;
@@ -45,7 +45,7 @@ bool election_limit_take(struct api *api, struct mono now)
     if (is_full(api, now)) {
         return false;
     }
-    (void)atomic_fetch_add_explicit(&api->election_limit.admitted, 1, memory_order_relaxed);
+    (void)atomic_fetch_add_explicit(&api->election_limit.n_admitted, 1, memory_order_relaxed);
     return true;
 }
 

@@ -44,10 +44,10 @@ struct api_worker {
 /* The state for limits.elections. See access/election_limit.h. */
 struct election_limit {
     atomic_uint_fast32_t max_elections; /* 0 means no limit. */
-    atomic_uint_fast64_t counted;       /* The number of elections at the last count. */
+    atomic_uint_fast64_t n_counted;     /* The number of elections at the last count. */
     atomic_int_fast64_t counted_at_us;
     /* Requests admitted since the last count. Each may have created an election. */
-    atomic_uint_fast64_t admitted;
+    atomic_uint_fast64_t n_admitted;
 };
 
 struct api {

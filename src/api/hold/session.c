@@ -280,7 +280,7 @@ static bool may_lead_elsewhere(struct hold_session *session)
  * Acts on the client's `ending`, if there is one. The session must hold a lease and have no operation in
  * flight.
  */
-static void proceed(struct hold_session *session)
+static void apply_ending(struct hold_session *session)
 {
     enum session_ending ending = session->ending;
     if (ending == ENDING_NONE) {
@@ -324,7 +324,7 @@ static void check_challenger(struct hold_session *session, const struct election
     session->challenge_at = MONO_NEVER;
     if (!is_in(session, TO(LEADING)) || session->ending != ENDING_NONE ||
         !succession_find_challenger(&session->waiter, &challenger)) {
-        proceed(session);
+        apply_ending(session);
         return;
     }
     if (!challenger.is_handover && options == NULL) {
@@ -356,7 +356,7 @@ static void on_options(struct election_request *request)
         check_challenger(session, &options);
     } else {
         session->challenge_at = mono_add_ms(now_of(session), POLL_MS);
-        proceed(session);
+        apply_ending(session);
     }
 }
 
@@ -425,7 +425,7 @@ static void on_renewed(struct election_request *request)
         succession_lead(&session->waiter, session->hold.token);
         check_challenger(session, NULL);
     } else {
-        proceed(session);
+        apply_ending(session);
     }
 }
 
@@ -625,7 +625,7 @@ void hold_session_stop(struct hold_session *session, enum session_ending ending)
         return;
     }
     if (session->hold.token != 0) {
-        proceed(session);
+        apply_ending(session);
     } else if (!is_in(session, TO(CAMPAIGNING))) {
         end_session(session, EA_OK, STR(""));
     } else if (!session->waiter.is_leaving) {

@@ -34,7 +34,7 @@ struct assign_call {
     struct election_request request; /* The campaign, renewal or resignation of the slot. */
     struct lease_version lease_version;
     int first_untried_slot;
-    bool counted;      /* The slot was counted against limits.elections. */
+    bool is_counted;   /* The slot was counted against limits.elections. */
     bool is_new_lease; /* This call won the slot, so the client does not know of it yet. */
 
     struct loop_timer timeout;
@@ -222,11 +222,11 @@ static void campaign_for_vacant_slot(struct assign_call *state)
         fail(state, EA_EXHAUSTED,
              arena_format(call->arena, "too many members: all %d slots of group \"%.*s\" are taken",
                           SLOTS_MAX, STR_ARG(state->group_name)));
-    } else if (!state->counted && !election_limit_take(call->worker->api, loop_now(call->worker->loop))) {
+    } else if (!state->is_counted && !election_limit_take(call->worker->api, loop_now(call->worker->loop))) {
         release(state);
         call_reject(call, EA_EXHAUSTED, METRICS_LIMIT_ELECTIONS, "elections");
     } else {
-        state->counted = true;
+        state->is_counted = true;
         state->waiter.slot = slot;
         state->first_untried_slot = slot + 1;
         submit(state, OP_CAMPAIGN, on_campaigned);

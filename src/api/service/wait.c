@@ -240,17 +240,17 @@ static void enqueue(struct election_call *state)
     }
     struct waiting_call *waiting = state->waiting;
     const struct waiter_candidacy candidacy = waiter_candidacy_of(&state->request);
-    bool hands_over = state->request.op == OP_HANDOVER;
+    bool is_handover = state->request.op == OP_HANDOVER;
     waiter_init(&waiting->waiter, scheduler_worker(worker->api->scheduler, worker->index),
-                hands_over ? &handover_callbacks : &campaign_callbacks, &candidacy);
+                is_handover ? &handover_callbacks : &campaign_callbacks, &candidacy);
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
-    waiting->waiter.is_exclusive = hands_over || state->exclusive;
+    waiting->waiter.is_exclusive = is_handover || state->exclusive;
     call->ex->lasts = true;
     list_insert(&worker->waiting, &waiting->of_worker);
     waiting->timeout.fire = on_timeout;
     /* A handover has no `on_gone`: once begun, it continues even if its caller disconnects. */
-    if (hands_over) {
+    if (is_handover) {
         waiting->waiter.is_handover = true;
         waiting->waiter.drain_ms = state->drain_ms;
         waiting->required_token = state->request.token;
