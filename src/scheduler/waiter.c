@@ -258,7 +258,7 @@ static void on_leader_seen(struct waiter *waiter)
 
 static void on_vacancy_seen(struct waiter *waiter)
 {
-    if (waiter->is_handover) { /* The caller checks whether the handover's conditions still hold. */
+    if (waiter->is_handover) { /* `lost` checks whether the handover's conditions still hold. */
         waiter->callbacks->lost(waiter);
     }
     if (waiter->is_leaving) {

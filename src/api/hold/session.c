@@ -277,8 +277,8 @@ static bool may_lead_elsewhere(struct hold_session *session)
 }
 
 /*
- * Acts on the client's `ending`, if there is one. The session must hold a lease and have no operation in
- * flight.
+ * Acts on the client's `ending`, or restarts the timer if there is none. The session must hold a lease and
+ * have no operation in flight.
  */
 static void apply_ending(struct hold_session *session)
 {
