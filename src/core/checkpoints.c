@@ -12,87 +12,57 @@
 #define EXPIRE_MAX 8
 
 struct checkpoint_entry {
-    struct map_node node;
+    struct election_key key;
     struct list age;
     struct wall written;
-    struct str kind;
-    struct str election;
     struct str text;
     char bytes[];
 };
 
-static uint64_t hash_of(const struct checkpoints *table, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, table->seed));
-}
-
-static struct checkpoint_entry *find(const struct checkpoints *table, struct str kind, struct str election)
-{
-    uint64_t hash = hash_of(table, kind, election);
-    for (struct map_node *n = map_first(&table->by_name, hash); n != NULL; n = map_next(n, hash)) {
-        struct checkpoint_entry *entry = CONTAINER_OF(n, struct checkpoint_entry, node);
-        if (str_eq(entry->election, election) && str_eq(entry->kind, kind)) {
-            return entry;
-        }
-    }
-    return NULL;
-}
-
 static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
 {
-    map_remove(&table->by_name, &entry->node);
+    election_map_remove(&table->by_name, &entry->key);
     list_remove(&entry->age);
-    table->n--;
     mem_free(entry);
 }
 
 void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
-    *table = (struct checkpoints){.seed = seed};
-    map_init(&table->by_name);
+    election_map_init(&table->by_name, seed);
     list_init(&table->by_age);
 }
 
 void checkpoints_fini(struct checkpoints *table)
 {
-    while (table->n > 0) {
+    while (!list_is_empty(&table->by_age)) {
         drop(table, CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age));
     }
-    map_fini(&table->by_name);
-}
-
-static struct str copy(char *to, struct str text)
-{
-    return str_from(memcpy(to, text.p, text.n), text.n);
+    election_map_fini(&table->by_name);
 }
 
 void checkpoints_put(struct checkpoints *table, struct str kind, struct str election, struct str text,
                      struct wall now)
 {
-    struct checkpoint_entry *entry = find(table, kind, election);
+    struct checkpoint_entry *entry = election_map_find(&table->by_name, kind, election);
     if (entry != NULL) {
         drop(table, entry);
     }
-    entry = mem_zalloc(sizeof *entry + kind.n + election.n + text.n);
+    entry = election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
     entry->written = now;
-    entry->kind = copy(entry->bytes, kind);
-    entry->election = copy(entry->bytes + kind.n, election);
-    entry->text = copy(entry->bytes + kind.n + election.n, text);
-    map_add(&table->by_name, &entry->node, hash_of(table, kind, election));
+    entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
     list_insert(&table->by_age, &entry->age);
-    table->n++;
 }
 
 void checkpoints_expire(struct checkpoints *table, struct wall now,
                         void (*dropped)(void *arg, struct str kind, struct str election), void *arg)
 {
-    for (int i = 0; i < EXPIRE_MAX && table->n > 0; i++) {
+    for (int i = 0; i < EXPIRE_MAX && !list_is_empty(&table->by_age); i++) {
         struct checkpoint_entry *oldest = CONTAINER_OF(table->by_age.next, struct checkpoint_entry, age);
         if (oldest->written.us >= now.us - CHECKPOINT_KEPT_MS * 1000) {
             return;
         }
         if (dropped != NULL) {
-            dropped(arg, oldest->kind, oldest->election);
+            dropped(arg, oldest->key.kind, oldest->key.election);
         }
         drop(table, oldest);
     }
@@ -100,7 +70,8 @@ void checkpoints_expire(struct checkpoints *table, struct wall now,
 
 enum err checkpoints_set(struct checkpoints *table, struct election_request *request, struct wall now)
 {
-    if (table->n >= CHECKPOINTS_MAX && find(table, request->kind, request->election) == NULL) {
+    if (election_map_size(&table->by_name) >= CHECKPOINTS_MAX &&
+        election_map_find(&table->by_name, request->kind, request->election) == NULL) {
         request->reason =
             STR("too many checkpoints: the limit is 100000 elections; a checkpoint expires after 35 days");
         return EA_FULL;
@@ -111,7 +82,8 @@ enum err checkpoints_set(struct checkpoints *table, struct election_request *req
 
 enum err checkpoints_get(const struct checkpoints *table, struct election_request *request)
 {
-    const struct checkpoint_entry *entry = find(table, request->kind, request->election);
+    const struct checkpoint_entry *entry =
+        election_map_find(&table->by_name, request->kind, request->election);
     if (entry == NULL) {
         return EA_NOT_FOUND;
     }
@@ -125,8 +97,8 @@ void checkpoints_list(const struct checkpoints *table, struct election_request *
     checkpoint_page_init(&page, request);
     for (struct list *at = table->by_age.next; at != &table->by_age; at = at->next) {
         const struct checkpoint_entry *entry = CONTAINER_OF(at, struct checkpoint_entry, age);
-        checkpoint_page_add(&page, &(struct election_leader){.kind = entry->kind,
-                                                             .election = entry->election,
+        checkpoint_page_add(&page, &(struct election_leader){.kind = entry->key.kind,
+                                                             .election = entry->key.election,
                                                              .checkpoint = entry->text});
     }
     checkpoint_page_finish(&page);

@@ -8,16 +8,14 @@
 #pragma once
 
 #include "base/list.h"
-#include "base/map.h"
+#include "core/election_map.h"
 #include "core/request.h"
 
 #define CHECKPOINTS_MAX 100000
 
 struct checkpoints {
-    struct map by_name;
+    struct election_map by_name;
     struct list by_age; /* oldest first */
-    size_t n;
-    uint64_t seed;
 };
 
 void checkpoints_init(struct checkpoints *table, uint64_t seed);

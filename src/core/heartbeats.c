@@ -9,27 +9,12 @@ struct heartbeat_candidate {
 };
 
 struct heartbeat_election {
-    struct map_node node;
+    struct election_key key;
     struct list by_age;
     struct mono seen;
-    char *kind;
-    char *name;
     size_t n;
     struct heartbeat_candidate candidates[HEARTBEAT_CANDIDATES_MAX];
 };
-
-static struct heartbeat_election *find(struct heartbeats *heartbeats,
-                                       const struct election_heartbeat *heartbeat, uint64_t hash)
-{
-    for (struct map_node *at = map_first(&heartbeats->elections, hash); at != NULL; at = map_next(at, hash)) {
-        struct heartbeat_election *election = CONTAINER_OF(at, struct heartbeat_election, node);
-        if (str_eq(str_of(election->name), heartbeat->election) &&
-            str_eq(str_of(election->kind), heartbeat->kind)) {
-            return election;
-        }
-    }
-    return NULL;
-}
 
 static void drop_candidate(struct heartbeat_election *election, size_t i)
 {
@@ -42,10 +27,8 @@ static void drop_election(struct heartbeats *heartbeats, struct heartbeat_electi
     while (election->n > 0) {
         drop_candidate(election, 0);
     }
-    map_remove(&heartbeats->elections, &election->node);
+    election_map_remove(&heartbeats->elections, &election->key);
     list_remove(&election->by_age);
-    mem_free(election->kind);
-    mem_free(election->name);
     mem_free(election);
 }
 
@@ -55,22 +38,11 @@ static void evict_elections(struct heartbeats *heartbeats, struct mono now)
         struct heartbeat_election *oldest =
             CONTAINER_OF(heartbeats->by_age.next, struct heartbeat_election, by_age);
         if (mono_sub(now, oldest->seen) < HEARTBEAT_KEPT_US &&
-            heartbeats->elections.nodes <= HEARTBEAT_ELECTIONS_MAX) {
+            election_map_size(&heartbeats->elections) <= HEARTBEAT_ELECTIONS_MAX) {
             return;
         }
         drop_election(heartbeats, oldest);
     }
-}
-
-static struct heartbeat_election *add_election(struct heartbeats *heartbeats,
-                                               const struct election_heartbeat *heartbeat, uint64_t hash)
-{
-    struct heartbeat_election *election = mem_zalloc(sizeof *election);
-    election->kind = mem_text(heartbeat->kind);
-    election->name = mem_text(heartbeat->election);
-    list_init(&election->by_age);
-    map_add(&heartbeats->elections, &election->node, hash);
-    return election;
 }
 
 /*
@@ -106,10 +78,12 @@ static void add_candidate(struct heartbeat_election *election, const struct elec
 void heartbeats_record(struct heartbeats *heartbeats, const struct election_heartbeat *heartbeat,
                        struct mono now)
 {
-    uint64_t hash = str_hash(heartbeat->election, str_hash(heartbeat->kind, heartbeats->seed));
-    struct heartbeat_election *election = find(heartbeats, heartbeat, hash);
+    struct heartbeat_election *election =
+        election_map_find(&heartbeats->elections, heartbeat->kind, heartbeat->election);
     if (election == NULL && heartbeat->stands) {
-        election = add_election(heartbeats, heartbeat, hash);
+        election =
+            election_map_add(&heartbeats->elections, sizeof *election, heartbeat->kind, heartbeat->election);
+        list_init(&election->by_age);
     }
     if (election != NULL) {
         drop_stale_candidates(election, heartbeat->candidate, now);
@@ -131,9 +105,8 @@ void heartbeats_record(struct heartbeats *heartbeats, const struct election_hear
 
 void heartbeats_init(struct heartbeats *heartbeats, uint64_t seed)
 {
-    map_init(&heartbeats->elections);
+    election_map_init(&heartbeats->elections, seed);
     list_init(&heartbeats->by_age);
-    heartbeats->seed = seed;
 }
 
 void heartbeats_fini(struct heartbeats *heartbeats)
@@ -141,5 +114,5 @@ void heartbeats_fini(struct heartbeats *heartbeats)
     while (!list_is_empty(&heartbeats->by_age)) {
         drop_election(heartbeats, CONTAINER_OF(heartbeats->by_age.next, struct heartbeat_election, by_age));
     }
-    map_fini(&heartbeats->elections);
+    election_map_fini(&heartbeats->elections);
 }

@@ -9,7 +9,7 @@
 
 #include "base/clock.h"
 #include "base/list.h"
-#include "base/map.h"
+#include "core/election_map.h"
 #include "core/request.h"
 
 #define HEARTBEAT_CANDIDATES_MAX 100 /* per election */
@@ -17,9 +17,8 @@
 #define HEARTBEAT_KEPT_US        INT64_C(60000000) /* how long a heartbeat is kept */
 
 struct heartbeats {
-    struct map elections;
+    struct election_map elections;
     struct list by_age; /* the elections, ordered by their last heartbeat, oldest first */
-    uint64_t seed;      /* hash seed */
 };
 
 void heartbeats_init(struct heartbeats *heartbeats, uint64_t seed);

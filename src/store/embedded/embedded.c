@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "core/election_map.h"
 #include "core/names.h"
 #include "store/embedded/internal.h"
 
@@ -134,7 +135,7 @@ static void count(struct store *store, void (*row)(void *arg, struct str kind, u
  */
 static struct embedded_worker *owner_of(struct embedded *self, struct str kind, struct str election)
 {
-    uint64_t hash = str_hash(election, str_hash(kind, self->seed));
+    uint64_t hash = election_hash(kind, election, self->seed);
     return &self->workers[(hash >> 32) * self->n_workers >> 32];
 }
 

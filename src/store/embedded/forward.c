@@ -27,26 +27,16 @@ struct forward_batch {
     struct embedded_worker *from;
     struct embedded_worker *to;
     atomic_bool is_free;
-    struct embedded_queue requests;
-    struct embedded_queue results;
+    struct election_request *requests; /* both are lists, linked through `next` */
+    struct election_request *results;
     struct buf strings;
 };
-
-static void outbox_init(struct forward_outbox *outbox)
-{
-    *outbox = (struct forward_outbox){.strings = BUF_EMPTY};
-    requests_init(&outbox->requests);
-    requests_init(&outbox->results);
-}
 
 void forward_init(struct embedded_worker *worker)
 {
     unsigned n = worker->store->n_workers;
     if (n > 1) {
-        worker->outboxes = mem_alloc(n * sizeof *worker->outboxes);
-        for (unsigned i = 0; i < n; i++) {
-            outbox_init(&worker->outboxes[i]);
-        }
+        worker->outboxes = mem_zalloc(n * sizeof *worker->outboxes);
     }
 }
 
@@ -65,28 +55,12 @@ void forward_fini(struct embedded_worker *worker)
     mem_free(worker->outboxes);
 }
 
-static void requests_move(struct embedded_queue *from, struct embedded_queue *to)
-{
-    *to = *from;
-    if (to->first == NULL) {
-        to->end = &to->first;
-    }
-    requests_init(from);
-}
-
-static struct election_request *requests_take(struct embedded_queue *list)
-{
-    struct election_request *first = list->first;
-    requests_init(list);
-    return first;
-}
-
 /* --- packing --- */
 
 void forward_request(struct embedded_worker *from, struct embedded_worker *to,
                      struct election_request *request)
 {
-    requests_push(&from->outboxes[to->index].requests, request);
+    QUEUE_PUSH(&from->outboxes[to->index].requests, request, next);
     from->has_outgoing = true;
     embedded_worker_queue_flush(from);
 }
@@ -136,7 +110,7 @@ void forward_result(struct embedded_worker *from, struct election_request *reque
     if (request->op == OP_INFO) {
         copy_info_to_arena(request);
     }
-    requests_push(&outbox->results, request);
+    QUEUE_PUSH(&outbox->results, request, next);
     from->has_outgoing = true;
     embedded_worker_queue_flush(from);
 }
@@ -145,7 +119,7 @@ void forward_result(struct embedded_worker *from, struct election_request *reque
 
 static void deliver_results(struct forward_batch *batch)
 {
-    struct election_request *request = requests_take(&batch->results);
+    struct election_request *request = batch->results;
     while (request != NULL) {
         struct election_request *next = request->next;
         unpack(&batch->strings, request->scratch[SCRATCH_LEADER], &request->lease.leader);
@@ -159,7 +133,7 @@ static void deliver_results(struct forward_batch *batch)
 static void deliver(struct loop *loop, struct loop_message *message)
 {
     struct forward_batch *batch = CONTAINER_OF(message, struct forward_batch, message);
-    struct election_request *request = requests_take(&batch->requests);
+    struct election_request *request = batch->requests;
     assert(loop == batch->to->loop);
     while (request != NULL) {
         struct election_request *next = request->next;
@@ -192,13 +166,15 @@ void forward_flush(struct embedded_worker *worker)
     worker->has_outgoing = false;
     for (unsigned i = 0; i < worker->store->n_workers; i++) {
         struct forward_outbox *outbox = &worker->outboxes[i];
-        if (outbox->requests.first == NULL && outbox->results.first == NULL) {
+        if (outbox->requests.head == NULL && outbox->results.head == NULL) {
             continue;
         }
         struct forward_batch *batch = get_free_batch(worker, i);
         struct buf used = batch->strings;
-        requests_move(&outbox->requests, &batch->requests);
-        requests_move(&outbox->results, &batch->results);
+        batch->requests = outbox->requests.head;
+        outbox->requests.head = NULL;
+        batch->results = outbox->results.head;
+        outbox->results.head = NULL;
         batch->strings = outbox->strings;
         outbox->strings = used;
         buf_clear(&outbox->strings);
@@ -211,7 +187,7 @@ bool forward_is_idle(const struct embedded_worker *worker)
 {
     for (unsigned i = 0; worker->outboxes != NULL && i < worker->store->n_workers; i++) {
         const struct forward_outbox *outbox = &worker->outboxes[i];
-        if (outbox->requests.first != NULL || outbox->results.first != NULL) {
+        if (outbox->requests.head != NULL || outbox->results.head != NULL) {
             return false;
         }
         for (const struct forward_batch *batch = outbox->pool; batch != NULL; batch = batch->next) {

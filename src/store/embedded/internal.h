@@ -54,18 +54,12 @@
 
 #define EMBEDDED_RETRY_MS 1000
 
-/* A FIFO queue of requests, linked through their `next` field. */
-struct embedded_queue {
-    struct election_request *first;
-    struct election_request **end;
-};
-
 struct forward_batch;
 
 /* The requests and results that a worker has collected for one other worker. Only the sender accesses it. */
 struct forward_outbox {
-    struct embedded_queue requests;
-    struct embedded_queue results;
+    QUEUE(struct election_request) requests;
+    QUEUE(struct election_request) results;
     struct buf strings;         /* copies of the strings in the results */
     struct forward_batch *pool; /* all batches allocated for this destination, whether free or in transit */
 };
@@ -126,21 +120,6 @@ struct embedded {
     unsigned n_workers;
     struct embedded_worker workers[];
 };
-
-/* --- request queues --- */
-
-static inline void requests_init(struct embedded_queue *list)
-{
-    list->first = NULL;
-    list->end = &list->first;
-}
-
-static inline void requests_push(struct embedded_queue *list, struct election_request *request)
-{
-    request->next = NULL;
-    *list->end = request;
-    list->end = &request->next;
-}
 
 /* --- standby_state.c --- */
 

@@ -34,18 +34,16 @@ static void compute_checksum(struct str text, char out[CHECKSUM_DIGITS + 1])
     (void)snprintf(out, CHECKSUM_DIGITS + 1, "%016" PRIx64, (uint64_t)XXH64(text.p, text.n, 0));
 }
 
+static bool is_literal(unsigned char byte)
+{
+    return byte >= ' ' && byte != '%';
+}
+
 static void write_attachment(const struct journal_entry *entry, struct buf *out)
 {
     buf_format(out, "%s\t%" PRIu64 " ", entry->type == ATTACHMENT_METADATA ? "metadata" : "checkpoint",
                entry->stamp);
-    for (size_t i = 0; i < entry->text.n; i++) {
-        uint8_t byte = (uint8_t)entry->text.p[i];
-        if (byte < ' ' || byte == '%') {
-            buf_format(out, "%%%02X", byte);
-        } else {
-            buf_add(out, &byte, 1);
-        }
-    }
+    buf_add_percent(out, entry->text, is_literal);
 }
 
 static bool read_attachment(struct str stamp, struct str text, struct journal_entry *entry)

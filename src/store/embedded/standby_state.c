@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/file.h"
 #include "base/mem.h"
 #include "store/embedded/internal.h"
 
@@ -68,18 +69,13 @@ static bool replace_file(const struct state_file_paths *paths, const char *text)
 static bool read_line(const char *path, char text[STORE_STANDBY_STATE_BYTES])
 {
     char line[STORE_STANDBY_STATE_BYTES + 1] = "";
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
+    if (file_read_head(path, line, sizeof line - 1) < 0) {
         text[0] = '\0';
         return errno == ENOENT;
     }
-    ssize_t n = read(fd, line, sizeof line - 1);
-    int errnum = errno;
-    (void)close(fd);
-    errno = errnum;
     line[strcspn(line, "\r\n")] = '\0';
     (void)snprintf(text, STORE_STANDBY_STATE_BYTES, "%.*s", STORE_STANDBY_STATE_BYTES - 1, line);
-    return n >= 0;
+    return true;
 }
 
 void embedded_standby_state(struct store *store, struct standby_state_request *standby_state)

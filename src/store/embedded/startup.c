@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/buf.h"
+#include "base/file.h"
 #include "base/hlc.h"
 #include "base/mem.h"
 #include "store/embedded/reader.h"
@@ -245,15 +246,9 @@ static enum err load_old(struct startup_load *load, const char *path, struct err
 
 static void read_boot_id(const char *path, char out[BOOT_ID_BYTES])
 {
-    memset(out, 0, BOOT_ID_BYTES);
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        return;
-    }
-    if (read(fd, out, BOOT_ID_BYTES) != BOOT_ID_BYTES) {
+    if (file_read_head(path, out, BOOT_ID_BYTES) != BOOT_ID_BYTES) {
         memset(out, 0, BOOT_ID_BYTES);
     }
-    (void)close(fd);
 }
 
 /*

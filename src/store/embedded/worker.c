@@ -175,18 +175,15 @@ static void worker_wait(struct embedded_worker *worker, struct election_request 
         request->lease.leader = request->candidate;
         request->lease.metadata = request->metadata;
     }
-    request->next = NULL;
-    *batch->waiting_end = request;
-    batch->waiting_end = &request->next;
+    QUEUE_PUSH(&batch->waiting, request, next);
     arm_deadline(worker, request->deadline);
     embedded_worker_queue_flush(worker);
 }
 
 static struct election_request *take_waiting(struct write_batch *batch)
 {
-    struct election_request *waiting = batch->waiting;
-    batch->waiting = NULL;
-    batch->waiting_end = &batch->waiting;
+    struct election_request *waiting = batch->waiting.head;
+    batch->waiting.head = NULL;
     return waiting;
 }
 
@@ -211,9 +208,7 @@ static void reject_timed_out(struct embedded_worker *worker, struct write_batch 
         struct election_request *request = waiting;
         waiting = request->next;
         if (mono_before(now, request->deadline)) {
-            request->next = NULL;
-            *batch->waiting_end = request;
-            batch->waiting_end = &request->next;
+            QUEUE_PUSH(&batch->waiting, request, next);
             arm_deadline(worker, request->deadline);
         } else {
             embedded_reject(

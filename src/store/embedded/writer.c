@@ -44,7 +44,6 @@ void batch_init(struct write_batch *batch, struct loop *loop,
 {
     *batch = (struct write_batch){.loop = loop};
     batch->message.deliver = deliver;
-    batch->waiting_end = &batch->waiting;
 }
 
 void batch_fini(struct write_batch *batch)
@@ -54,7 +53,7 @@ void batch_fini(struct write_batch *batch)
 
 void batch_clear(struct write_batch *batch)
 {
-    assert(batch->waiting == NULL);
+    assert(batch->waiting.head == NULL);
     if (batch->changes.cap > BATCH_KEEP_BYTES) {
         buf_fini(&batch->changes);
         batch->changes = BUF_EMPTY;
@@ -172,8 +171,7 @@ struct writer {
     uv_thread_t thread;
     uv_mutex_t lock; /* guards the fields below, and is never held during I/O */
     uv_cond_t wake;
-    struct write_batch *first;
-    struct write_batch **end;
+    QUEUE(struct write_batch) posted;
     bool ends_quarantine;
     bool stopping;
 };
@@ -399,14 +397,13 @@ static bool wait_for_work(struct writer *writer, struct write_batch **batches, b
 {
     uv_mutex_lock(&writer->lock);
     int timed_out = 0;
-    while (writer->first == NULL && !writer->ends_quarantine && !writer->stopping && timed_out == 0) {
+    while (writer->posted.head == NULL && !writer->ends_quarantine && !writer->stopping && timed_out == 0) {
         timed_out =
             uv_cond_timedwait(&writer->wake, &writer->lock, writer->dirty ? SYNC_AFTER_NS : CEILING_CHECK_NS);
     }
-    *batches = writer->first;
+    *batches = writer->posted.head;
     *ends_quarantine = writer->ends_quarantine;
-    writer->first = NULL;
-    writer->end = &writer->first;
+    writer->posted.head = NULL;
     writer->ends_quarantine = false;
     bool more = *batches != NULL || *ends_quarantine || !writer->stopping;
     uv_mutex_unlock(&writer->lock);
@@ -464,7 +461,6 @@ enum err writer_start(struct writer **out, struct startup *startup, struct error
     writer->ceiling = startup->header.ceiling;
     writer->power = startup->sync_power;
     writer->quarantined = startup->quarantine_ms > 0;
-    writer->end = &writer->first;
     memcpy(writer->boot_id, startup->boot_id, BOOT_ID_BYTES);
     int failed = uv_mutex_init(&writer->lock);
     if (failed != 0) {
@@ -504,11 +500,9 @@ out:
 
 void writer_post(struct writer *writer, struct write_batch *batch)
 {
-    batch->next = NULL;
     uv_mutex_lock(&writer->lock);
-    bool idle = writer->first == NULL;
-    *writer->end = batch;
-    writer->end = &batch->next;
+    bool idle = writer->posted.head == NULL;
+    QUEUE_PUSH(&writer->posted, batch, next);
     uv_mutex_unlock(&writer->lock);
     if (idle) {
         uv_cond_signal(&writer->wake);

@@ -13,6 +13,7 @@
 
 #include "base/buf.h"
 #include "base/error.h"
+#include "base/queue.h"
 #include "net/loop.h"
 #include "store/embedded/startup.h"
 #include "store/embedded/table/lease_table.h"
@@ -31,8 +32,7 @@ struct write_batch {
     uint64_t max_token; /* the greatest token among the changes */
     int32_t max_term_ms;
     /* Requests that wait for this batch. Only the worker accesses this list. */
-    struct election_request *waiting;
-    struct election_request **waiting_end;
+    QUEUE(struct election_request) waiting;
     struct error outcome; /* the result of the commit, set by the writer */
 };
 

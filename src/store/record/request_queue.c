@@ -30,6 +30,7 @@
  */
 #define CONFLICTS_BEFORE_BACKOFF 3
 #define CONFLICT_BACKOFF_US      INT64_C(20000)
+#define CONFLICT_BACKOFF_MAX_US  INT64_C(640000)
 
 #define EXPIRY_GRACE_MS INT64_C(400)
 #define US_PER_MS       INT64_C(1000)
@@ -296,9 +297,9 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
         entry->needs_undo = false;
         if (++entry->conflicts > CONFLICTS_BEFORE_BACKOFF) {
             unsigned doublings = entry->conflicts - CONFLICTS_BEFORE_BACKOFF - 1;
-            int64_t us = CONFLICT_BACKOFF_US << (doublings < 5 ? doublings : 5);
-            entry->backoff_until =
-                mono_add_us(now_of(entry), rng_range(loop_rng(entry->store->loop), us / 2, us));
+            int64_t us = rng_backoff(loop_rng(entry->store->loop), CONFLICT_BACKOFF_US,
+                                     CONFLICT_BACKOFF_MAX_US, doublings);
+            entry->backoff_until = mono_add_us(now_of(entry), us);
         }
         return;
     }

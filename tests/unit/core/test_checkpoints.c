@@ -29,9 +29,9 @@ static void retention_counts_from_the_last_write(void **state)
     assert_int_equal(set(&table, 2, 0), EA_OK);
     assert_int_equal(set(&table, 1, 5), EA_OK);
     checkpoints_expire(&table, (struct wall){CHECKPOINT_KEPT_MS * 1000}, NULL, NULL);
-    assert_int_equal(table.n, 2);
+    assert_int_equal(election_map_size(&table.by_name), 2);
     checkpoints_expire(&table, (struct wall){(CHECKPOINT_KEPT_MS + 1) * 1000}, expect_second, NULL);
-    assert_int_equal(table.n, 1);
+    assert_int_equal(election_map_size(&table.by_name), 1);
     checkpoints_fini(&table);
 }
 

@@ -72,7 +72,7 @@ static void a_candidate_hears_of_those_who_spoke_lately(void **state)
 static void who_does_not_stand_only_asks(void **state)
 {
     assert_string_equal(heartbeat("e", "a", 1, false), "");
-    assert_int_equal(alive.elections.nodes, 0);
+    assert_int_equal(election_map_size(&alive.elections), 0);
     (void)heartbeat("e", "a", 1, true);
     (void)heartbeat("e", "b", 1, true);
     assert_string_equal(heartbeat("e", "a", 1, false), "b/1@0 ");
@@ -85,10 +85,10 @@ static void the_silent_are_forgotten(void **state)
     (void)heartbeat("f", "b", 1, true);
     pass_ms(59999);
     (void)heartbeat("f", "c", 1, true);
-    assert_int_equal(alive.elections.nodes, 2);
+    assert_int_equal(election_map_size(&alive.elections), 2);
     pass_ms(1);
     (void)heartbeat("f", "c", 1, true);
-    assert_int_equal(alive.elections.nodes, 1);
+    assert_int_equal(election_map_size(&alive.elections), 1);
 }
 
 static void there_is_a_bound_and_the_most_silent_goes_first(void **state)
@@ -107,7 +107,7 @@ static void there_is_a_bound_and_the_most_silent_goes_first(void **state)
         (void)snprintf(name, sizeof name, "e%d", i);
         (void)heartbeat(name, "a", 1, true);
     }
-    assert_int_equal(alive.elections.nodes, HEARTBEAT_ELECTIONS_MAX);
+    assert_int_equal(election_map_size(&alive.elections), HEARTBEAT_ELECTIONS_MAX);
     assert_string_equal(heartbeat("e", "nobody", 1, false), "");
 }
 
