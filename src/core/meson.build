@@ -6,6 +6,7 @@ core_lib = static_library(
     'election_map.c',
     'event.c',
     'heartbeats.c',
+    'history.c',
     'lease.c',
     'names.c',
     'options.c',

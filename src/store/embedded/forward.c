@@ -83,22 +83,6 @@ static void unpack(const struct buf *strings, uint64_t offset, struct str *slice
     }
 }
 
-static void copy_info_to_arena(struct election_request *request)
-{
-    struct arena *arena = request->arena;
-    struct election_info *info = &request->info;
-    for (size_t i = 0; i < info->n_candidates; i++) {
-        info->candidates[i].name = arena_str(arena, info->candidates[i].name);
-    }
-    for (size_t i = 0; i < info->n_events; i++) {
-        struct election_event *event = &info->events[i];
-        event->kind = request->kind;
-        event->election = request->election;
-        event->leader = arena_str(arena, event->leader);
-        event->previous = arena_str(arena, event->previous);
-    }
-}
-
 void forward_result(struct embedded_worker *from, struct election_request *request)
 {
     struct forward_outbox *outbox = &from->outboxes[request->worker];
@@ -107,9 +91,6 @@ void forward_result(struct embedded_worker *from, struct election_request *reque
         is_candidate ? IN_PLACE : pack(&outbox->strings, &request->lease.leader);
     request->scratch[SCRATCH_REASON] = pack(&outbox->strings, &request->reason);
     request->scratch[SCRATCH_METADATA] = pack(&outbox->strings, &request->lease.metadata);
-    if (request->op == OP_INFO) {
-        copy_info_to_arena(request);
-    }
     QUEUE_PUSH(&outbox->results, request, next);
     from->has_outgoing = true;
     embedded_worker_queue_flush(from);

@@ -33,26 +33,39 @@ static struct cas_candidate candidate_of(const struct election_request *campaign
                                   .term_ms = campaign->term_ms};
 }
 
+/* Adds a waiting candidate to the election's history, unless the history has a more recent report of it. */
 static void record_candidate(struct cas_entry *entry, const struct cas_candidate *candidate)
 {
-    struct loop *loop = entry->store->loop;
     struct cas_view *view = &entry->view;
-    if (!view_has_active_lease(view, loop_now(loop)) || !str_eq(view_leader(view), candidate->name)) {
-        cas_history_update(&view->history, candidate->name, candidate->priority, candidate->term_ms,
-                           candidate->age_us, loop_now(loop), loop_wall(loop));
+    struct mono now = loop_now(entry->store->loop);
+    if (view_has_active_lease(view, now) && str_eq(view_leader(view), candidate->name)) {
+        return;
+    }
+    struct mono seen = mono_add_us(now, -candidate->age_us);
+    struct wall seen_at = {loop_wall(entry->store->loop).us - candidate->age_us};
+    struct recent_candidate *recent = election_history_find(&view->history, candidate->name, now);
+    if (recent == NULL || !mono_before(seen, recent->seen)) {
+        recent =
+            election_history_put(&view->history, candidate->name, candidate->priority, seen, seen_at, now);
+    }
+    if (recent != NULL && candidate->term_ms != 0) {
+        recent->term_ms = candidate->term_ms;
     }
 }
 
+/* Reports a recorded candidate to other processes, unless that was done recently. Returns true if it did. */
 static bool share_if_due(struct cas_entry *entry, const struct cas_candidate *candidate)
 {
     struct cas_store *store = entry->store;
-    bool due = store->backend->share_candidate != NULL &&
-               cas_history_mark_shared(&entry->view.history, candidate->name, STORE_NOTE_MS / 2,
-                                       loop_now(store->loop));
-    if (due) {
-        store->backend->share_candidate(store, candidate);
+    struct mono now = loop_now(store->loop);
+    struct recent_candidate *recent = election_history_find(&entry->view.history, candidate->name, now);
+    if (store->backend->share_candidate == NULL || recent == NULL ||
+        (recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, STORE_NOTE_MS / 2)))) {
+        return false;
     }
-    return due;
+    recent->shared = now;
+    store->backend->share_candidate(store, candidate);
+    return true;
 }
 
 void cas_candidate_lost(struct cas_entry *entry, const struct election_request *campaign)
@@ -124,6 +137,20 @@ void cas_note_candidate(struct store *base, unsigned worker, const struct electi
     loop_post(report->store->loop, &report->message);
 }
 
+/* Returns the shortest term that a recent candidate has requested, or 0 if none is known. */
+static int32_t shortest_term_ms(const struct election_history *history, struct mono now)
+{
+    int32_t shortest = 0;
+    for (uint32_t i = 0; i < history->n_candidates; i++) {
+        const struct recent_candidate *recent = &history->candidates[i];
+        if (recent_candidate_is_live(recent, now) && recent->term_ms > 0 &&
+            (shortest == 0 || recent->term_ms < shortest)) {
+            shortest = recent->term_ms;
+        }
+    }
+    return shortest;
+}
+
 /*
  * Reports a hold-off or lock delay that keeps the election vacant. The length of a hold-off depends on the
  * requested term, so this reports its end for the candidate with the shortest term.
@@ -131,7 +158,7 @@ void cas_note_candidate(struct store *base, unsigned worker, const struct electi
 static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
 {
     const struct election_request campaign = {.op = OP_CAMPAIGN,
-                                              .term_ms = cas_history_shortest_term(&view->history)};
+                                              .term_ms = shortest_term_ms(&view->history, now)};
     struct mono until = holdoff_until(view, &campaign, now);
     if (mono_before(now, until)) {
         election_request_block(request, BLOCK_HOLD_OFF, until);
@@ -145,11 +172,12 @@ void cas_info_complete(struct cas_entry *entry, struct election_request *request
     struct cas_view *view = &entry->view;
     struct mono now = loop_now(entry->store->loop);
     bool has_leader = request->err == EA_OK;
-    struct election_candidate leader = {.name = arena_str(request->arena, view_leader(view)),
+    struct election_candidate leader = {.name = view_leader(view),
                                         .priority = view->priority,
                                         .last_seen = view->renewed_at,
                                         .leading = true};
-    cas_history_show(&view->history, has_leader ? &leader : NULL, view->seen, now, request);
+    election_history_list_candidates(&view->history, has_leader ? &leader : NULL, view->seen, now, request);
+    election_history_list_events(&view->history, NULL, request);
     request->info.options = view->options;
     if (!has_leader) {
         explain_vacancy(view, request, now);

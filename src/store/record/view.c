@@ -14,7 +14,7 @@ void view_init(struct cas_view *view, const struct election_id *id, const struct
 void view_fini(struct cas_view *view)
 {
     cas_record_fini(&view->record);
-    cas_history_fini(&view->history);
+    election_history_fini(&view->history);
 }
 
 /* --- events --- */
@@ -33,7 +33,7 @@ static void emit_event(struct cas_view *view, enum election_action action, struc
         .metadata =
             view->has_leader && view->token == (uint64_t)view->record.token ? view->record.metadata : STR(""),
     };
-    cas_history_event(&view->history, &event);
+    election_history_add_event(&view->history, &event);
     if (view->on_event != NULL) {
         view->on_event(view->arg, &event);
     }
@@ -42,7 +42,8 @@ static void emit_event(struct cas_view *view, enum election_action action, struc
 static void clear_leader(struct cas_view *view, struct mono now)
 {
     view->has_leader = false;
-    cas_history_see(&view->history, view_leader(view), view->priority, view->seen, view->renewed_at, now);
+    election_history_put(&view->history, view_leader(view), view->priority, view->seen, view->renewed_at,
+                         now);
 }
 
 static struct mono lock_delay_from(const struct cas_view *view, struct mono ended)
@@ -144,7 +145,7 @@ static void set_leader(struct cas_view *view, const struct cas_record *record, s
     view->elected_at = record->acquired;
     memcpy(view->leader, holder.p, holder.n);
     view->leader_bytes = holder.n;
-    view->priority = cas_history_take(&view->history, holder, now);
+    view->priority = election_history_take(&view->history, holder, now);
 }
 
 static void begin_lease(struct cas_view *view, const struct cas_record *record, bool is_initial_load,
@@ -283,7 +284,7 @@ static void load_history(struct cas_view *view, const struct cas_record *record)
         }
         event.leader = leader;
         if (leader.n > 0) {
-            cas_history_event(&view->history, &event);
+            election_history_add_event(&view->history, &event);
         }
     }
 }

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "store/record/history.h"
+#include "core/history.h"
 #include "store/record/record.h"
 
 /* An epoch is a period in which the back end has lost no write. */
@@ -59,7 +59,7 @@ struct cas_view {
      */
     struct mono expired_at;
 
-    struct cas_history history;
+    struct election_history history;
     void (*on_event)(void *arg, const struct election_event *event);
     void (*on_lagged)(void *arg, const struct cas_view *view); /* see store_options.on_lagged */
     void *arg;

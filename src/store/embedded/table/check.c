@@ -21,9 +21,11 @@ static void check_lease(struct map_node *node, void *arg)
     assert(lease->leader_bytes <= lease->leader_cap);
     assert(lease->token > 0 && lease->token <= check->table->hlc.last); /* T5 */
     if (lease->extras != NULL) {
-        events_check(lease->extras);
-        assert(lease->extras->n_candidates <= HISTORY_CANDIDATES_MAX); /* V3 */
-        assert(lease->extras->n_candidates <= lease->extras->candidates_cap);
+        const struct election_history *history = &lease->extras->history;
+        (void)election_history_last_leader(history);             /* decodes every event */
+        assert(history->n_events <= ELECTION_EVENTS_KEPT);       /* V3 */
+        assert(history->n_candidates <= HISTORY_CANDIDATES_MAX); /* V3 */
+        assert(history->n_candidates <= history->candidates_cap);
     }
     assert(wheel_started(&lease->timer) == lease->active);
     if (lease->active) {

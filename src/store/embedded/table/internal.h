@@ -3,7 +3,7 @@
  *
  *   lease_table.c  the election rules
  *   index.c        finding entries by name, in name order and by expiry
- *   history.c      an election's recent events
+ *   history.c      an entry's extras and history
  *   attachments.c  leader metadata and checkpoints
  *   list.c         the list operations
  *
@@ -23,11 +23,9 @@
 #include "base/map.h"
 #include "base/wheel.h"
 #include "core/checkpoints.h"
+#include "core/history.h"
 #include "core/names.h"
 #include "store/embedded/table/lease_table.h"
-
-#define HISTORY_CANDIDATES_MAX    64
-#define HISTORY_CANDIDATE_KEPT_US INT64_C(60000000)
 
 /*
  * The greatest depth of a kind's tree. The tree is balanced by seeded hashes, so even with a billion leases
@@ -45,26 +43,9 @@ struct table_kind {
     char name[];
 };
 
-/* A candidate that is not the leader. */
-struct recent_candidate {
-    struct mono seen;
-    struct wall seen_at;
-    uint64_t order; /* of equal times the one seen later has the greater one */
-    char *name;
-    uint32_t hash;
-    int32_t priority;
-    uint8_t name_bytes;
-};
-
 /* The data that only some elections have. */
 struct table_extras {
-    struct buf events; /* encoded, oldest at `first` */
-    size_t first;
-    uint32_t n_events;
-    uint32_t n_candidates;
-    uint32_t candidates_cap;
-    uint64_t order;
-    struct recent_candidate *candidates;
+    struct election_history history;
     struct election_options options;
     struct buf metadata; /* the current leader's */
     /* The end of the lock delay. Until then, only the last leader can be elected. */
@@ -220,28 +201,11 @@ struct table_extras *extras_get(struct table_entry *lease);
 void extras_free(struct table_extras *extras);
 size_t extras_bytes(const struct table_extras *extras); /* Returns the memory used, or 0 for NULL. */
 
-/* Keeps an event, dropping the oldest beyond ELECTION_EVENTS_KEPT. */
-void events_push(struct table_entry *lease, const struct election_event *event);
+/* Adds the lease's implicit `elected` event to the history. Call it before any later event is added. */
+void extras_store_grant(struct table_entry *lease);
 
-/*
- * Adds the lease's implicit `elected` event to the history. Must be called before any later event is added.
- */
-void events_store_grant(struct table_entry *lease);
+/* Like election_history_take(), but does not allocate extras. */
+int32_t extras_take_candidate(struct table_entry *lease, struct str name, struct mono now);
 
-void events_list(const struct table_entry *lease, struct arena *arena, struct election_info *info);
-
-/* Walks the encoding and asserts that it is whole. */
-void events_check(const struct table_extras *extras);
-
-/* --- candidates.c --- */
-
-/* A candidate that does not lead was seen. */
-void candidates_see(struct lease_table *table, struct table_entry *lease, struct str name, int32_t priority,
-                    struct mono seen, struct wall seen_at, struct mono now);
-
-/* It leads now: takes it off the list. Its priority if it was remembered, else the default. */
-int32_t candidates_take(struct lease_table *table, struct table_entry *lease, struct str name,
-                        struct mono now);
-
-void candidates_list(const struct table_entry *lease, struct mono now, struct arena *arena,
-                     struct election_info *info);
+/* Fills in the candidates and events of an OP_INFO result. */
+void extras_list_history(const struct table_entry *lease, struct mono now, struct election_request *request);

@@ -162,11 +162,11 @@ static bool is_held_by(const struct table_entry *lease, struct str name)
 }
 
 /* Adds the outgoing leader to the recent candidates, unless its last renewal is too old. */
-static void record_former_leader(struct lease_table *table, struct table_entry *lease, struct mono now)
+static void record_former_leader(struct table_entry *lease, struct mono now)
 {
     if (mono_sub(now, lease->renewed) < HISTORY_CANDIDATE_KEPT_US) {
-        candidates_see(table, lease, lease_leader(lease), lease->priority, lease->renewed, lease->renewed_at,
-                       now);
+        election_history_put(&extras_get(lease)->history, lease_leader(lease), lease->priority,
+                             lease->renewed, lease->renewed_at, now);
     }
 }
 
@@ -178,13 +178,13 @@ static void end_lease(struct lease_table *table, struct table_entry *lease, stru
                       enum election_action action)
 {
     assert(lease->active);
-    events_store_grant(lease);
+    extras_store_grant(lease);
     struct election_event event = {
         .at = at, .action = action, .leader = lease_leader(lease), .token = lease->token};
-    events_push(lease, &event);
+    election_history_add_event(&extras_get(lease)->history, &event);
     lease->extras->locked_until = (struct mono){0};
     attachments_set_metadata(table, lease, STR(""));
-    record_former_leader(table, lease, now);
+    record_former_leader(lease, now);
     index_deactivate(table, lease);
     report_event(table, lease, action, at, (struct str){NULL, 0});
 }
@@ -332,7 +332,7 @@ static bool grant_vacant(struct table_decision *d, const int32_t *priority)
     int32_t known_priority = PRIORITY_DEFAULT;
     if (d->lease != NULL) {
         index_remove_vacant(d->table, d->lease);
-        known_priority = candidates_take(d->table, d->lease, d->request->candidate, d->now.mono);
+        known_priority = extras_take_candidate(d->lease, d->request->candidate, d->now.mono);
     }
     grant(d, token, priority != NULL ? *priority : known_priority);
     return true;
@@ -403,8 +403,8 @@ static void decide_campaign(struct table_decision *d)
     }
     set_initial_options(d->table, lease, &request->options);
     if (!is_held_by(lease, request->candidate)) {
-        candidates_see(d->table, lease, request->candidate, request->priority, d->now.mono, d->now.wall,
-                       d->now.mono);
+        election_history_put(&extras_get(lease)->history, request->candidate, request->priority, d->now.mono,
+                             d->now.wall, d->now.mono);
         request->lease = describe_lease(lease);
         return;
     }
@@ -425,7 +425,7 @@ static void decide_campaign(struct table_decision *d)
         return;
     }
     end_lease(d->table, lease, d->now.mono, d->now.wall, ACTION_RESIGNED);
-    (void)candidates_take(d->table, lease, request->candidate, d->now.mono);
+    (void)extras_take_candidate(lease, request->candidate, d->now.mono);
     grant(d, token, request->priority);
     request->elected = true;
 }
@@ -485,10 +485,10 @@ static void transfer_lease(struct table_decision *d, uint64_t token)
     struct str previous = {name, lease->leader_bytes};
     memcpy(name, lease_leader(lease).p, previous.n);
 
-    events_store_grant(lease);
+    extras_store_grant(lease);
     if (!str_eq(previous, request->candidate)) {
-        record_former_leader(table, lease, d->now.mono);
-        lease->priority = candidates_take(table, lease, request->candidate, d->now.mono);
+        record_former_leader(lease, d->now.mono);
+        lease->priority = extras_take_candidate(lease, request->candidate, d->now.mono);
     }
     index_deactivate(table, lease);
     lease = begin_lease(d, token, expires, recorded_ms);
@@ -497,7 +497,7 @@ static void transfer_lease(struct table_decision *d, uint64_t token)
                                    .leader = lease_leader(lease),
                                    .previous = previous,
                                    .token = token};
-    events_push(lease, &event);
+    election_history_add_event(&extras_get(lease)->history, &event);
     report_event(table, lease, ACTION_HANDED_OVER, d->now.wall, previous);
     request->lease = describe_lease(lease);
 }
@@ -546,8 +546,7 @@ static void decide_info(struct table_decision *d)
         election_request_block(d->request, BLOCK_LOCK_DELAY, d->lease->extras->locked_until);
     }
     d->request->info.options = options_of(d->lease);
-    candidates_list(d->lease, d->now.mono, d->request->arena, &d->request->info);
-    events_list(d->lease, d->request->arena, &d->request->info);
+    extras_list_history(d->lease, d->now.mono, d->request);
 }
 
 /* Adds an election that has no leader. The caller must put it on the vacant list. */

@@ -112,7 +112,7 @@ struct lease_table_outcome {
 };
 /*
  * Executes one request and fills in its result, but does not call `done`. Strings in the result are valid
- * until the next call on the table, except that lists are entirely in the request's arena. A lease that is
+ * until the next call on the table, except that lists and histories are entirely in the request's arena. A lease that is
  * past its expiry counts as expired, even if lease_table_expire() has not removed it yet. `now` must never
  * decrease between calls.
  */

@@ -1,0 +1,85 @@
+/*
+ * The recent candidates and events of one election, which OP_INFO returns (DESIGN.md, "Events, candidates and
+ * options"). The current leader is not among the candidates, because its lease describes it.
+ *
+ * The caller owns the struct, and a zeroed one is empty. The history owns copies of all names. It is not
+ * thread-safe.
+ */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/buf.h"
+#include "core/event.h"
+#include "core/request.h"
+
+#define HISTORY_CANDIDATES_MAX    64
+#define HISTORY_CANDIDATE_KEPT_US INT64_C(60000000)
+
+struct recent_candidate {
+    struct mono seen;
+    struct wall seen_at;
+    uint64_t order; /* breaks ties between equal times: a later request has a greater number */
+    char *name;
+    uint32_t hash; /* of the name, to speed up searches */
+    int32_t priority;
+    uint8_t name_bytes;
+
+    /* Only the record engine uses these two. They are 0 in a new entry. */
+    int32_t term_ms;    /* the term that the candidate requested */
+    struct mono shared; /* when the candidate was last reported to other processes */
+};
+
+struct election_history {
+    struct recent_candidate *candidates; /* unordered, and may include expired ones */
+    uint32_t n_candidates;
+    uint32_t candidates_cap;
+    uint64_t last_order;
+    struct buf events; /* encoded back to back, with the oldest at offset `first_event` */
+    size_t first_event;
+    uint32_t n_events;
+};
+
+void election_history_fini(struct election_history *history);
+
+/* Returns the heap memory that the history uses. */
+size_t election_history_bytes(const struct election_history *history);
+
+static inline bool recent_candidate_is_live(const struct recent_candidate *candidate, struct mono now)
+{
+    return mono_sub(now, candidate->seen) < HISTORY_CANDIDATE_KEPT_US;
+}
+
+/* Returns the candidate, or NULL if it is unknown or has expired. The pointer is valid until the next change. */
+struct recent_candidate *election_history_find(struct election_history *history, struct str name,
+                                               struct mono now);
+
+/*
+ * Adds or updates a candidate that was last seen at `seen`, and returns it. A full history evicts the least
+ * recently seen candidate. If that would be the new one, this returns NULL.
+ */
+struct recent_candidate *election_history_put(struct election_history *history, struct str name,
+                                              int32_t priority, struct mono seen, struct wall seen_at,
+                                              struct mono now);
+
+/* Removes a candidate that has become the leader. Returns its priority, or PRIORITY_DEFAULT if it is unknown. */
+int32_t election_history_take(struct election_history *history, struct str name, struct mono now);
+
+/*
+ * Copies the live candidates to request->info, most recently seen first. `leader` is inserted according to
+ * `leader_seen`, and is NULL if the election is vacant.
+ */
+void election_history_list_candidates(const struct election_history *history,
+                                      const struct election_candidate *leader, struct mono leader_seen,
+                                      struct mono now, struct election_request *request);
+
+/* Appends an event without its metadata, and drops the oldest beyond ELECTION_EVENTS_KEPT. */
+void election_history_add_event(struct election_history *history, const struct election_event *event);
+
+/* Returns the leader in the newest event, or an empty string. It is valid until the next event is added. */
+struct str election_history_last_leader(const struct election_history *history);
+
+/* Copies the events to request->info, oldest first. If `newest` is not NULL, it is listed as if it had been added. */
+void election_history_list_events(const struct election_history *history, const struct election_event *newest,
+                                  struct election_request *request);
