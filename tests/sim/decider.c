@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "lease_table_check.h"
 #include "reference_model.h"
 
 #define EXPIRE_MOST 3 /* little, so that a table's sweep is cut often */

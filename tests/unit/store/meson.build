@@ -28,7 +28,7 @@ foreach path : [
   name = path.replace('test_', '').replace('/', '_')
   test(
     'unit-store-' + name,
-    executable('test_store_' + name, path + '.c', 'embedded/table/rig.c', dependencies: [lease_table_dep, cmocka_dep]),
+    executable('test_store_' + name, path + '.c', 'embedded/table/rig.c', dependencies: [model_dep, cmocka_dep]),
     suite: 'unit',
     protocol: 'exitcode',
   )

@@ -157,10 +157,3 @@ void lease_table_restore_attachment(struct lease_table *table, const struct stor
 
 /* Returns the greatest fencing token issued so far. */
 uint64_t lease_table_last_token(const struct lease_table *table);
-
-/* Visits every led election; for compaction and conformance tests. */
-void lease_table_for_each(const struct lease_table *table,
-                          void (*visit)(void *arg, const struct stored_lease *record), void *arg);
-
-/* Walks everything and asserts the structural invariants; for tests. */
-void lease_table_check(const struct lease_table *table);

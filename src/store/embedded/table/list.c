@@ -57,26 +57,3 @@ void lease_table_list(const struct lease_table *table, struct mono now, struct e
     request->list.leaders = arena_alloc(request->arena, (limit + 1) * sizeof *request->list.leaders);
     index_walk(kind, request->after, page_add, &page);
 }
-
-struct each {
-    void (*visit)(void *arg, const struct stored_lease *record);
-    void *arg;
-};
-
-static void each_lease(struct map_node *node, void *arg)
-{
-    const struct each *each = arg;
-    const struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
-    if (lease->active) {
-        struct stored_lease record = lease_to_stored(lease);
-        each->visit(each->arg, &record);
-    }
-}
-
-void lease_table_for_each(const struct lease_table *table,
-                          void (*visit)(void *arg, const struct stored_lease *record), void *arg)
-{
-    struct each each = {visit, arg};
-    for (uint64_t cursor = 0; (cursor = map_scan(&table->leases, cursor, each_lease, &each)) != 0;) {
-    }
-}

@@ -3,7 +3,6 @@ lease_table_lib = static_library(
   'lease_table',
   files(
     'attachments.c',
-    'check.c',
     'history.c',
     'index.c',
     'lease_table.c',

@@ -7,6 +7,7 @@
 
 #include "base/arena.h"
 #include "base/clock.h"
+#include "lease_table_check.h"
 #include "store/embedded/table/lease_table.h"
 
 #define TERM_MS INT64_C(10000)

@@ -1,4 +1,5 @@
-/* The structural invariants of a book, for tests: slow, and quick to notice. */
+#include "lease_table_check.h"
+
 #include <assert.h>
 
 #include "base/mem.h"
@@ -98,4 +99,27 @@ void lease_table_check(const struct lease_table *table)
     assert(check_vacant_list(table) == table->n_vacant);
     assert(table->n_vacant <= table->vacant_kept);                                  /* V3 */
     assert(table->n_vacant <= 1 || table->vacant_bytes <= table->vacant_bytes_max); /* V3 */
+}
+
+struct each {
+    void (*visit)(void *arg, const struct stored_lease *record);
+    void *arg;
+};
+
+static void each_lease(struct map_node *node, void *arg)
+{
+    const struct each *each = arg;
+    const struct table_entry *lease = CONTAINER_OF(node, struct table_entry, node);
+    if (lease->active) {
+        struct stored_lease record = lease_to_stored(lease);
+        each->visit(each->arg, &record);
+    }
+}
+
+void lease_table_for_each(const struct lease_table *table,
+                          void (*visit)(void *arg, const struct stored_lease *record), void *arg)
+{
+    struct each each = {visit, arg};
+    for (uint64_t cursor = 0; (cursor = map_scan(&table->leases, cursor, each_lease, &each)) != 0;) {
+    }
 }
