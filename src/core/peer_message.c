@@ -6,6 +6,12 @@
 #include "base/mem.h"
 #include "core/names.h"
 
+/*
+ * A message is one line of tab-separated fields: the prefix, type, token, kind, election, candidate, priority,
+ * handover flag, waiting time and drain timeout. The two numbers of a lease version may follow. Agents of
+ * different releases exchange these messages, so the prefix and the type names cannot change.
+ */
+#define MESSAGE_PREFIX  "plea"
 #define REQUIRED_FIELDS 10
 
 static const char *const type_names[] = {
@@ -16,10 +22,10 @@ static const char *const type_names[] = {
 
 void peer_message_format(const struct peer_message *message, struct buf *out)
 {
-    buf_format(out, "plea\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
-               type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
-               STR_ARG(message->candidate), message->priority, message->named, message->alive_ms,
-               message->drain_ms);
+    buf_format(
+        out, MESSAGE_PREFIX "\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
+        type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
+        STR_ARG(message->candidate), message->priority, message->named, message->alive_ms, message->drain_ms);
     /*
      * An older agent rejects a message with these two extra fields, so it never takes over a lease without
      * checking the version.
@@ -69,7 +75,7 @@ bool peer_message_parse(struct str text, struct peer_message *out)
             return false;
         }
     }
-    if (!parse_version(text, &out->version) || !str_eq(fields[0], STR("plea")) ||
+    if (!parse_version(text, &out->version) || !str_eq(fields[0], STR(MESSAGE_PREFIX)) ||
         !parse_type(fields[1], &out->what) || !str_to_u64(fields[2], &out->token) || out->token == 0 ||
         out->token >= HLC_LIMIT || !parse_number(fields[6], &out->priority) ||
         !parse_number(fields[7], &by_handover) || by_handover > 1 ||

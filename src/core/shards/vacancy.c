@@ -45,7 +45,9 @@ struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, 
         } else if (!mono_before(now, shard->due) &&
                    reassign(vacancies, shard, plan->shards[i].assignee, waiting)) {
             shard->due = due;
-            update.first_reassigned = update.reassigned == 0 ? i : update.first_reassigned;
+            if (update.reassigned == 0) {
+                update.first_reassigned = i;
+            }
             update.reassigned++;
         }
         update.vacant += vacant;

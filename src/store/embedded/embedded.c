@@ -9,15 +9,20 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arena.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "config/config.h"
 #include "core/election_map.h"
 #include "core/names.h"
 #include "store/embedded/internal.h"
 
 #define MEMORY_PATH  ":memory:"
 #define BOOT_ID_FILE "/proc/sys/kernel/random/boot_id"
+
+/* The log field for the index of a worker. Its name is public and cannot change. */
+#define WORKER_LOG_FIELD "lane"
 
 static struct embedded *embedded_of(struct store *store)
 {
@@ -81,9 +86,9 @@ void embedded_report_write_state(struct embedded_worker *worker, const char *rea
     if (reason != NULL) {
         log_error("store",
                   "cannot write the database; existing leases are renewed, but no new leader is elected",
-                  LOG_UINT("lane", worker->index), LOG_TEXT("why", reason));
+                  LOG_UINT(WORKER_LOG_FIELD, worker->index), LOG_TEXT("why", reason));
     } else {
-        log_info("store", "the database is writable again", LOG_UINT("lane", worker->index));
+        log_info("store", "the database is writable again", LOG_UINT(WORKER_LOG_FIELD, worker->index));
     }
     if (worker->index == 0) {
         report_status(self);
@@ -364,10 +369,20 @@ static enum err check_options(const struct store_options *options, struct error 
     return is_in_memory(settings) ? EA_OK : startup_check(settings->path, error);
 }
 
+static void *build_settings(const struct config *config, struct arena *arena)
+{
+    struct embedded_options *settings = arena_alloc(arena, sizeof *settings);
+    *settings = (struct embedded_options){
+        .path = config->embedded_path,
+        .sync_power = config->embedded_sync == CONFIG_SYNC_POWER,
+    };
+    return settings;
+}
+
 const struct store_ops store_embedded_ops = {
     .name = "embedded",
     .sharing = STORE_EXCLUSIVE,
-    .settings = embedded_settings,
+    .settings = build_settings,
     .open = open_store,
     .check = check_options,
     .submit = submit,

@@ -122,8 +122,12 @@ static int by_election(const void *a, const void *b)
     const struct numbered_entry *x = a;
     const struct numbered_entry *y = b;
     int order = str_cmp(x->entry.kind, y->entry.kind);
-    order = order == 0 ? str_cmp(x->entry.election, y->entry.election) : order;
-    order = order == 0 ? (int)x->entry.type - (int)y->entry.type : order;
+    if (order == 0) {
+        order = str_cmp(x->entry.election, y->entry.election);
+    }
+    if (order == 0) {
+        order = (int)x->entry.type - (int)y->entry.type;
+    }
     return order != 0 ? order : x->position < y->position ? -1 : 1;
 }
 

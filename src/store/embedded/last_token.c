@@ -42,7 +42,9 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
             memcmp(slot->boot_id, last->boot_id, BOOT_ID_BYTES) != 0) {
             continue;
         }
-        token = slot->token > token ? slot->token : token;
+        if (slot->token > token) {
+            token = slot->token;
+        }
         if (slot->ceiling == ceiling) {
             found = true;
             last->slot = i; /* a record for a new ceiling must go into the other slot */

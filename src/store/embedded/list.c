@@ -54,7 +54,9 @@ static void merge_leaders(struct list_job *job)
         list->more = list->more || job->parts[i].request.list.more;
     }
     size_t page = job->parts[0].request.page_size;
-    limit = limit < page ? limit : page;
+    if (limit > page) {
+        limit = page;
+    }
     list->leaders = arena_alloc(request->arena, (limit + 1) * sizeof *list->leaders);
     while (list->n < limit) {
         struct list_part *part = smallest_part(job);

@@ -11,7 +11,6 @@ store_embedded_lib = static_library(
     'list.c',
     'reader.c',
     'record.c',
-    'settings.c',
     'standby_state.c',
     'startup.c',
     'syncer.c',

@@ -6,12 +6,7 @@
 
 #include <stdbool.h>
 
-struct arena;
-struct config;
-
 struct embedded_options {
     const char *path; /* the database directory, or ":memory:" for no persistence */
     bool sync_power;  /* sync every commit to disk before responding */
 };
-
-void *embedded_settings(const struct config *config, struct arena *arena);

@@ -216,8 +216,12 @@ static void load_lease(void *arg, struct str key, struct str value, const struct
     struct startup_load *load = arg;
     const uint16_t sizes[2] = {(uint16_t)key.n, (uint16_t)value.n};
     load->startup->leases++;
-    load->longest_ms = record->term_ms > load->longest_ms ? record->term_ms : load->longest_ms;
-    load->max_token = record->token > load->max_token ? record->token : load->max_token;
+    if (record->term_ms > load->longest_ms) {
+        load->longest_ms = record->term_ms;
+    }
+    if (record->token > load->max_token) {
+        load->max_token = record->token;
+    }
     buf_add(&load->records, sizes, sizeof sizes);
     buf_add_str(&load->records, key);
     buf_add_str(&load->records, value);

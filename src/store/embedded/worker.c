@@ -26,7 +26,9 @@ static void on_put_lease(void *arg, const struct stored_lease *record)
     struct embedded_worker *worker = arg;
     /* only a new lease has a token greater than all earlier ones (T1) */
     bool is_grant = record->token > worker->last_token;
-    worker->last_token = is_grant ? record->token : worker->last_token;
+    if (is_grant) {
+        worker->last_token = record->token;
+    }
     if (worker->store->writer != NULL) {
         batch_put_lease(worker->filling, record, is_grant);
         if (worker->in_flight != NULL && !worker->down &&
@@ -443,7 +445,9 @@ void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
     bool restored = lease_table_restore(worker->table, now, record);
     assert(restored); /* the file's keys are unique */
     (void)restored;
-    worker->last_token = record->token > worker->last_token ? record->token : worker->last_token;
+    if (record->token > worker->last_token) {
+        worker->last_token = record->token;
+    }
 }
 
 /* The remaining lock delay is capped at its configured length, in case the wall clock was set back. */

@@ -81,8 +81,12 @@ void batch_put_lease(struct write_batch *batch, const struct stored_lease *recor
     struct str key = {key_bytes, record_encode_key(record->kind, record->election, key_bytes)};
     struct str value = {value_bytes, record_encode_value(record, key, value_bytes)};
     batch_add(batch, is_grant ? CHANGE_GRANT : CHANGE_LONGER_TERM, key, value);
-    batch->max_token = record->token > batch->max_token ? record->token : batch->max_token;
-    batch->max_term_ms = record->term_ms > batch->max_term_ms ? record->term_ms : batch->max_term_ms;
+    if (record->token > batch->max_token) {
+        batch->max_token = record->token;
+    }
+    if (record->term_ms > batch->max_term_ms) {
+        batch->max_term_ms = record->term_ms;
+    }
 }
 
 void batch_delete_lease(struct write_batch *batch, struct str kind, struct str election)
@@ -108,9 +112,12 @@ void batch_prepend(struct write_batch *batch, struct write_batch *earlier)
     earlier->changes = batch->changes;
     batch->changes = joined;
     batch->n_changes += earlier->n_changes;
-    batch->max_token = earlier->max_token > batch->max_token ? earlier->max_token : batch->max_token;
-    batch->max_term_ms =
-        earlier->max_term_ms > batch->max_term_ms ? earlier->max_term_ms : batch->max_term_ms;
+    if (earlier->max_token > batch->max_token) {
+        batch->max_token = earlier->max_token;
+    }
+    if (earlier->max_term_ms > batch->max_term_ms) {
+        batch->max_term_ms = earlier->max_term_ms;
+    }
     batch_clear(earlier);
 }
 
@@ -291,7 +298,9 @@ static struct writer_transaction transaction_of(struct writer *writer, const str
 {
     struct writer_transaction t = {.batches = batches, .header = current_header(writer)};
     for (const struct write_batch *batch = batches; batch != NULL; batch = batch->next) {
-        writer->max_token = batch->max_token > writer->max_token ? batch->max_token : writer->max_token;
+        if (batch->max_token > writer->max_token) {
+            writer->max_token = batch->max_token;
+        }
         if (batch->max_term_ms > t.header.longest_ms) {
             t.header.longest_ms = batch->max_term_ms;
             t.with_header = true;
@@ -300,7 +309,9 @@ static struct writer_transaction transaction_of(struct writer *writer, const str
     /* A token may be acknowledged only after a higher ceiling is on disk (S4). */
     if (writer->max_token > writer->header.ceiling) {
         uint64_t next = startup_ceiling(writer->max_token, clock_wall(writer->clock));
-        t.header.ceiling = next > t.header.ceiling ? next : t.header.ceiling;
+        if (next > t.header.ceiling) {
+            t.header.ceiling = next;
+        }
         t.with_header = true;
     }
     return t;

@@ -234,7 +234,9 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
     if (entry == NULL && id == NULL) {
         return;
     }
-    entry = entry != NULL ? entry : add_entry(store, id, key);
+    if (entry == NULL) {
+        entry = add_entry(store, id, key);
+    }
     entry->generation = store->generation;
     /*
      * Refresh the cached time. The record may have been written after this iteration began, and its lease

@@ -41,7 +41,9 @@ int32_t cas_record_longest_ms(const struct cas_record *record)
 {
     int32_t longest_ms = 0;
     for (size_t i = 0; i < CAS_TERMS_KEPT; i++) {
-        longest_ms = record->terms_ms[i] > longest_ms ? record->terms_ms[i] : longest_ms;
+        if (record->terms_ms[i] > longest_ms) {
+            longest_ms = record->terms_ms[i];
+        }
     }
     return longest_ms;
 }

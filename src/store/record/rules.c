@@ -351,7 +351,9 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
         ms = view->longest_ms; /* the record was rolled back, and has lost a longer term that the view saw */
     }
-    record->terms_ms[0] = ms > record->terms_ms[0] ? (int32_t)ms : record->terms_ms[0];
+    if (ms > record->terms_ms[0]) {
+        record->terms_ms[0] = (int32_t)ms;
+    }
 }
 
 void plan_build_record(const struct cas_plan *plan, const struct cas_view *view, struct cas_record *record)

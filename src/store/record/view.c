@@ -161,7 +161,9 @@ static void begin_lease(struct cas_view *view, const struct cas_record *record, 
         clear_leader(view, now);
     }
     set_leader(view, record, now);
-    view->priority = same_leader ? priority : view->priority;
+    if (same_leader) {
+        view->priority = priority;
+    }
     if (!is_initial_load) {
         emit_event(view, handed_over ? ACTION_HANDED_OVER : ACTION_ELECTED, wall,
                    str_from(previous, previous_bytes));
@@ -337,7 +339,9 @@ static void adopt_record(struct cas_view *view, const struct cas_record *record,
     bool lagged = unseen > CAS_CHANGES_KEPT || (!is_initial_load && revives_lease(view, record, now));
     cas_record_copy(&view->record, record);
     view->options = record->options;
-    view->token_max = record->token > view->token_max ? record->token : view->token_max;
+    if (record->token > view->token_max) {
+        view->token_max = record->token;
+    }
     if (lease_unchanged) {
         return; /* such a write neither extends nor revives the lease */
     }

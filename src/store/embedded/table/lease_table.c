@@ -554,7 +554,9 @@ static struct table_entry *add_leaderless(struct lease_table *table, struct str 
                                           struct str last_leader)
 {
     struct table_entry *lease = index_add(table, kind, election, last_leader);
-    table->hlc.last = table->hlc.last > 0 ? table->hlc.last : 1;
+    if (table->hlc.last == 0) {
+        table->hlc.last = 1;
+    }
     lease->token = table->hlc.last; /* at least as great as any earlier token of this election */
     return lease;
 }

@@ -52,7 +52,9 @@ void lease_table_list(const struct lease_table *table, struct mono now, struct e
         return;
     }
     size_t limit = request->page_size < LEASE_TABLE_PAGE_MAX ? request->page_size : LEASE_TABLE_PAGE_MAX;
-    limit = kind->n_active < limit ? kind->n_active : limit;
+    if (kind->n_active < limit) {
+        limit = kind->n_active;
+    }
     struct table_page page = {.list = &request->list, .arena = request->arena, .limit = limit, .now = now};
     request->list.leaders = arena_alloc(request->arena, (limit + 1) * sizeof *request->list.leaders);
     index_walk(kind, request->after, page_add, &page);
