@@ -3,6 +3,7 @@ foreach path : [
   'test_election_map',
   'test_event',
   'test_heartbeats',
+  'test_history',
   'test_lease',
   'test_names',
   'test_options',
