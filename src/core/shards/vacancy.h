@@ -15,7 +15,7 @@ struct shard_vacancy {
 
 struct shard_vacancies {
     int n_shards; /* 0 while the group has no members */
-    /* the search for a substitute resumes here, so that one member does not get all vacant shards */
+    /* The search for a substitute resumes here, so that one member does not get all vacant shards. */
     int last_substitute;
     struct shard_vacancy shards[SHARDS_MAX];
 };

@@ -138,7 +138,7 @@ static int write_once(struct database *db, enum err (*fill)(struct database_txn 
     }
     if (fill(&txn, arg) != EA_OK) {
         mdb_txn_abort(txn.txn);
-        /* `fill` only passes on errors of database_put() and database_delete() */
+        /* `fill` only passes on errors of database_put() and database_delete(). */
         assert(txn.error_code != 0);
         return txn.error_code;
     }

@@ -24,7 +24,7 @@
 static void on_put_lease(void *arg, const struct stored_lease *record)
 {
     struct embedded_worker *worker = arg;
-    /* only a new lease has a token greater than all earlier ones (T1) */
+    /* Only a new lease has a token greater than all earlier ones (T1). */
     bool is_grant = record->token > worker->last_token;
     if (is_grant) {
         worker->last_token = record->token;

@@ -79,7 +79,7 @@ void cas_cache_forget(struct cas_entry *entry)
 
 static struct cas_kind_count *kind_of(struct cas_store *store, struct str name)
 {
-    /* no lock is needed, because only this thread changes the list */
+    /* No lock is needed, because only this thread changes the list. */
     struct cas_kind_count *kind = store->kinds;
     while (kind != NULL && !str_eq(kind->name, name)) {
         kind = kind->next;
@@ -243,7 +243,7 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
      * must not be counted from before that (R2).
      */
     (void)loop_refresh(store->loop);
-    /* event callbacks may submit requests for this election, which must only be queued for now */
+    /* Event callbacks may submit requests for this election, which must only be queued for now. */
     entry->is_processing = true;
     if (!store->synced || store->loading.us == MONO_NEVER.us) {
         view_update(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));

@@ -37,9 +37,9 @@ struct cas_entry {
     struct cas_view view;
     struct cas_kind_count *kind; /* NULL until the election first has a leader */
     bool counted;                /* the lease is included in kind->n_active */
-    /* entry_process() is running, or must be deferred because callbacks are in progress */
+    /* entry_process() is running, or must be deferred because callbacks are in progress. */
     bool is_processing;
-    /* the view may be stale, for example after a conflict or because a load omitted the record */
+    /* The view may be stale, for example after a conflict or because a load omitted the record. */
     bool needs_read;
     bool expiry_pending;  /* the lease has expired, but the expiry has not been published yet */
     bool needs_undo;      /* a grant was applied after its request had failed, so it must be rolled back */
@@ -57,7 +57,7 @@ struct cas_entry {
     struct cas_plan plan;
     struct cas_job *writer; /* the request that waits for the write of `plan`, or NULL if none does */
 
-    /* fires when the lease expires, a pause ends or the record is due for deletion */
+    /* Fires when the lease expires, a pause ends or the record is due for deletion. */
     struct loop_timer timer;
     struct mono background_after; /* Calls that no request waits for do not start before this time. */
     struct mono backoff_until;    /* After repeated conflicts, no call starts before this time. */

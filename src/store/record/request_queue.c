@@ -190,7 +190,8 @@ static void complete_write(struct cas_entry *entry)
     plan_apply(&entry->plan, &entry->view);
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
     if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
-        return; /* after a side write, the request is decided again from the updated record */
+        /* Either no request waits, or the write only stored options and its request is decided again. */
+        return;
     }
     if (job->request->op == OP_CAMPAIGN && plan_matches(&entry->plan, &entry->view.record)) {
         entry->view.priority = job->request->priority;
@@ -333,7 +334,7 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
         store->options.on_operation(store->options.user, 0, store->store.ops->name, entry->operation,
                                     responded, mono_sub(now_of(entry), entry->sent_at));
     }
-    /* callbacks may submit requests for this election, which must only be queued for now */
+    /* Callbacks may submit requests for this election, which must only be queued for now. */
     entry->is_processing = true;
     if (type == CALL_READ) {
         on_read_done(entry, result);
@@ -384,7 +385,7 @@ static bool is_full(const struct cas_entry *entry)
 
 /*
  * Decides the request. Returns true if it has its result, or false if entry->plan must be written first. A
- * side write is attempted only once per request.
+ * lost campaign may first write its options (PLAN_SIDE_WRITE), but only once.
  */
 static bool decide_without_write(struct cas_entry *entry, struct cas_job *job)
 {
@@ -475,11 +476,11 @@ static void schedule_next(struct cas_entry *entry)
     struct loop *loop = entry->store->loop;
     struct cas_view *view = &entry->view;
     bool expired = is_expired(entry);
-    /* Background work is left over if a call failed or has not been made yet. */
+    /* Each of these conditions needs another call to the back end, even if no request is waiting. */
     bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo || entry->needs_read;
     cas_cache_count_lease(entry, view->has_leader && !expired);
     retention_update(entry);
-    /* A request can be queued without a call only during a backoff. */
+    /* If a request is queued but no call is in progress, it is waiting for the backoff to end. */
     if (entry->first != NULL && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer, entry->backoff_until);
     } else if (has_pending_work && entry->call == CALL_NONE) {

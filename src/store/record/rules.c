@@ -346,7 +346,7 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
         memmove(&record->terms_ms[1], &record->terms_ms[0],
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
         record->terms_ms[0] = 0;
-        /* after a handover, the duration includes the rest of the old lease */
+        /* After a handover, the duration includes the rest of the old lease. */
         ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
         ms = view->longest_ms; /* the record was rolled back, and has lost a longer term that the view saw */

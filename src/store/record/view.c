@@ -411,7 +411,7 @@ void view_record_deleted(struct cas_view *view, const char *uid, struct mono now
     view->updated = now;
     memcpy(view->deleted_uid, view->record.uid, sizeof view->deleted_uid);
     view->record.uid[0] = view->record.version[0] = '\0';
-    /* the deleted object's owners and finalizers must not be copied to a new one */
+    /* The deleted object's owners and finalizers must not be copied to a new one. */
     json_decref(view->record.extra);
     view->record.extra = NULL;
     view->record.invalid = NULL;

@@ -14,7 +14,7 @@
 
 /* An epoch is a period in which the back end has lost no write. */
 struct cas_epoch {
-    /* writes may have been lost before it began; false for a new store or a back end without epochs */
+    /* Writes may have been lost before it began; false for a new store or a back end without epochs. */
     bool follows_loss;
     struct mono began;
     int64_t holdoff_ms; /* the minimum length of the hold-off */
@@ -25,11 +25,11 @@ struct cas_view {
     const struct cas_format *format;
     struct cas_epoch epoch;
     struct cas_record record;
-    /* the uid of the last deleted record, so that late updates of it are ignored */
+    /* The uid of the last deleted record, so that late updates of it are ignored. */
     char deleted_uid[CAS_VERSION_BYTES];
     struct mono written; /* the record was not written later than this */
     int32_t longest_ms;  /* the longest term of the last leases, including any that a failover has lost */
-    /* the token of the last grant or renewal that was acknowledged to this process */
+    /* The token of the last grant or renewal that was acknowledged to this process. */
     uint64_t confirmed_token;
     struct mono confirmed_until;
     struct mono updated; /* when the back end last reported the record or its absence */

@@ -583,7 +583,8 @@ static void decide_set_options(struct table_decision *d)
     if (!d->lease->active) {
         index_add_vacant(d->table, d->lease);
     }
-    d->lease = NULL; /* Detach the lease from the outcome, so that its renewals do not wait for this write. */
+    d->lease =
+        NULL; /* Leave the lease out of the outcome, so that its renewals do not wait for this write. */
 }
 
 static void decide_set_checkpoint(struct table_decision *d)
@@ -592,7 +593,8 @@ static void decide_set_checkpoint(struct table_decision *d)
         d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
-    d->lease = NULL; /* Detach the lease from the outcome, so that its renewals do not wait for this write. */
+    d->lease =
+        NULL; /* Leave the lease out of the outcome, so that its renewals do not wait for this write. */
 }
 
 static void decide_get_checkpoint(struct table_decision *d)
@@ -662,7 +664,7 @@ bool lease_table_expire(struct lease_table *table, struct mono now, struct wall 
         }
         struct table_entry *lease = CONTAINER_OF(entry, struct table_entry, timer);
         if (mono_before(now, lease->expires)) {
-            /* it was renewed after the timer was set */
+            /* It was renewed after the timer was set. */
             wheel_start(&table->wheel, &lease->timer, lease->expires);
         } else {
             (void)expire_lease(table, lease, (struct decision_time){now, wall});
@@ -682,7 +684,7 @@ bool lease_table_restore(struct lease_table *table, struct mono now, const struc
         return false;
     }
     bool observed = hlc_observe(&table->hlc, record->token);
-    /* the token is valid, and later tokens will exceed it (T5, S4) */
+    /* The token is valid, and later tokens will exceed it (T5, S4). */
     assert(observed && record->token > 0 && record->term_ms > 0);
     (void)observed;
     struct table_entry *lease = index_add(table, record->kind, record->election, record->leader);

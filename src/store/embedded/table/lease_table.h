@@ -110,11 +110,12 @@ struct lease_table_outcome {
      */
     uint64_t *write_sequence;
 };
+
 /*
  * Executes one request and fills in its result, but does not call `done`. Strings in the result are valid
- * until the next call on the table, except that lists and histories are entirely in the request's arena. A lease that is
- * past its expiry counts as expired, even if lease_table_expire() has not removed it yet. `now` must never
- * decrease between calls.
+ * until the next call on the table, except that lists, candidates and events are in the request's arena. A
+ * lease that is past its expiry counts as expired, even if lease_table_expire() has not removed it yet. `now`
+ * must never decrease between calls.
  */
 void lease_table_decide(struct lease_table *table, struct mono now, struct wall wall,
                         struct election_request *request, struct lease_table_outcome *outcome);
