@@ -58,7 +58,7 @@ RETIRED_IN_NAMES = {
 }
 
 # Public names, and names that protobuf-c derives from them (which also contain two underscores).
-PUBLIC = re.compile(r"min_tenure\w*|store_why|\w*__\w*|beat_(request|response)|METHOD_BEAT|BEAT")
+PUBLIC = re.compile(r"min_tenure\w*|store_why|ELECTION_WORDS_BYTES|\w*__\w*|beat_(request|response)|METHOD_BEAT|BEAT")
 
 TOKEN = re.compile(r"""(?P<comment>/\*.*?\*/|//[^\n]*)|#\s*include[^\n]*|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|(?P<name>\w+)""", re.DOTALL)
 COMMENT_WORD = re.compile(r"`[^`\n]*`|[\w-]+\.lua|(?P<name>\w+)")

@@ -190,7 +190,7 @@ def test_only_its_own_names_can_be_seen():
 
 def test_what_would_change_the_process_is_not_even_called():
     """In our own code; libuv's parts for signals, programs and terminals come with it, and nothing of ours asks for them."""
-    archives = [BUILD / f"src/{path}" for path in ("client/libclient.a", "remote/libremote.a", "http/libhttp_client.a",
+    archives = [BUILD / f"src/{path}" for path in ("client/libclient.a", "agent_client/libagent_client.a", "http/libhttp_client.a", "store/redis/quorum/libquorum.a",
                                                    "store/redis/libstore_redis.a", "net/libnet.a", "core/libcore.a", "base/libbase.a")]
     assert all(path.exists() for path in archives)
     names = subprocess.run(["nm", "-A", "--undefined-only", *archives], capture_output=True, text=True, check=True).stdout.splitlines()
