@@ -14,7 +14,7 @@
 
 /* An epoch is a period in which the back end has lost no write. */
 struct cas_epoch {
-    /* Writes may have been lost before it began; false for a new store or a back end without epochs. */
+    /* Writes may have been lost before this epoch. False for a new store or a back end without epochs. */
     bool follows_loss;
     struct mono began;
     int64_t holdoff_ms; /* the minimum length of the hold-off */

@@ -664,7 +664,7 @@ bool lease_table_expire(struct lease_table *table, struct mono now, struct wall 
         }
         struct table_entry *lease = CONTAINER_OF(entry, struct table_entry, timer);
         if (mono_before(now, lease->expires)) {
-            /* It was renewed after the timer was set. */
+            /* The lease was renewed after the timer was set. */
             wheel_start(&table->wheel, &lease->timer, lease->expires);
         } else {
             (void)expire_lease(table, lease, (struct decision_time){now, wall});
