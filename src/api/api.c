@@ -87,8 +87,8 @@ void api_set_rate(struct api *api, uint64_t rate)
 }
 
 /*
- * Carries new rules to a worker. Each reload allocates its own, because the previous one may not have been
- * delivered yet.
+ * Carries new authorization rules to a worker. Each reload allocates a new message, because the previous
+ * message may not have been delivered yet.
  */
 struct auth_message {
     struct loop_message message;

@@ -31,7 +31,7 @@ void api_end_pods(struct api *api);
 /* The loops must have stopped, and all HTTP requests must have ended. */
 void api_free(struct api *api);
 
-/* Returns the worker to pass as `user` to that loop's HTTP servers. The API owns it. Any thread. */
+/* Returns the worker to pass as `user` to that loop's HTTP servers. The API owns it. Thread-safe. */
 struct api_worker *api_worker(struct api *api, unsigned worker);
 
 /* Serves gRPC, REST, the probes and the metrics page. `user` is a struct api_worker. */
@@ -43,18 +43,18 @@ extern const struct http_handler api_handler;
  */
 extern const struct http_handler api_admin_handler;
 
-/* Begins a graceful shutdown: /readyz returns 503, and streams are notified and ended. Any thread. */
+/* Begins a graceful shutdown: /readyz returns 503, and streams are notified and ended. Thread-safe. */
 void api_set_draining(struct api *api);
 
 /*
  * Call when the store's status may have changed (store_options.on_status), to update the health watchers of
- * all workers. Any thread.
+ * all workers. Thread-safe.
  */
 void api_readiness_changed(struct api *api);
 
 /*
- * Reports a leader change from the store (store_options.on_event). Any thread, but the changes of one
- * election must be reported in order.
+ * Reports a leader change from the store (store_options.on_event). It may be called on any thread, but the
+ * changes of one election must be reported in order.
  */
 void api_event(struct api *api, const struct election_event *event);
 
@@ -65,13 +65,14 @@ void api_event(struct api *api, const struct election_event *event);
 void api_lagged(struct api *api, struct str kind, struct str election);
 
 /*
- * Delivers a peer message from a process on the same store (store_options.on_message). Call it on worker 0.
+ * Passes a message from another process on the same store to the scheduler (store_options.on_message). Call
+ * it on worker 0.
  */
 void api_said(struct api *api, struct str text);
 
 /*
  * Replaces the authorization rules, and takes ownership of `auth`. Streams that the new rules do not allow
- * are ended. Any thread, while the loops run.
+ * are ended. It may be called on any thread while the loops run.
  */
 void api_set_auth(struct api *api, struct auth *auth, bool bind);
 
@@ -79,7 +80,7 @@ void api_set_auth(struct api *api, struct auth *auth, bool bind);
 struct api_limits {
     uint32_t caller_rate;
     uint32_t caller_streams;
-    uint32_t streams; /* Total for all callers, like `connections`. */
+    uint32_t streams; /* The limit for all callers together, as is `connections`. */
     uint32_t connections;
     uint32_t caller_connections;
     uint32_t elections;
@@ -94,11 +95,11 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
 bool api_enter(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
 void api_leave(void *user, const struct http_caller *connection);
 
-/* Sets limits.rate after a reload. 0 means no limit. Any thread. */
+/* Sets limits.rate after a reload. 0 means no limit. Thread-safe. */
 void api_set_rate(struct api *api, uint64_t rate);
 
 /*
  * Returns whether the agent is ready: the store is up, the standby state is known, and no shutdown has begun.
- * If not, writes the cause to `reason`. Any thread.
+ * If not, writes the cause to `reason`. Thread-safe.
  */
 bool api_ready(const struct api *api, char reason[API_REASON_BYTES]);

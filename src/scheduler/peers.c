@@ -1,8 +1,14 @@
 #include "scheduler/peers.h"
 
-/* Allowance for the time that a message spends in transit, which its `alive_ms` does not include. */
+/*
+ * The assumed transit time of a message between agents. It is added to the waiting time that the message
+ * reports.
+ */
 #define TRANSIT_MS 50
-/* A new subscription may miss replies for this long, so announcements are repeated until then. */
+/*
+ * How long a new subscription to the store's messages may take to become active. Replies can be lost until
+ * then, so waiters repeat their messages during this time.
+ */
 #define SUBSCRIBE_MS 1000
 
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
@@ -88,13 +94,16 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 }
 
 /*
- * Returns whether the waiter's PEER_STEP_DOWN should be sent. Changes it to PEER_WAITING if the leader's
- * agent does not have to act on it. The caller holds the lock.
+ * Returns whether to send `message`, a PEER_STEP_DOWN for this waiter, to the other agents. Changes it to
+ * PEER_WAITING if the leader is at this agent or the waiter will not preempt it. The caller holds the lock.
  */
 static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
                                  struct mono now)
 {
-    /* Announce a drain even if the leader is local, because the leader can renew at any agent. */
+    /*
+     * A handover with a drain is broadcast even if the leader is at this agent, because every agent must
+     * block the leader's renewals.
+     */
     if (waiter->is_handover) {
         return waiter->drain_ms > 0;
     }
@@ -125,8 +134,9 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     struct peer_message query = step_down;
     bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
     /*
-     * A lease under the name of a local waiter may have been handed over to that waiter. The first waiter
-     * checks this for the whole queue, because the others do not poll the store.
+     * If the leader has the same name as a waiter at this agent (a namesake), a handover may have created the
+     * lease for that waiter. The first waiter checks this for the whole queue, because the others do not poll
+     * the store.
      */
     bool checks_namesakes = wait_queue_is_first(&waiter->entry) || str_eq(step_down.candidate, lease->leader);
     struct waiter *namesake =
@@ -155,8 +165,9 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
 void peers_retract(const struct waiter *waiter, bool elected)
 {
     /*
-     * An elected waiter needs no message, because other agents get the store's event. Receivers ignore the
-     * token, but it must be nonzero to parse.
+     * Send a retraction only if other agents were told of this waiter. None is needed if it was elected,
+     * because they get the store's event. The fencing token 1 is a placeholder: receivers ignore it, but
+     * reject a message with 0.
      */
     if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
         struct peer_message message = peers_message_of(
@@ -167,7 +178,10 @@ void peers_retract(const struct waiter *waiter, bool elected)
 
 /* --- Receiving. The handlers run with the lock held. An agent also receives its own messages. --- */
 
-/* Records the candidate of a PEER_STEP_DOWN or PEER_WAITING. Returns false if this agent sent the message. */
+/*
+ * Records the remote candidate or handover that a PEER_STEP_DOWN or PEER_WAITING describes. Returns false if
+ * this agent sent the message itself.
+ */
 static bool record_announcement(struct scheduler *scheduler, const struct peer_message *message,
                                 struct mono now)
 {
@@ -177,8 +191,9 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     (void)remote_remove(table, message->kind, message->election, STR(""),
                         message->named ? UINT64_MAX : message->token);
     /*
-     * Messages do not identify their sender. One that names a local waiter is this agent's own, unless its
-     * priority is better than that of every local waiter.
+     * An agent receives its own messages, and they do not identify their sender. Assume that a message is
+     * this agent's own if it names a local waiter, unless its priority is better than that of every local
+     * waiter.
      */
     bool is_echo = local != NULL && local->work->announced_token >= message->token &&
                    first->entry.priority <= message->priority;
@@ -188,7 +203,10 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     remote_put(table, message, now);
     if (!message->named && first != NULL && !first->is_handover &&
         first->candidacy.priority < message->priority) {
-        /* The sender may not know that a preferred candidate waits here. */
+        /*
+         * A candidate with a better priority waits here, and the sender may not know of it. Broadcast that
+         * candidate again.
+         */
         first->work->must_announce = true;
         queue_wake(first);
     }
@@ -196,8 +214,9 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
 }
 
 /*
- * Returns true if `reply` should be sent. It is PEER_TAKE_OVER if the lease was handed over to the sender, or
- * PEER_LEADER_PRIORITY if the sender does not outrank the leader.
+ * Handles a request for the leader to step down, and returns true if `reply` should be sent. The reply is
+ * PEER_TAKE_OVER if the lease was handed over to the requesting candidate, or PEER_LEADER_PRIORITY if that
+ * candidate's priority is not better than the leader's.
  */
 static bool on_step_down(struct scheduler *scheduler, const struct peer_message *message, struct mono now,
                          struct peer_message *reply)
@@ -249,7 +268,10 @@ static void on_take_over(struct scheduler *scheduler, const struct peer_message 
     }
 }
 
-/* The client has resumed its lease on another stream. Notifies its older streams at this agent. */
+/*
+ * Handles the message that a leader has resumed its lease on another Hold stream. Notifies the leader's older
+ * streams at this agent.
+ */
 static void on_stream_moved(struct scheduler *scheduler, const struct peer_message *message)
 {
     struct waiter *leader = queue_first(&scheduler->leaders, message->kind, message->election);

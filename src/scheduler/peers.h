@@ -22,12 +22,15 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
 /*
- * Call after the waiter has read the current lease. Tells other agents that the waiter is waiting or wants
- * the leader to step down. If the lease has the name of a local waiter, also checks whether it was handed
- * over to that waiter.
+ * Call after the waiter has read the current lease. Notifies other agents that the candidate is waiting, or
+ * asks the leader to step down for it. If the lease is in the name of a candidate that waits at this agent,
+ * also checks whether a handover created it for that candidate.
  */
 void peers_announce(struct waiter *waiter, const struct election_lease *lease);
-/* Call after the waiter has left its queue. Tells other agents to forget its announcement. */
+/*
+ * Call after the waiter has left its queue. Notifies other agents that the candidate no longer waits, or that
+ * the handover has ended.
+ */
 void peers_retract(const struct waiter *waiter, bool elected);
 /*
  * Sends the PEER_TAKE_OVER of a completed handover, and records it so that it can be repeated for a target

@@ -3,8 +3,9 @@
 #include "base/mem.h"
 
 /*
- * How long a vacancy is left to a preferred waiter at another agent, and to the target of a handover whose
- * agent has gone silent. The second value exceeds the interval at which a handover repeats its announcement.
+ * How long local waiters leave a vacant election to another candidate. YIELD_MS applies to a preferred
+ * candidate at another agent. YIELD_HANDOVER_MS applies to the target of a handover whose agent has gone
+ * silent, and exceeds the one second between a live handover's messages.
  */
 #define YIELD_MS          250
 #define YIELD_HANDOVER_MS 1500
@@ -125,7 +126,8 @@ void queue_join(struct waiter *waiter)
 }
 
 /*
- * The waiter leaves without taking the lease that was offered to it. The leader must find another successor.
+ * Call when the waiter leaves without taking the lease that was offered to it. Notifies the leader, which
+ * must find another successor.
  */
 static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 {
@@ -139,7 +141,10 @@ static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
     waiter->offered_token = 0;
 }
 
-/* A handover sleeps while its target takes the lease. When the target leaves, the handover is either complete or must act itself. */
+/*
+ * Wakes the handover, if any, whose target has just left the queue. Either the target has taken the lease and
+ * the handover is complete, or the handover must now take it in the target's name.
+ */
 static void wake_handover(const struct scheduler *scheduler, const struct waiter *target)
 {
     struct waiter *at = queue_first(&scheduler->queues, target->candidacy.kind, target->candidacy.election);
@@ -182,8 +187,9 @@ void queue_set_successor(struct waiter *waiter, uint64_t token)
 /* --- Choosing the next store operation --- */
 
 /*
- * Lets the target of a handover campaign for itself if it waits at this agent. This also completes a handover
- * whose agent has gone silent. Returns true if a waiter other than `first` will campaign.
+ * If the election has a handover whose target waits at this agent, lets the target campaign out of turn. This
+ * applies to a local handover, and to one whose agent has gone silent. Returns true if a waiter other than
+ * `first` will campaign.
  */
 static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
 {
@@ -329,7 +335,7 @@ static const struct waiter *first_with_options(const struct waiter *first)
     return found;
 }
 
-/* Only the first waiter may campaign, so it proposes the options for the whole queue. */
+/* Only the first waiter of a queue may campaign, so it submits the options on behalf of the other waiters. */
 bool queue_propose_options(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
@@ -373,7 +379,7 @@ void queue_abandon(struct waiter *waiter)
 void queue_remove_abandoned(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
-    /* Safe to read without the lock, because only this thread changes it. */
+    /* `abandoned.queue` can be read without the lock, because only this thread changes it. */
     if (waiter->work->abandoned.queue != NULL) {
         uv_mutex_lock(&scheduler->lock);
         (void)wait_queue_leave(&scheduler->abandoned, &waiter->work->abandoned);

@@ -36,9 +36,12 @@ struct scheduler_worker {
 struct scheduler {
     struct scheduler_options options;
     uv_mutex_t lock;
-    /* The two counters are read without the lock, so that most requests do not have to take it. */
+    /* The two counters below are read without the lock. While they are 0, requests need not take it. */
     atomic_size_t n_entries; /* Total number of entries in `queues`, `leaders` and `abandoned`. */
-    /* Local handovers, plus leaders that are draining or track renewals. See scheduler_allow(). */
+    /*
+     * The number of waiters that make scheduler_allow() check each renewal: handovers at this agent, and
+     * leaders that are draining or have `tracks_renewals` set.
+     */
     atomic_size_t n_guarded;
     struct wait_queues queues;
     struct wait_queues leaders;
@@ -48,7 +51,9 @@ struct scheduler {
     struct {
         uint64_t hash;
         struct mono at;
-        /* A ring of completed handovers whose target may still claim the lease. */
+        /*
+         * A ring buffer of completed handovers, kept in case a target missed the message to claim its lease.
+         */
     } recent_handovers[RECENT_HANDOVERS_MAX];
     size_t n_handovers;
     struct scheduler_worker workers[];
@@ -66,8 +71,8 @@ struct waiter *queue_next(const struct waiter *waiter);
 /* Returns the first waiter of that candidate at or after `from`. Handovers are skipped. */
 struct waiter *queue_find(struct waiter *from, struct str candidate);
 /*
- * Returns the waiter of the handover's target if the target waits at this agent, and otherwise the handover
- * itself.
+ * Returns the waiter that should take the lease in a handover: the target's own waiter if the target waits at
+ * this agent, and otherwise `handover` itself.
  */
 struct waiter *queue_handover_target(struct waiter *handover);
 /* Returns the first local waiter or handover that should replace the leader. */
@@ -75,20 +80,21 @@ struct waiter *queue_find_challenger(const struct scheduler *scheduler, const st
 /* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
 /*
- * Returns the time until which the waiter leaves a vacancy to a preferred candidate at another agent. It is 0
- * if there is no such candidate, and MONO_NEVER if no vacancy has been seen yet.
+ * Returns the time until which the waiter must not campaign, because a preferred candidate at another agent
+ * gets the first chance. Returns 0 if there is no such candidate, and MONO_NEVER if there is one but the
+ * election has not been seen vacant yet.
  */
 struct mono queue_yields_until(const struct waiter *waiter);
 
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
 /*
- * Wakes `successor` to take over the lease with that token, provided that the lease still has `version`, if
- * that is set.
+ * Offers the lease with this fencing token to `successor`, and wakes it. If `version` is nonzero, the
+ * successor can take the lease only while it still has that version.
  */
 void queue_offer(struct scheduler *scheduler, struct waiter *successor, uint64_t token, bool is_handover,
                  struct lease_version version);
-/* Cancels the offers of that lease to all local waiters except `candidate`. */
+/* Cancels any offer of the lease with this fencing token to a local waiter other than `candidate`. */
 void queue_withdraw_offers(struct scheduler *scheduler, const struct waiter_candidacy *candidacy,
                            uint64_t token, struct str candidate);
 
@@ -100,9 +106,9 @@ void queue_leave(struct waiter *waiter);
 void queue_set_successor(struct waiter *waiter, uint64_t token);
 
 /*
- * A waiter's next store operation: take the lease `offered_token` if that is set, otherwise campaign if
- * `should_campaign` is set, otherwise read the leader. queue_next_action() clears the waiter's pending offer
- * and vacancy.
+ * A waiter's next store operation. If `offered_token` is nonzero, the waiter takes over that lease. Otherwise
+ * it campaigns if `should_campaign` is set, or else reads the leader. queue_next_action() chooses the
+ * operation, and resets the waiter's `offered_token` and `saw_vacancy`.
  */
 struct queue_action {
     bool should_campaign;
@@ -113,14 +119,15 @@ struct queue_action {
 struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent);
 
 struct queue_status {
-    bool is_first;  /* The waiter is first in its queue, so it must poll the store. */
-    bool was_woken; /* An offer or a vacancy arrived during its store operation. */
+    bool is_first; /* The waiter is first in its queue, so it must poll the store. */
+    /* A lease was offered to the waiter, or the election became vacant, during its last store operation. */
+    bool was_woken;
 };
 struct queue_status queue_get_status(struct waiter *waiter);
 
 /*
- * Call when the waiter has found the election vacant. Returns the time until which it must leave the vacancy
- * to a candidate at another agent, or MONO_NEVER if it does not yield.
+ * Call when the waiter has found the election vacant. If a preferred candidate at another agent gets the
+ * first chance, returns the time when that chance ends. Otherwise returns MONO_NEVER.
  */
 struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent);
 /*
@@ -131,17 +138,21 @@ void queue_note_lock_delay(struct waiter *waiter, struct mono until);
 /* Carries out a handover without drain: offers the lease to the target immediately. */
 void queue_force_handover(struct waiter *handover, uint64_t token);
 /*
- * Returns whether the waiter should campaign only to store options, because the election has none and a local
- * waiter specifies some. If so, copies them to its request.
+ * Returns true if the election has no options yet and a local waiter specifies some. The options are then
+ * copied to this waiter's request, and the caller should campaign to store them, even though another
+ * candidate leads.
  */
 bool queue_propose_options(struct waiter *waiter);
 
-/* These add the waiter to scheduler.abandoned, and remove it again. */
+/*
+ * These add a waiter to scheduler.abandoned when its client leaves during a store operation, and remove it
+ * when the wait has ended.
+ */
 void queue_abandon(struct waiter *waiter);
 void queue_remove_abandoned(struct waiter *waiter);
 /*
- * Returns whether a lease that the waiter won after its client left may be resigned. See
- * scheduler_keep_grant().
+ * Returns whether a lease that the waiter won after its client left may be resigned. It may not if another
+ * call has reported that lease to the same candidate (scheduler_keep_grant()).
  */
 bool queue_may_resign_grant(struct waiter *waiter, uint64_t token);
 

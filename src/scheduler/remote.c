@@ -4,8 +4,9 @@
 
 #define ENTRIES_MAX 16384
 /*
- * A handover is announced every second. After LIVE_MS of silence its agent is assumed to be paused or dead,
- * and the leader may renew again. The target still gets the first chance at a vacancy until RETENTION_MS.
+ * The agent that runs a handover repeats its message every second. After LIVE_MS without one, that agent is
+ * assumed to be paused or dead, and the leader may renew again. Until RETENTION_MS, the handover's target
+ * still gets the first chance if the election becomes vacant.
  */
 #define LIVE_MS      2500
 #define RETENTION_MS 60000
@@ -56,7 +57,10 @@ struct remote_candidate *remote_next(const struct remote_candidate *remote)
 void remote_put(struct remote_table *table, const struct peer_message *message, struct mono now)
 {
     struct remote_candidate *old = remote_first(table, message->kind, message->election);
-    /* Find the entry to replace. A handover replaces any other, because an election has one at a time. */
+    /*
+     * Find the entry to replace: the same candidate's or, for a handover, any entry, because an election has
+     * only one handover at a time.
+     */
     while (old != NULL && !message->named && !str_eq(old->candidate, message->candidate)) {
         old = remote_next(old);
     }

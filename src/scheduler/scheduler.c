@@ -56,8 +56,9 @@ void scheduler_message(struct scheduler *scheduler, struct str text)
 /* --- Requests that bypass the queue --- */
 
 /*
- * Records that a leader with a Hold stream has also sent a renewal or campaign of its own. This must happen
- * before the request reaches the store, which may merge it with the stream's renewal into one lease version.
+ * Records that a leader with a Hold stream has also sent a separate renewal or campaign request. Call it
+ * before that request reaches the store. The store may merge the request with the stream's own renewal, so
+ * the lease's version would not reveal it.
  */
 static void note_renewal(struct waiter *leader, const struct election_request *request)
 {
@@ -90,7 +91,10 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
     if (leader != NULL && leader->drain_deadline.us != 0) {
         until = leader->drain_deadline;
     } else if (has_local_handover) {
-        /* A leader with a Hold stream is about to get the drain event, and may renew until the drain ends. */
+        /*
+         * If the leader has a Hold stream, it is about to get the `drain` event and may renew until the drain
+         * ends. Other requests are rejected.
+         */
         until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
     } else if (has_remote_handover && leader == NULL) {
         until = now;
@@ -100,9 +104,9 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 }
 
 /*
- * A lease won for a client that has left is resigned, unless another call has reported it to the candidate.
- * If the resignation is already in flight, or the other call is at another agent, that call has changed the
- * lease's version and the store rejects the resignation.
+ * Marks the lease as reported, so that a waiter of the same candidate does not resign it after its client has
+ * disconnected. The mark cannot stop a resignation that is already in flight or is made by another agent. The
+ * store rejects those, because the reporting call has changed the lease's version.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
@@ -118,7 +122,10 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
             work->reported_token = token;
         }
     }
-    /* Also mark queued waiters, whose client may have left without the agent having noticed yet. */
+    /*
+     * Also mark the waiters that are still queued, because their client may have disconnected without the
+     * agent noticing yet.
+     */
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
         if (str_eq(at->candidacy.candidate, request->candidate)) {
@@ -144,7 +151,7 @@ bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_req
     return at != NULL;
 }
 
-/* Returns the row of that candidate, appending one if there is none. */
+/* Returns the entry for this candidate in info->candidates, appending one if there is none. */
 static struct election_candidate *find_or_add_row(struct election_info *info, struct str name)
 {
     for (size_t i = 0; i < info->n_candidates; i++) {
@@ -172,8 +179,8 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
     uv_mutex_lock(&scheduler->lock);
     const struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     /*
-     * A hold-off lasts longer for a candidate with a long term. The store may not know that term, so report
-     * the end that the waiter was given.
+     * The length of a hold-off depends on the candidate's term, which an OP_INFO request does not include. If
+     * the store gave the first waiter a later end, report that instead.
      */
     if (at != NULL && request->lease.leader.n == 0 &&
         mono_before(mono_max(now, request->blocked_until), at->work->hold_off_until)) {

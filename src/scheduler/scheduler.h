@@ -32,7 +32,10 @@ struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned 
 /* Returns whether that worker's loop must run again before scheduler_free(). */
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
 
-/* Inputs from the store: a leader change, and a peer message. Pass messages on worker 0. */
+/*
+ * These pass on a leader change from the store, and a message from another agent. Call scheduler_message() on
+ * worker 0.
+ */
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event);
 void scheduler_message(struct scheduler *scheduler, struct str text);
 
@@ -44,8 +47,9 @@ void scheduler_message(struct scheduler *scheduler, struct str text);
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now);
 /*
- * Call before reporting an existing lease (request->lease) to its holder. If an abandoned call of that
- * candidate won the lease, this stops that call from resigning it.
+ * Call before a response tells a candidate that it already holds request->lease. An earlier call of that
+ * candidate may have won the lease after its client disconnected, and would normally resign it. This function
+ * prevents that resignation.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
 
@@ -54,7 +58,10 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
  * does.
  */
 bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request);
-/* Adds the local waiters, and a hold-off that blocks them, to the result of an OP_INFO. */
+/*
+ * Completes the result of an OP_INFO request with the candidates that wait at this agent, and with any
+ * hold-off that blocks them.
+ */
 void scheduler_add_waiters(struct scheduler *scheduler, struct election_request *request, struct mono now,
                            struct wall wall);
 /* Visits each election that has a local waiter. `visit` must not call the scheduler. */

@@ -3,13 +3,14 @@
 #include "scheduler/peers.h"
 
 /*
- * A challenger at another agent is polled before a leader steps down for it, unless it was announced within
- * CONFIRMED_MS. It is ignored after more than POLLS_MAX polls without a reply.
+ * A leader steps down for a candidate at another agent only if that candidate's last message is at most
+ * CONFIRMED_MS old. Otherwise its agent is polled first. After more than POLLS_MAX polls without a reply, the
+ * candidate is ignored.
  */
 #define CONFIRMED_MS 1000
 #define POLLS_MAX    5
 
-/* --- Challengers. The caller holds the lock. --- */
+/* --- Finding the challenger, which should replace the leader. These functions require the lock. --- */
 
 static bool is_challenger(const struct remote_candidate *remote, const struct waiter *leader)
 {
@@ -42,8 +43,8 @@ static struct remote_candidate *find_remote_challenger(const struct waiter *lead
 }
 
 /*
- * Returns the challenger's name, or an empty string. One at another agent is confirmed if it was announced
- * within `confirmed_ms`.
+ * Returns the name of the candidate that should replace the leader, or an empty string. For a candidate at
+ * another agent, out->is_confirmed is set only if its last message is less than `confirmed_ms` old.
  */
 static struct str find_challenger(const struct waiter *leader, int64_t confirmed_ms,
                                   struct succession_challenger *out)
@@ -185,7 +186,10 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
         queue_withdraw_offers(scheduler, &waiter->candidacy, waiter->token, buf_str(&name));
         message.named = remote->is_handover;
         message.what = is_retry && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
-        /* The target does not wait here, but it may wait at another agent. */
+        /*
+         * The handover's target does not wait at this agent. Broadcast the offer, in case it waits at
+         * another.
+         */
     } else if (is_found && successor->is_handover && !is_retry && store_is_shared(waiter->worker->store)) {
         buf_add_str(&name, successor->candidacy.candidate);
         message.named = true;
@@ -218,7 +222,10 @@ struct str succession_find_successor(struct scheduler_worker *worker, const stru
         .worker = worker, .candidacy = waiter_candidacy_of(request), .token = lease->token};
     struct succession_challenger challenger = {.is_handover = false};
     uv_mutex_lock(&scheduler->lock);
-    /* The reply to a poll must still count at the next renewal, which is up to a term away. */
+    /*
+     * Accept a confirmation that is up to a term old. If this renewal has to poll a candidate at another
+     * agent, the reply is not used until the next renewal, which can be that much later.
+     */
     struct str name = find_challenger(&leader, request->term_ms, &challenger);
     bool is_due = name.n > 0 && !challenger.is_handover && !str_eq(name, request->candidate) &&
                   !mono_before(now, preemption_time(options, &seniority, &challenger.seniority));

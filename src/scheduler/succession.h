@@ -10,8 +10,12 @@
 
 struct succession_challenger {
     struct seniority seniority;
-    bool is_handover;  /* It is the target of a handover, so priorities do not apply. */
-    bool is_confirmed; /* It is known to be waiting now. If not, call succession_poll() before acting. */
+    bool is_handover; /* True if the challenger is a handover's target, so priorities do not apply. */
+    /*
+     * True if the challenger is known to be still waiting. If not, call succession_poll() before asking the
+     * leader to step down.
+     */
+    bool is_confirmed;
     int32_t drain_ms;
 };
 
@@ -26,16 +30,23 @@ void succession_resume(struct waiter *waiter, uint64_t token);
 bool succession_client_renewed(struct waiter *waiter);
 
 bool succession_find_challenger(struct waiter *waiter, struct succession_challenger *out);
-/* Asks the challengers at other agents to announce themselves again. */
+/* Asks other agents to confirm that their candidates still want to replace this leader. */
 void succession_poll(struct waiter *waiter);
-/* Records that the leader was asked to stop by `deadline`. scheduler_allow() then limits its own renewals. */
+/*
+ * Records that the leader was asked to stop by `deadline`. If its client also renews by request,
+ * scheduler_allow() then grants no later lease deadline.
+ */
 void succession_drain(struct waiter *waiter, struct mono deadline);
-/* Call when the agent shuts down. Any waiter at another agent then counts as a challenger. */
+/*
+ * Call when the agent shuts down. Any candidate that waits at another agent may then replace this leader,
+ * regardless of priority.
+ */
 void succession_shutdown(struct waiter *waiter);
 /*
- * Offers the lease to the challenger, provided that the lease still has `version`, if that is set. The waiter
- * gets WAITER_LEASE_CHANGED once the lease is taken. With `is_retry`, a handover takes the lease on behalf of
- * its target, which may not be waiting anywhere. Returns false if there is no challenger.
+ * Offers the waiter's lease to the candidate that should replace it, and returns false if there is none. If
+ * `version` is nonzero, the offer holds only while the lease has that version. The waiter gets
+ * WAITER_LEASE_CHANGED once the lease is taken. Set `is_retry` for the second offer: a handover then takes
+ * the lease in the name of its target, which may not be waiting at any agent.
  */
 bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version version);
 

@@ -22,7 +22,7 @@ struct wait_queue {
     struct list entries;
 };
 
-/* The caller's memory. It must stay valid while it is in a queue. */
+/* An entry in a wait queue. The caller allocates it, and keeps it valid while it is queued. */
 struct queue_entry {
     struct list link;
     struct wait_queue *queue; /* NULL if the entry is not in a queue. */
@@ -38,10 +38,7 @@ void wait_queues_fini(struct wait_queues *queues);
 void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
                      struct str election, int32_t priority);
 
-/*
- * Removes the entry. If it was first, returns the new first entry; otherwise, or if none is left, returns
- * NULL.
- */
+/* Removes the entry. Returns the entry that has become first as a result, or NULL if there is none. */
 struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_entry *entry);
 
 /* Returns NULL if no candidate waits for this election. */

@@ -8,9 +8,9 @@
 /* Delay before the next attempt if the store is unavailable or does not report when the lease expires. */
 #define RETRY_MS 1000
 /*
- * The first waiter of a queue relies on store events, and also polls every POLL_MAX_MS. A new subscription
- * may miss events, so a worker polls more often for the first POLL_MAX_MS after its first waiter arrives: the
- * interval grows from POLL_MIN_MS to RETRY_MS.
+ * The bounds on how often the first waiter of a queue reads the leader, in case it misses a store event. The
+ * interval is normally POLL_MAX_MS. Events are most easily missed just after subscribing to them, so for the
+ * first POLL_MAX_MS after a worker gets its first waiter, the interval grows from POLL_MIN_MS to RETRY_MS.
  */
 #define POLL_MAX_MS 10000
 #define POLL_MIN_MS 10
@@ -23,13 +23,16 @@
  */
 #define IN_FLIGHT_MAX 64
 
-/* Waiters fail once the store has been down for 3 s, so that their clients can fail over to another agent. */
+/*
+ * The store's status is checked every HEALTH_MS. After OUTAGE_CHECKS consecutive checks that find it down (3
+ * s from first to last), waiters fail so that their clients can fail over to another agent.
+ */
 #define HEALTH_MS     500
 #define OUTAGE_CHECKS 7
 
 /*
- * Maximum number of waiters that one health check records with store_note_candidate(). If there are more,
- * each is recorded less often.
+ * The maximum number of waiting candidates that a worker records in the store per HEALTH_MS, for GetElection
+ * to list. If there are more, each is recorded less often.
  */
 #define REPORTS_MAX 100
 
@@ -83,7 +86,7 @@ static void submit(struct waiter *waiter, enum election_op op, void (*done)(stru
     store_submit(worker->store, worker->index, request);
 }
 
-/* A standby agent elects no leaders, so its waiters only read the election. */
+/* Returns false on a standby agent, whose waiters read the leader but never campaign. */
 static bool is_active(const struct waiter *waiter)
 {
     const struct scheduler_options *options = &scheduler_of(waiter)->options;
@@ -138,7 +141,10 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     submit_next(CONTAINER_OF(timer, struct waiter_work, timer)->waiter);
 }
 
-/* Sleeps until a wake-up arrives. The first waiter of a queue also wakes at `until`. */
+/*
+ * Makes the waiter sleep until queue_wake() is called for it. If it is first in its queue, it wakes at
+ * `until` at the latest.
+ */
 static void sleep_until(struct waiter *waiter, struct mono until)
 {
     sm_move(&waiter->state, WAITER_QUEUED);
@@ -165,9 +171,9 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns a lease that was won for a client that has left. A lease that the candidate already had, or that
- * was handed over to it, is kept: through another call, the candidate may be working under that lease or
- * under the one that it replaced.
+ * Resigns a lease that was won after the client left. The lease is kept if the candidate already held it or
+ * received it by handover, because the candidate may be working under it, or under the lease that it
+ * replaced, through another call.
  */
 static void resign_unwanted_grant(struct waiter *waiter)
 {
@@ -189,7 +195,10 @@ static void on_settle(struct loop *loop, struct loop_task *task)
 {
     struct waiter *waiter = CONTAINER_OF(task, struct waiter_work, task)->waiter;
     if (waiter->work->settle_passes++ == 0) {
-        /* Run again after this loop iteration has read its input, which may show that the client has left. */
+        /*
+         * Before reporting the win, run again after this loop iteration has read its input. That input may
+         * show that the client has left.
+         */
         loop_at_end(loop, LOOP_STAGE_STORE, task);
     } else if (waiter->is_leaving) {
         resign_unwanted_grant(waiter);
@@ -201,7 +210,10 @@ static void on_settle(struct loop *loop, struct loop_task *task)
 static void on_won(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
-    /* The store's copy of the name is valid only during its callback. */
+    /*
+     * lease.leader points to the store's memory, which is valid only during its callback. Use the request's
+     * copy of the same name.
+     */
     request->lease.leader = request->candidate;
     request->renewed = request->op == OP_GET || (request->op == OP_CAMPAIGN && request->renewed);
     request->elected = true;
@@ -247,7 +259,7 @@ static void on_leader_seen(struct waiter *waiter)
         peers_announce(waiter, &waiter->request->lease);
     }
     bool is_locked = waiter->request->lease.leader.n == 0 && expires.us != 0;
-    /* lock_delay keeps the election vacant. Keep polling, because an operator may shorten the delay. */
+    /* While lock_delay keeps the election vacant, keep polling, because an operator may shorten the delay. */
     if (is_locked) {
         queue_note_lock_delay(waiter, expires);
     }
@@ -258,7 +270,7 @@ static void on_leader_seen(struct waiter *waiter)
 
 static void on_vacancy_seen(struct waiter *waiter)
 {
-    if (waiter->is_handover) { /* `lost` checks whether the handover's conditions still hold. */
+    if (waiter->is_handover) { /* A handover's `lost` callback checks that its conditions still hold. */
         waiter->callbacks->lost(waiter);
     }
     if (waiter->is_leaving) {
@@ -270,8 +282,8 @@ static void on_vacancy_seen(struct waiter *waiter)
 }
 
 /*
- * A leader that campaigns again may renew its lease without being first in the queue, unless it has been
- * asked to step down.
+ * Returns whether a waiter that turns out to be the leader already may renew its lease without being first in
+ * the queue. It may not during a drain or handover.
  */
 static bool may_renew(const struct waiter *waiter)
 {
@@ -315,7 +327,10 @@ static void on_result(struct election_request *request)
     } else if (waiter->is_leaving) {
         end_wait(waiter, waiter->callbacks->left);
     } else if (is_own_lease && !campaigned && may_renew(waiter)) {
-        /* The candidate already leads, so this renewal overtakes no other waiter. */
+        /*
+         * The candidate is already the leader. Its campaign only renews the lease, so it need not wait for
+         * its turn.
+         */
         submit(waiter, OP_CAMPAIGN, on_result);
     } else if (request->err == EA_OK) {
         on_leader_seen(waiter);
@@ -333,7 +348,10 @@ static void on_result(struct election_request *request)
 
 /* --- Per-worker tasks --- */
 
-/* Delivers one notice at a time, because a callback may free the waiter. */
+/*
+ * Runs the pending wake-ups of this worker's waiters. Notices are taken from a waiter one at a time, because
+ * each callback may free the waiter.
+ */
 static void deliver_wakeups(struct loop *loop, struct loop_message *message)
 {
     struct scheduler_worker *worker = CONTAINER_OF(message, struct scheduler_worker, message);
@@ -358,8 +376,8 @@ static void deliver_wakeups(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Records the waiting candidates in the store. A recorded waiter moves to the end of the list, so that the
- * limit does not starve any.
+ * Records up to REPORTS_MAX waiting candidates in the store, so that GetElection lists them at other agents.
+ * Each recorded waiter moves to the end of the list, so that all get their turn.
  */
 static void report_candidates(struct scheduler_worker *worker)
 {
@@ -390,8 +408,8 @@ static void check_health(struct loop *loop, struct loop_timer *timer)
         report_candidates(worker);
     }
     /*
-     * Fail the waiters during a store outage. No lock is needed, because only this thread changes its list. A
-     * waiter with an operation in flight fails when that operation does.
+     * During a store outage, fail the queued waiters. A waiter with an operation in flight fails when that
+     * operation does. The list is read without the lock, because only this thread changes it.
      */
     for (struct list *at = worker->waiters.next;
          at != &worker->waiters && worker->down_checks >= OUTAGE_CHECKS;) {

@@ -32,8 +32,9 @@ enum waiter_state {
 enum waiter_notice {
     WAITER_LEASE_CHANGED, /* The store reported that the lease may have ended. */
     WAITER_MOVED,         /* The client has resumed its lease on another stream. */
-    WAITER_CHALLENGED,    /* The challenger has changed, or the successor did not take the lease. */
-    WAITER_RENEWED,       /* The client sent its own renewal to this agent. Requires `tracks_renewals`. */
+    /* The candidate that should replace this leader has changed, or did not take the offered lease. */
+    WAITER_CHALLENGED,
+    WAITER_RENEWED, /* The client sent its own renewal to this agent. Requires `tracks_renewals`. */
 };
 
 struct waiter_candidacy {
@@ -67,73 +68,99 @@ struct waiter_callbacks {
 };
 
 /*
- * State that is needed only while waiting, so that a leader can free it. The caller provides the memory but
- * does not use the fields.
+ * The part of a waiter's state that is needed only while it waits. It is separate so that it can be freed
+ * while the candidate leads. The caller allocates it, but does not use the fields.
  */
 struct waiter_work {
     struct waiter *waiter;
     struct list throttled; /* Link in scheduler_worker.throttled. */
     struct loop_timer timer;
     struct loop_task task;
-    /* When to record the candidate in the store again, for GetElection at other agents. */
+    /* When to next record this candidate in the store, so that GetElection lists it at other agents. */
     struct mono report_at;
     unsigned settle_passes;
     bool proposed_options;
-    /* The last operation claims a lease that an explicit handover assigned to this candidate. */
+    /* True if the latest store operation takes a lease that a handover assigned to this candidate. */
     bool takes_handover;
 
     /* The scheduler's lock protects the remaining fields. */
     struct list of_worker;        /* Link in scheduler_worker.waiters. */
     struct queue_entry abandoned; /* Entry in scheduler.abandoned. */
-    uint64_t reported_token;      /* A lease that another call has reported to this candidate. */
-    /* The lease that was current when this waiter was last announced to other agents. */
+    /*
+     * The fencing token of a lease that must not be resigned, because another call has reported it to this
+     * candidate.
+     */
+    uint64_t reported_token;
+    /* The leader's fencing token when other agents were last notified of this waiter, or 0. */
     uint64_t announced_token;
-    bool must_announce;                   /* Announce the waiter again, even if the lease is the same. */
+    bool must_announce; /* Notify other agents of this waiter again, even if the leader has not changed. */
     struct lease_version offered_version; /* The version that the offered lease must still have. */
-    struct mono hold_off_until;           /* The end of the hold-off that rejected its requests, or 0. */
+    /* When the hold-off that rejected this waiter's requests ends, or 0 if there was none. */
+    struct mono hold_off_until;
 };
 
 /*
- * The caller's memory. It may be freed while IDLE, including in the callbacks `elected`, `failed` and `left`.
+ * A candidate that waits to be elected, or that leads through a Hold stream. The caller allocates it, and may
+ * free it while it is IDLE, which includes the callbacks `elected`, `failed` and `left`.
  */
 struct waiter {
     /* --- Set by the caller after waiter_init() --- */
-    /* The campaign. Like `work` and `scratch`, it is not needed while IDLE or LEADING. */
+    /*
+     * The campaign request to submit. `request`, `work` and `scratch` are not used while the waiter is IDLE
+     * or LEADING.
+     */
     struct election_request *request;
     struct waiter_work *work;
     struct arena *scratch; /* Optional. Reset before each store operation. */
-    bool is_exclusive; /* Treat an existing lease under this name as another process's, and keep waiting. */
-    bool tracks_renewals; /* See succession_client_renewed(). */
-    /* A handover goes to the front of the queue. It gets `elected` once its candidate leads by any means. */
+    /*
+     * If true, an existing lease under this candidate's name is assumed to belong to another process, and the
+     * waiter keeps waiting.
+     */
+    bool is_exclusive;
+    /* If true, renewals that the client sends as separate requests set `client_renewed`. */
+    bool tracks_renewals;
+    /*
+     * True if this waiter represents a handover to the candidate. It goes to the front of the queue, and gets
+     * the `elected` callback once the candidate leads, however that came about.
+     */
     bool is_handover;
     int32_t drain_ms; /* For a handover, how long the leader may take to stop. */
 
     struct scheduler_worker *worker;
     const struct waiter_callbacks *callbacks;
     struct sm state;
-    bool is_leaving; /* The `lost` callback may set this instead of calling waiter_leave(). */
+    /* True if the wait is ending. The `lost` callback may set this instead of calling waiter_leave(). */
+    bool is_leaving;
 
     /* The scheduler's lock protects the remaining fields. Each `*_token` is a lease's fencing token, or 0. */
     struct waiter_candidacy candidacy;
     struct queue_entry entry; /* Entry in scheduler.queues or scheduler.leaders. */
     struct list wakeups;      /* Link in scheduler_worker.wakeups. */
     struct mono since;        /* When the candidacy or leadership began. */
-    uint64_t offered_token;   /* A lease that its holder has offered to this waiter. */
-    /* The lease that this waiter stepped down for, and therefore does not preempt. */
+    uint64_t offered_token;   /* The lease that the leader has offered to this waiter to take over. */
+    /* The lease of the leader that this waiter stepped down for. The waiter does not preempt that leader. */
     uint64_t successor_token;
-    uint64_t unchallenged_token; /* A lease whose holder this waiter is known not to outrank. */
-    bool has_stepped_down;       /* The next lease that it reads becomes `successor_token`. */
-    bool saw_vacancy;            /* The election was reported vacant since its last store operation began. */
-    bool is_handover_target;     /* If set, the waiter may campaign without being first in the queue. */
-    bool won_by_handover; /* If set, the candidates that were waiting at its election do not preempt it. */
+    /* The lease of a leader whose priority is known to be at least as good as this waiter's. */
+    uint64_t unchallenged_token;
+    /* True after stepping down, until the next leader's lease is stored in `successor_token`. */
+    bool has_stepped_down;
+    /* True if the election was reported vacant since the waiter's last store operation began. */
+    bool saw_vacancy;
+    bool is_handover_target; /* If set, the waiter may campaign without being first in the queue. */
+    /* True if a handover elected this waiter. Candidates that were already waiting then do not preempt it. */
+    bool won_by_handover;
 
     /* These fields apply while LEADING. */
-    bool is_shutting_down; /* The agent is shutting down, so any waiter outranks this leader. */
+    /* True during the agent's shutdown, when any waiting candidate may replace this leader. */
+    bool is_shutting_down;
     bool client_renewed;
-    uint8_t notices;   /* Pending notices, one bit per enum waiter_notice. */
-    int32_t stream_id; /* A random number that distinguishes the streams of one lease. */
+    uint8_t notices; /* Pending notices, one bit per enum waiter_notice. */
+    /*
+     * A random ID that distinguishes this Hold stream from the client's earlier streams for the same lease.
+     */
+    int32_t stream_id;
     uint64_t token;
-    struct mono drain_deadline; /* 0 if the leader is not draining. */
+    struct mono drain_deadline; /* When a draining leader must have stopped, or 0 if it is not draining. */
 };
 
 void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,

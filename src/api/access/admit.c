@@ -7,9 +7,9 @@
 #include "base/mem.h"
 
 /*
- * A rejection costs as much CPU time as a response. Rejections of a flooding caller are therefore delayed,
- * and its connection is not read meanwhile. Jitter keeps its retries from arriving in bursts that delay other
- * callers.
+ * How long the rejection of a caller that is over a limit is delayed. A rejection costs as much CPU time as a
+ * response, so only the delay slows down a flood: the connection is not read meanwhile. Jitter keeps the
+ * retries from arriving in bursts that delay other callers.
  */
 #define REJECT_DELAY_MS  100
 #define REJECT_JITTER_MS 50

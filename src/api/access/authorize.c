@@ -29,15 +29,18 @@ static void record_denial(struct api_worker *worker, const struct exchange *ex, 
     }
 }
 
-/* Rejects a request that has not become a call. `reason` must need no JSON or percent escaping. */
+/*
+ * Rejects an HTTP request for which no struct api_call exists yet. `reason` is sent unescaped, so it must be
+ * safe in JSON and in a gRPC trailer.
+ */
 static void reject(struct api_worker *worker, struct exchange *ex, enum err err, const char *reason)
 {
     static const struct http_field fields[] = {
         {STR_INIT("content-type"), STR_INIT("application/json; charset=utf-8")},
         {STR_INIT("cache-control"), STR_INIT("no-store")},
         /*
-         * Both schemes share one field. If Basic had its own, a browser's password dialog would cover the
-         * status page's sign-in form.
+         * Bearer and Basic share one header. With a separate header for Basic, browsers would show their
+         * password dialog on top of the status page's sign-in form.
          */
         {STR_INIT("www-authenticate"),
          STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
@@ -70,8 +73,11 @@ static bool is_cross_origin(const struct exchange *ex)
     if (site.n > 0) {
         return !str_eq(site, STR("same-origin")) && !str_eq(site, STR("none"));
     }
-    /* Browsers omit Sec-Fetch-Site over plain HTTP, and a proxy may have rewritten Host. Another origin can
-     * send JSON only after a CORS preflight, which the agent never approves. */
+    /*
+     * Browsers omit Sec-Fetch-Site over plain HTTP, so compare Origin with Host. A proxy may have rewritten
+     * Host, so also accept any JSON request. That is safe because a page of another origin can send JSON only
+     * after a CORS preflight, which the agent never approves.
+     */
     const char *slash = memrchr(origin.p, '/', origin.n);
     bool same_host = slash != NULL &&
                      str_eq_nocase(str_from(slash + 1, (size_t)(origin.p + origin.n - slash) - 1), ex->host);
@@ -184,7 +190,10 @@ static struct auth_wish required_permission(const struct api_call *call)
         return (struct auth_wish){call->method->role, candidacy->kind, candidacy->election,
                                   candidacy->candidate};
     }
-    /* Standby affects every election, so the caller needs the role for all of them. */
+    /*
+     * SetStatus can put the agent in standby, which affects every election. The caller therefore needs the
+     * role for all elections.
+     */
     if (call->method->id == METHOD_SET_STATUS) {
         return (struct auth_wish){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
     }
@@ -194,7 +203,10 @@ static struct auth_wish required_permission(const struct api_call *call)
         .election = protobuf_get_text(request, STR("election")),
     };
     if (call->method->id == METHOD_OBSERVE && str_eq(permission.kind, STR("*"))) {
-        /* No election is required, because authorize_view() filters the events. */
+        /*
+         * Observing all kinds needs no permission for a specific election, because authorize_view() filters
+         * each event.
+         */
         return (struct auth_wish){.role = permission.role};
     }
     if (permission.kind.p != NULL && permission.kind.n == 0) {
@@ -205,7 +217,10 @@ static struct auth_wish required_permission(const struct api_call *call)
         permission.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
                                            STR_ARG(protobuf_get_text(request, STR("group"))));
     }
-    /* A request without an election is a list. It covers all names that start with its prefix. */
+    /*
+     * A request with a kind but no election lists or observes many elections. The caller needs permission for
+     * all names that start with the request's prefix.
+     */
     if (permission.kind.p != NULL && permission.election.n == 0) {
         permission.election =
             arena_format(call->arena, "%.*s*", STR_ARG(protobuf_get_text(request, STR("prefix"))));
@@ -326,8 +341,8 @@ void authorize_audit(const struct api_call *call, enum err err)
 /* --- Revocation --- */
 
 /*
- * Aborts a long-lived call that the new rules do not allow. Its service sees this as a broken connection, so
- * a handover in progress still completes.
+ * Aborts a long-lived call if the new rules do not allow it. The call's handler sees the abort as a client
+ * disconnect, so a handover in progress still completes.
  */
 static void recheck(struct api_call *call)
 {

@@ -6,18 +6,23 @@
 
 #include "api/call/call.h"
 
-/* Each of the next four checks sends the error response itself before it returns false. */
-
-/* Authenticates the caller and records it in the exchange. */
+/*
+ * Authenticates the caller and records it in the exchange. On failure, sends the error response and returns
+ * false.
+ */
 bool authorize_caller(struct api_worker *worker, struct exchange *ex);
 /*
- * Requires a client certificate if the main port does. The admin port cannot require one in its TLS
- * handshake, because probes have none.
+ * Checks a request on the admin port. If the main port requires a client certificate and this request has
+ * none, sends an error response and returns false. The admin port cannot require a certificate in its TLS
+ * handshake, because health probes have none.
  */
 bool authorize_admin_port(struct api_worker *worker, struct exchange *ex);
-/* Rejects changes requested by a web page of another origin. */
+/* If a web page of another origin requests a change, sends an error response and returns false. */
 bool authorize_origin(struct api_worker *worker, struct exchange *ex);
-/* Checks the caller's role for a decoded request. */
+/*
+ * Checks that the caller has the role that the decoded request needs. If not, fails the call and returns
+ * false.
+ */
 bool authorize_call(struct api_call *call);
 
 /* Returns whether the caller may observe this election. "*" stands for all kinds or elections. */
@@ -31,8 +36,8 @@ bool authorize_exchange_view(const struct api_worker *worker, const struct excha
 void authorize_identity(const struct api_call *call, char out[AUTH_SHOWN_BYTES]);
 
 /*
- * Returns the key of the caller's quotas: a hash of its bearer token, else of its certificate, else of its
- * address.
+ * Returns the key under which the caller's quotas are counted. It is a hash of the first of these that the
+ * caller has: a bearer token, a client certificate, or its address.
  */
 uint64_t authorize_caller_key(const struct exchange *ex);
 

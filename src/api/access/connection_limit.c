@@ -11,7 +11,7 @@
 #define SPARE_TOTAL                 64
 _Static_assert(SPARE_TOTAL <= API_SPARE_CONNECTIONS, "each needs a file descriptor");
 
-/* How a connection is counted. Stored in the `counted` field of its record. */
+/* How a connection is counted against the limits. Stored in its struct http_caller. */
 enum { NOT_COUNTED, BY_ADDRESS, BY_CALLER, SPARE };
 
 static uint32_t limit_of(const atomic_uint_fast32_t *limit)
@@ -61,7 +61,10 @@ void connection_limit_identify(struct api_worker *worker, struct exchange *ex, u
         connection->who == caller_key) {
         return;
     }
-    /* A connection that is not spare is already part of the total, so only the caller's limit applies. */
+    /*
+     * Unless the connection was accepted over a limit (SPARE), it is already included in the total. Passing 0
+     * then skips the check of the total.
+     */
     uint32_t total_limit = connection->counted == SPARE ? limit_of(&api->connections) : 0;
     enum quota_result result =
         quota_acquire_connection(api->quotas, caller_key, limit_of(&api->caller_connections), total_limit);

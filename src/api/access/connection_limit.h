@@ -9,7 +9,10 @@
 
 #include "api/call/worker.h"
 
-/* See api_enter() and api_leave(). */
+/*
+ * Count a new connection against the limits, and release it when it closes. Acquiring returns false if the
+ * connection must be closed without a response.
+ */
 bool connection_limit_acquire(struct api_worker *worker, uint64_t caller_key, struct http_caller *connection);
 void connection_limit_release(const struct api_worker *worker, const struct http_caller *connection);
 

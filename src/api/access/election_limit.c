@@ -5,7 +5,7 @@
 #include "core/names.h"
 #include "scheduler/scheduler.h"
 
-/* How often elections are counted while their number is below the limit. */
+/* How often the store's elections are counted again while their number is below the limit. */
 #define RECOUNT_US INT64_C(50000)
 
 /* --- Counting elections --- */
@@ -16,8 +16,9 @@ static void add_kind(void *arg, struct str kind, uint64_t elections)
 }
 
 /*
- * Assumes that each request admitted since the last count has created an election. If that estimate reaches
- * the limit, counts again, at most once per loop iteration.
+ * Returns whether limits.elections is reached. Between counts, the number is estimated by assuming that each
+ * admitted request has created an election. If that estimate reaches the limit, the elections are counted
+ * again, at most once per loop iteration.
  */
 static bool is_full(struct api *api, struct mono now)
 {

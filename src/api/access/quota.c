@@ -9,7 +9,7 @@
 #include "base/mem.h"
 
 #define SHARDS        64
-#define SWEEP_BUCKETS 4 /* Map buckets that are checked for idle callers whenever a caller is added. */
+#define SWEEP_BUCKETS 4 /* How many map buckets are searched for idle callers each time a caller is added. */
 #define SECOND_NS     INT64_C(1000000000)
 
 enum resource { STREAM, CONNECTION, SPARE, RESOURCES };
@@ -37,7 +37,7 @@ struct quota_shard {
 
 struct quotas {
     struct quota_buckets buckets;
-    atomic_uint_least64_t per_s; /* The rate that `buckets` was last used with. */
+    atomic_uint_least64_t per_s; /* The last rate limit that was applied to `buckets`, to detect a change. */
     atomic_uint held[RESOURCES];
     struct quota_shard shards[SHARDS];
 };

@@ -33,7 +33,10 @@ enum quota_result quota_acquire_stream(struct quotas *quotas, uint64_t caller_ke
                                        uint32_t total_limit);
 void quota_release_stream(struct quotas *quotas, uint64_t caller_key);
 
-/* The same for connections, and for the spare connections that are briefly accepted over a limit. */
+/*
+ * These count open connections, as quota_acquire_stream() counts streams. A spare connection is one that is
+ * briefly accepted over a connection limit.
+ */
 enum quota_result quota_acquire_connection(struct quotas *quotas, uint64_t caller_key,
                                            uint32_t limit_per_caller, uint32_t total_limit);
 void quota_release_connection(struct quotas *quotas, uint64_t caller_key);

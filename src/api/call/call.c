@@ -45,8 +45,8 @@ static void count_response(const struct api_call *call, enum err err)
     struct metrics_worker *metrics = call->worker->metrics;
     int64_t took_us = mono_sub(loop_now(call->ex->loop), call->arrived) - call->waited_us;
     /*
-     * These metrics describe the store. EA_UNAVAILABLE from GetPods refers to the Kubernetes API server
-     * instead.
+     * The failure metrics count only store failures. EA_UNAVAILABLE from GetPods means that the Kubernetes
+     * API server is unavailable, so it is not counted.
      */
     bool is_store_failure = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
     metrics_request_end(metrics, call->method->action, !is_store_failure, took_us);
@@ -123,7 +123,7 @@ static void on_encoded(uv_work_t *work, int status)
 {
     struct call_async_response *async = CONTAINER_OF(work, struct call_async_response, work);
     struct exchange *ex = async->call->ex;
-    assert(status == 0); /* The work is never canceled. */
+    assert(status == 0); /* Only canceled work has a nonzero status, and this work is never canceled. */
     loop_enter(ex->loop);
     call_count_end(async->call, EA_OK);
     async->call->protocol->send_encoded(async->call, async->encoded);

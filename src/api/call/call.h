@@ -22,13 +22,19 @@ struct waiter_candidacy;
 struct call_protocol {
     /* Encodes and sends the response or error. `response` and `message` are valid only until this returns. */
     void (*send)(struct api_call *call, enum err err, const ProtobufCMessage *response, struct str message);
-    /* The two halves of `send`, for call_respond_async(). `encode` runs on another thread. */
+    /*
+     * call_respond_async() uses these two instead of `send`. `encode` runs on another thread, and
+     * `send_encoded` then sends its result on the worker thread.
+     */
     struct str (*encode)(const struct api_method *method, const ProtobufCMessage *response,
                          struct arena *arena);
     void (*send_encoded)(struct api_call *call, struct str encoded);
     /* Sends one message of a stream. See call_send_event(). */
     size_t (*send_event)(struct api_call *call, struct str packed, struct str event);
-    /* Ends the response with an error while a service still owns the call. Later output is dropped. */
+    /*
+     * Ends the response with an error, although the handler has not completed the call yet. Anything that the
+     * handler sends later is dropped.
+     */
     void (*abort)(struct api_call *call, enum err err, struct str message);
 };
 
@@ -44,21 +50,26 @@ struct api_call {
     struct api_worker *worker;
     struct exchange *ex;
     struct arena *arena; /* The arena of the exchange. */
-    /* Has the type method->request. NULL before decoding and after call_forget_request(). */
+    /*
+     * The decoded request, of the type method->request. NULL before decoding and after call_forget_request().
+     */
     const ProtobufCMessage *request;
     struct call_message *first_message; /* Holds the request of a bidirectional stream; otherwise NULL. */
-    /* Set by call_forget_request(), so that the call can be authorized again. */
+    /*
+     * The election and candidate of the call. call_forget_request() sets this in place of `request`, so that
+     * the call can be authorized again when the rules change.
+     */
     const struct waiter_candidacy *candidacy;
-    struct mono arrived;  /* A granted lease's deadline is measured from this time. */
+    struct mono arrived;  /* When the request arrived. Lease deadlines are measured from this time. */
     struct mono deadline; /* The client's deadline, or MONO_NEVER. */
     int64_t waited_us;    /* Time spent waiting on purpose. It is excluded from the latency metric. */
     uint64_t caller_key;  /* Identifies the caller for its quotas. */
     bool gone;            /* The client has disconnected or canceled the call. */
-    bool aborted; /* `gone` is set because the agent ended the call. The client may still be running. */
+    bool aborted; /* True if the agent, not the client, caused `gone`. The client may still be running. */
     bool holds_stream_quota; /* The call counts against the stream limits (access/quota.h). */
     bool is_rest;
     bool is_streaming;      /* call_send_event() has begun the response. */
-    bool is_bidi;           /* A bidirectional gRPC stream, which uses `on_message` and `on_end`. */
+    bool is_bidi;           /* True for a bidirectional gRPC stream. */
     bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
     /* --- Set by the access layer --- */
@@ -92,8 +103,8 @@ struct api_call *call_new(struct api_worker *worker, const struct api_method *me
 void call_client_gone(struct api_call *call);
 
 /*
- * Frees the request of a long-lived call. Only `candidacy` is kept, to authorize the call again after a
- * reload. It must stay valid until the call ends.
+ * Frees the request of a long-lived call to save memory. Only `candidacy` is kept, to authorize the call
+ * again when the rules change. `candidacy` must stay valid until the call ends.
  */
 void call_forget_request(struct api_call *call, const struct waiter_candidacy *candidacy);
 
@@ -120,8 +131,9 @@ static inline size_t call_backlog_bytes(struct api_call *call)
 void call_respond(struct api_call *call, const ProtobufCMessage *response);
 void call_fail(struct api_call *call, enum err err, struct str message);
 /*
- * Like call_respond(), but encodes on another thread, for a response so large that it would stall the loop.
- * `response` and `arena` must not be used until `done` is called.
+ * The argument of call_respond_async(), which works like call_respond() but encodes on another thread. Use it
+ * for a response so large that encoding would stall the loop. `response` and `arena` must not be used until
+ * `done` is called.
  */
 struct call_async_response {
     struct api_call *call;

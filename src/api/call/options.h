@@ -12,22 +12,21 @@ struct change_log;
 struct kube;
 struct kube_cache;
 
-/*
- * Default for the time within which every store operation completes or fails (guarantee 6 in
- * docs/guarantees.md).
- */
+/* The default timeout of a store operation (guarantee 6 in docs/guarantees.md). */
 #define API_OPERATION_TIMEOUT_MS 3000
 
 /*
- * Timeout of GetPods. It allows for listing thousands of pods, and is less than shutdown_timeout, within
- * which all calls must end.
+ * The timeout of GetPods. It is long enough to list thousands of pods, but shorter than the shutdown_timeout
+ * setting, within which all calls must end.
  */
 #define API_KUBE_TIMEOUT_MS 10000
 
 struct api_options {
     struct store *store; /* Must be open, and outlive the API. */
-    const char *name; /* Agents with the same name are active or in standby together. Must outlive the API. */
-    bool standby;     /* The default_state setting. It applies until SetStatus stores a state. */
+    /* The agent's name. Agents with the same name share their standby state. Must outlive the API. */
+    const char *name;
+    /* True if the default_state setting is standby. It applies until SetStatus stores a state. */
+    bool standby;
     struct metrics *metrics;       /* Must have `n_workers` workers, and outlive the API. */
     struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */
     struct loop **loops; /* The workers' loops, in the same order as the store's. The array is copied. */
@@ -39,9 +38,9 @@ struct api_options {
     /* Authorization rules, or NULL to allow everything. The API takes its own references. */
     struct auth *auth;
     bool bind; /* The auth.bind_candidate setting. */
-    /* The main port requires a client certificate, so API calls on the admin port do too. */
+    /* True if the main port requires a client certificate. API calls on the admin port then need one too. */
     bool client_cert_required;
-    struct kube *kube;             /* Runs on the loop of worker 0. NULL if Kubernetes is not enabled. */
+    struct kube *kube; /* The Kubernetes client, which runs on worker 0. NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache; /* If NULL, every GetPods call queries the API server. */
     bool metrics_page; /* Whether api_handler serves GET /metrics. api_admin_handler always does. */
     /*

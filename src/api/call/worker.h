@@ -63,7 +63,7 @@ struct api {
     struct log_limit denials;
     atomic_uint_fast64_t rate; /* Calls per second, or 0 for no limit. */
     struct quotas *quotas;
-    atomic_uint_fast32_t caller_rate; /* For this limit and the following ones, 0 means no limit. */
+    atomic_uint_fast32_t caller_rate; /* The limits.* settings of the same names. 0 means no limit. */
     atomic_uint_fast32_t caller_streams;
     atomic_uint_fast32_t streams;
     atomic_uint_fast32_t connections;

@@ -11,8 +11,9 @@ static void on_gone(struct api_call *call)
 {
     struct hold_session *session = call->state;
     /*
-     * Without fast_release, only a closed HTTP request shows that the client has stopped. A canceled gRPC
-     * stream may just mean that a proxy has lost the client.
+     * Release the lease only if the client has certainly stopped leading: it closed its HTTP request, or it
+     * opted in with fast_release. A canceled gRPC stream is no proof, because a proxy may have lost the
+     * connection to a client that is still running.
      */
     bool closed = !call->is_bidi && call->ex->left;
     bool releases = !call->aborted && (closed || session->fast_release);

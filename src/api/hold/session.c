@@ -7,11 +7,12 @@
 #include "base/mem.h"
 #include "scheduler/succession.h"
 
-#define PASS_MS     250  /* Time for a successor to take the lease. */
-#define POLL_MS     250  /* Time for another agent to confirm a challenger. */
-#define YIELD_MS    1000 /* Time for others to campaign before a leader that has stepped down does. */
-#define SHUTDOWN_MS 2000 /* Time for a leader to finish or move to another agent during a shutdown. */
-#define OPTIONS_MS  2000 /* Interval between reads of the election's options while they delay a preemption. */
+#define PASS_MS 250 /* How long a successor has to take a lease that is offered to it. */
+/* How long to wait for another agent to confirm that its candidate is still waiting. */
+#define POLL_MS     250
+#define YIELD_MS    1000 /* How long a leader that has stepped down waits before it campaigns again. */
+#define SHUTDOWN_MS 2000 /* How long a leader has to finish or move to another agent during a shutdown. */
+#define OPTIONS_MS  2000 /* How often the election's options are read again while they delay a preemption. */
 
 #define TO(state)  SM_TO(SESSION_##state)
 #define TO_STOPPED (TO(CAMPAIGNING) | TO(RESIGNING))
@@ -83,7 +84,10 @@ static struct election_request *begin_operation(struct hold_session *session)
         .election = candidacy->election,
         .candidate = candidacy->candidate,
         .priority = candidacy->priority,
-        /* Renewals must not restore options that an operator has cleared. */
+        /*
+         * Send the options only with a campaign. With a renewal, they would restore options that an operator
+         * has cleared.
+         */
         .options = is_in(session, TO(CAMPAIGNING)) ? candidacy->options : (struct election_options){0},
         .metadata = is_in(session, TO(CAMPAIGNING) | TO(RESUMING)) ? session->metadata : STR(""),
         .term_ms = session->hold.term_ms,
@@ -118,7 +122,10 @@ static void submit(struct hold_session *session, enum election_op op, uint64_t t
     } else if (op == OP_GET) { /* Use a short timeout, because the next renewal must wait for this read. */
         request->deadline = mono_min(request->deadline, mono_add_ms(request->start, request->term_ms / 6));
     } else if (is_in(session, TO(DRAINING)) && !session->call->is_bidi && !session->has_foreign_deadline) {
-        /* Extend the term, so that the lease outlasts the drain and both attempts to pass it. */
+        /*
+         * Renew for slightly longer than the term. The lease must outlast the drain, plus the two offers to
+         * the successor that follow it, which take PASS_MS each.
+         */
         int64_t term_ms = (int64_t)request->term_ms + PASS_MS + PASS_MS;
         request->term_ms = (int32_t)(term_ms < options->max_term_ms ? term_ms : options->max_term_ms);
     }
@@ -174,7 +181,10 @@ static void start_campaign(struct hold_session *session)
     waiter_begin(&session->waiter, 0);
 }
 
-/* Continues as a candidate after a leadership, if the client is still there. */
+/*
+ * Call when a leadership has ended. Ends the session if the client has left or the agent is shutting down.
+ * Otherwise campaigns again, after a delay of YIELD_MS if `yields` is set.
+ */
 static void return_to_queue(struct hold_session *session, bool yields)
 {
     if (session->ending > ENDING_STEP_DOWN || is_shutting_down(session)) {
@@ -193,8 +203,8 @@ static void return_to_queue(struct hold_session *session, bool yields)
 }
 
 /*
- * Sends `lost`, and forgets the lease. An HTTP client that fails to resume a lease gets no `lost`, only the
- * `standing` that follows.
+ * Sends the `lost` event and clears the session's lease. The event is omitted for an HTTP client that failed
+ * to resume its lease; that client gets only the `standing` event that follows.
  */
 static void report_lost(struct hold_session *session, enum hold_code code)
 {
@@ -216,11 +226,17 @@ static void lose_lease(struct hold_session *session, enum hold_code code)
 {
     bool is_expired = hold_is_expired(&session->hold, now_of(session));
     if (is_expired && is_in(session, TO(DRAINING)) && session->call->is_bidi) {
-        /* Report the timeout even if a delayed loop handles the store's result before the drain timer. */
+        /*
+         * The lease expired during a drain. Report DRAIN_TIMEOUT even if a stalled event loop has not run the
+         * drain timer yet.
+         */
         code = HOLD_CODE_DRAIN_TIMEOUT;
     } else if (is_expired && hold_is_silent(&session->hold, now_of(session))) {
         code = HOLD_CODE_HEARTBEAT_TIMEOUT;
-        /* An HTTP client cannot signal that it has recovered, and must not be elected again. */
+        /*
+         * End an HTTP stream. Its client sends no heartbeats that could show that it has recovered, so it
+         * must not be elected again.
+         */
         if (!session->call->is_bidi) {
             session->ending = ENDING_DETACH;
         }
@@ -238,8 +254,8 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * The session stays registered as the leader during the resignation, so that scheduler_allow() keeps limiting
- * the client's own renewals.
+ * Resigns the lease. The session stays registered with the scheduler as the leader until that completes, so
+ * that scheduler_allow() still limits any renewal that the client sends separately.
  */
 static void resign(struct hold_session *session, uint64_t token)
 {
@@ -268,8 +284,9 @@ static void release_lease(struct hold_session *session, enum hold_code code)
 }
 
 /*
- * Returns whether the client may have renewed the lease through another call. A renewal that the session has
- * not noticed yet is also safe: it changes the lease's version, so the store rejects the release.
+ * Returns whether the client may have renewed the lease through another call, and may therefore still be
+ * leading. Missing a very recent renewal is safe: it changes the lease's version, so the store rejects the
+ * session's attempt to release the lease.
  */
 static bool may_lead_elsewhere(struct hold_session *session)
 {
@@ -277,8 +294,8 @@ static bool may_lead_elsewhere(struct hold_session *session)
 }
 
 /*
- * Acts on the client's `ending`, or restarts the timer if there is none. The session must hold a lease and
- * have no operation in flight.
+ * Releases the lease or ends the session, as session->ending requires. If the client has not stopped, only
+ * restarts the timer. The session must hold a lease and have no store operation in flight.
  */
 static void apply_ending(struct hold_session *session)
 {
@@ -294,14 +311,17 @@ static void apply_ending(struct hold_session *session)
         lose_lease(session, HOLD_CODE_RENEWAL_FAILED);
     } else {
         if (ending != ENDING_RELEASE) {
-            /* The client has confirmed that it stopped, so later renewals must not prevent the release. */
+            /*
+             * The client has confirmed that it stopped. Clear the version, so that the store releases the
+             * lease even if another call has renewed it since.
+             */
             session->version = (struct lease_version){0};
         }
         release_lease(session, HOLD_CODE_RESIGNED);
     }
 }
 
-/* --- Challengers --- */
+/* --- Challengers: candidates that should replace this leader --- */
 
 static void begin_drain(struct hold_session *session, enum hold_code code, int64_t drain_ms)
 {
@@ -314,8 +334,9 @@ static void begin_drain(struct hold_session *session, enum hold_code code, int64
 static void on_options(struct election_request *request);
 
 /*
- * Drains the leader if a challenger is due to replace it. `options` are the election's options if they were
- * just read. If NULL, they are read when needed, because an operator can change them at any agent.
+ * Starts a drain if a preferred candidate or a handover's target is due to replace this leader. Pass the
+ * election's options if they were just read, and otherwise NULL. They are then read from the store if needed,
+ * because an operator can change them at any agent.
  */
 static void check_challenger(struct hold_session *session, const struct election_options *options)
 {
@@ -363,9 +384,9 @@ static void on_options(struct election_request *request)
 /* --- Renewals --- */
 
 /*
- * Detects renewals that the client sent to other agents, by a changed lease version. They count as heartbeats
- * after two in a row, because a single one may come from the client's previous stream or from a process with
- * the same name.
+ * Detects, from a changed lease version, that the client has renewed the lease through another agent. For an
+ * HTTP client, such renewals serve as heartbeats. Two in a row are required at first, because a single one
+ * may come from the client's previous stream or from another process with the same name.
  */
 static void note_version(struct hold_session *session, const struct election_lease *lease)
 {
@@ -381,7 +402,8 @@ static void note_version(struct hold_session *session, const struct election_lea
 
 /*
  * Returns whether to end the stream, so that the client moves its lease to an agent that can reach the store.
- * HTTP streams stay open: a program learns of the outage from its own renewals, and curl cannot fail over.
+ * HTTP streams are never ended for this reason: a program detects the outage when its own renewal requests
+ * fail, and curl cannot fail over.
  */
 static bool should_fail_over(const struct hold_session *session)
 {
@@ -467,7 +489,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
     enum hold_due due = hold_due(&session->hold, now);
     if (due == HOLD_RENEW && readiness_state(session->call->worker->api) == READINESS_STANDBY) {
-        hold_failed(&session->hold, now); /* A standby agent does not renew, so the lease expires. */
+        hold_failed(&session->hold, now); /* A standby agent does not renew. The lease is left to expire. */
         arm_timer(session);
     } else if (due == HOLD_RENEW) {
         renew(session);
@@ -498,7 +520,10 @@ static void on_elected(struct waiter *waiter)
     enter(session, SESSION_LEADING, MONO_NEVER);
     end_operation(session);
     session->version = lease.version;
-    /* A version without `by` means that the store also reported this grant to other callers. */
+    /*
+     * If the version has a time but no `by`, the store also reported this grant to other calls, from which
+     * the client may have obtained a lease deadline.
+     */
     session->has_foreign_deadline = lease.version.by == 0 && lease.version.at != 0;
     session->expects_new_version = false;
     session->foreign_renewals = 0;
@@ -546,20 +571,31 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
             return_to_queue(session, false);
         } else if (notice == WAITER_CHALLENGED &&
                    !succession_pass(waiter, session->has_retried_pass, session->version)) {
-            resign(session, waiter->token); /* The successor has left, and there is no other challenger. */
+            /* The successor has left, and no other candidate can take the lease. */
+            resign(session, waiter->token);
         }
     } else if (notice == WAITER_LEASE_CHANGED && !session->is_busy) {
-        renew(session); /* The event may be stale. A renewal shows whether the lease has really ended. */
+        /*
+         * The store reported that the lease may have ended, but the report can be stale. A renewal shows
+         * whether it has.
+         */
+        renew(session);
     } else if (notice == WAITER_CHALLENGED && !session->is_busy) {
         check_challenger(session, NULL);
     } else if (notice == WAITER_CHALLENGED) {
         session->challenge_at = now_of(session);
     } else if (notice == WAITER_MOVED && leads_over_http) {
-        /* Only HTTP streams are ended here. A gRPC client ends its old stream itself. */
+        /*
+         * The client has resumed its lease on another stream, so end this HTTP stream. A gRPC client ends its
+         * old stream itself.
+         */
         hold_session_stop(session, ENDING_MOVED);
     } else if (notice == WAITER_RENEWED && leads_over_http) {
         hold_note_activity(&session->hold, now_of(session));
-        /* This renewal is now counted, so the version that it creates must not count again. */
+        /*
+         * The client's renewal will change the lease's version. Keep note_version() from counting it as
+         * activity a second time.
+         */
         session->expects_new_version = true;
         arm_timer(session);
     }
@@ -582,8 +618,8 @@ void hold_session_begin(struct hold_session *session, const struct waiter_candid
     list_insert(&worker->holds, &session->of_worker);
     if (token == 0 || session->fast_release) {
         /*
-         * With fast_release, the previous agent may be resigning that lease right now, so it must not be
-         * resumed.
+         * Campaign for a new lease. A fast_release client cannot resume its old lease, because its previous
+         * agent may be resigning that lease right now.
          */
         session->past = token;
         start_campaign(session);

@@ -1,12 +1,12 @@
 /*
- * The state machine behind one Hold stream. hold.c feeds it the client's messages, and events.c writes its
- * events. The scheduler gets it elected, and timing.h times its renewals. A session lives in its call's
+ * The state machine behind one Hold stream. hold.c passes it the client's messages, and events.c sends its
+ * events. The scheduler campaigns for it, and timing.h decides when it renews. A session lives in its call's
  * arena, and is used only on the call's worker thread.
  *
- *     SILENT ◄──► CAMPAIGNING ──► LEADING ◄── RESUMING
- *                  ▲  ▲             │ └──► DRAINING, CLOSING
- *                  │  └─── lost ────┤             │ the client has stopped
- *               YIELDING ◄──── RESIGNING ◄──── PASSING ──taken──► CAMPAIGNING
+ *      SILENT ◄──► CAMPAIGNING ──► LEADING ◄── RESUMING
+ *                   ▲  ▲             │ └──► DRAINING, CLOSING
+ *                   │  └─── lost ────┤             │ the client has stopped
+ *                YIELDING ◄──── RESIGNING ◄──── PASSING ──taken──► CAMPAIGNING
  *
  * A session can end in any state. A lease belongs to the session that won it: another session with the same
  * candidate name waits.
@@ -22,9 +22,9 @@ enum session_state {
     SESSION_CAMPAIGNING,
     SESSION_RESUMING, /* Renewing a lease that the client won on another stream. */
     SESSION_LEADING,
-    SESSION_DRAINING, /* Leading until `deadline`, when a challenger takes over. */
-    SESSION_CLOSING,  /* Leading until `deadline`, when the agent shuts down. */
-    SESSION_PASSING,  /* The successor has until `deadline` to take the lease. */
+    SESSION_DRAINING, /* Still leading, but asked to stop by `deadline` so that a successor can take over. */
+    SESSION_CLOSING,  /* Still leading, but asked to stop by `deadline` because the agent is shutting down. */
+    SESSION_PASSING,  /* The client has stopped, and the successor has until `deadline` to take the lease. */
     SESSION_RESIGNING,
     SESSION_YIELDING, /* Waiting until `deadline`, so that other candidates can campaign first. */
     SESSION_STATES
@@ -36,17 +36,17 @@ enum session_ending {
     ENDING_STEP_DOWN, /* The client has stopped its work, and remains a candidate. */
     ENDING_RESIGN,    /* The client has stopped its work, and leaves the election. */
     /*
-     * The client has disconnected. It counts as stopped, unless it may have a lease deadline from another
-     * call.
+     * The client has disconnected. The lease is released, unless the client may also have renewed it through
+     * another call and could still be leading.
      */
     ENDING_RELEASE,
-    ENDING_DETACH, /* The client may still be leading, so the lease is left alone. */
-    ENDING_MOVED,  /* Like ENDING_DETACH, because the client continues on a newer stream. */
+    ENDING_DETACH, /* The client may still be leading, so the session ends without releasing the lease. */
+    ENDING_MOVED,  /* The client has resumed its lease on a newer stream, so it is not released. */
 };
 
 /*
  * The `code` and `reason` fields of the events `drain` and `lost`. Do not reword the reason of SHUTDOWN:
- * clients that predate `code` match it.
+ * older clients, which do not know `code`, compare that text.
  */
 #define HOLD_CODES(CODE)                                            \
     CODE(PREEMPTED, "a preferred candidate is waiting")             \
@@ -74,11 +74,14 @@ struct hold_session {
     struct hold_timing hold;
     struct waiter waiter;
     struct str metadata;
-    /* Allocated only while CAMPAIGNING or `is_busy`, because it is large. */
+    /*
+     * The current store request and its memory. It is large, so it is allocated only while the session is
+     * CAMPAIGNING or `is_busy`.
+     */
     struct session_operation *operation;
     struct loop_timer timer;
     struct mono deadline;     /* When the current state times out, or MONO_NEVER. */
-    struct mono challenge_at; /* When to check for a challenger again. */
+    struct mono challenge_at; /* When to check again whether another candidate should replace this leader. */
     /*
      * The lease version from the session's last grant or renewal. The lease is released only if it still has
      * this version.
@@ -87,24 +90,33 @@ struct hold_session {
     uint64_t past;           /* The highest fencing token that the client has given up. */
     uint64_t heartbeat;      /* The number of the client's last heartbeat, which events echo. */
     uint64_t reported_token; /* The fencing token in the last `standing` event. */
-    /* Consecutive renewals that found that another caller had also renewed the lease. */
+    /* How many renewals in a row found that another call had also renewed the lease. */
     uint8_t foreign_renewals;
-    uint8_t failures;          /* Consecutive renewals that failed because the store was unavailable. */
-    bool has_foreign_deadline; /* The client may have a lease deadline that did not come from this stream. */
-    /* The next version change has a known cause, so it does not count as client activity. */
+    uint8_t failures; /* Consecutive renewals that failed because the store was unavailable. */
+    /*
+     * True if the client may have obtained a lease deadline through another call. It may then keep leading
+     * after this stream closes.
+     */
+    bool has_foreign_deadline;
+    /*
+     * True if the next change of the lease's version has a known cause, such as a failed renewal that still
+     * took effect. That change is not taken as a sign that the client is alive.
+     */
     bool expects_new_version;
-    bool is_busy;    /* A store operation of the session itself, not of its waiter, is in flight. */
-    bool owes_reply; /* The reply to the last heartbeat is delayed until a renewal completes. */
+    /*
+     * True while the session's own read, renewal or resignation is in flight. Campaigns do not count, because
+     * `waiter` submits them.
+     */
+    bool is_busy;
+    bool owes_reply; /* True if the reply to the last heartbeat is waiting for a renewal to complete. */
     bool has_retried_pass;
     bool fast_release;
     char texts[]; /* Holds the null-terminated strings of waiter.candidacy and `metadata`. */
 };
 
-/* Each of the next four functions may end and free the session. */
-
 /*
- * The caller has set `call`, `hold`, `metadata`, `heartbeat` and `fast_release`. `token` is the fencing token
- * of a lease to resume, or 0.
+ * Starts a session whose `call`, `hold`, `metadata`, `heartbeat` and `fast_release` are set. `token` is the
+ * fencing token of a lease to resume, or 0. This function and the next three may end and free the session.
  */
 void hold_session_begin(struct hold_session *session, const struct waiter_candidacy *candidacy,
                         uint64_t token);

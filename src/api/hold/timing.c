@@ -5,8 +5,8 @@
 #define US_PER_MS INT64_C(1000)
 
 /*
- * Renewal times are rounded to a common interval, so that many reach the store in one batch. The interval is
- * a thirtieth of the term, but at most this long.
+ * The longest batch interval. Renewal times are rounded to a multiple of the batch interval, normally a
+ * thirtieth of the term, so that many renewals reach the store together.
  */
 #define BATCH_MAX_US (64 * US_PER_MS)
 
@@ -26,16 +26,15 @@ bool hold_is_silent(const struct hold_timing *hold, struct mono now)
 }
 
 /*
- * Schedules the next renewal a third of the term after the last one, rounded down to the batch interval.
- * During a drain, the last renewal is timed so that the lease lasts until the drain ends and then expires,
- * unless a successor takes it. That renewal also outlasts any earlier one that the client made at another
- * agent.
+ * Schedules the next renewal, rounded down to the batch interval. During a drain, the final renewal is timed
+ * so that the lease expires when the drain ends, unless a successor takes it first. The lease then also
+ * outlasts any earlier renewal that the client made through another agent.
  */
 static void schedule_renewal(struct hold_timing *hold)
 {
     /*
-     * Heartbeats trigger their own renewals. The timer then only covers for a late heartbeat, at half the
-     * term.
+     * Renew after a third of the term. If the client sends heartbeats, they trigger the renewals instead, and
+     * this timer is only a fallback at half the term.
      */
     bool follows_heartbeats = hold->has_heartbeats && hold->drain_deadline.us == MONO_NEVER.us;
     int64_t at = hold->start.us + term_fraction_us(hold, follows_heartbeats ? 2 : 3);

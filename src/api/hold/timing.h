@@ -21,14 +21,15 @@
 struct hold_timing {
     int32_t term_ms;
     bool has_heartbeats;
-    bool is_monitored; /* The lease is renewed only while the client shows activity. */
+    bool is_monitored; /* If true, renewals stop once the client has been inactive for a term. */
     bool is_renewing;
     struct mono last_activity; /* When the client's last heartbeat or renewal was received. */
     uint64_t token;            /* The lease's fencing token, or 0 while campaigning. */
     struct mono start;         /* When the request for the last grant or renewal was submitted. */
     struct mono renew_at;
-    struct mono drain_deadline; /* The client was asked to stop by then. MONO_NEVER if it is not draining. */
-    struct mono stopped_at;     /* While draining, the time by which the client has certainly stopped. */
+    /* When the client must have stopped, or MONO_NEVER if no drain is in progress. */
+    struct mono drain_deadline;
+    struct mono stopped_at; /* While draining, the time by which the client has certainly stopped. */
 };
 
 enum hold_due {
@@ -43,8 +44,9 @@ void hold_init(struct hold_timing *hold, int32_t term_ms, bool has_heartbeats, s
 /* Records activity of the client. From now on, a term without activity stops the renewals. */
 void hold_note_activity(struct hold_timing *hold, struct mono now);
 /*
- * Records a heartbeat. If more than two fifths of the term would have elapsed by the next heartbeat,
- * schedules a renewal and returns true. The reply should then wait for that renewal.
+ * Records a heartbeat. If the last renewal would be more than two fifths of the term old by the next
+ * heartbeat, schedules a renewal and returns true. The caller should then delay its reply to the heartbeat
+ * until that renewal completes.
  */
 bool hold_heartbeat(struct hold_timing *hold, struct mono now);
 bool hold_is_silent(const struct hold_timing *hold, struct mono now);
@@ -57,12 +59,13 @@ void hold_failed(struct hold_timing *hold, struct mono now);
 void hold_lost(struct hold_timing *hold);
 
 /*
- * Begins a drain: the client is asked to stop by `deadline`, and gets no later lease deadline. Returns the
- * time by which it has certainly stopped, even if it misses the event, because all its earlier deadlines have
- * passed. A client without heartbeats may have renewed on its own until `now`.
+ * Begins a drain: the client is asked to stop by `deadline`, and is given no later lease deadline. Returns
+ * the time by which the client has certainly stopped even if it misses the `drain` event, which is when all
+ * lease deadlines that it already has have passed. A client without heartbeats is assumed to have renewed by
+ * request as late as `now`.
  *
- * The lease is kept valid until `deadline` for a client with heartbeats, and otherwise until the returned
- * time.
+ * Renewals keep the stored lease valid until `deadline` for a client with heartbeats, and otherwise until the
+ * returned time.
  */
 struct mono hold_begin_drain(struct hold_timing *hold, struct mono deadline, struct mono now);
 

@@ -28,7 +28,7 @@ struct observe_change {
     struct str kind;
     struct str election;
     struct str packed; /* The ElectionEvent as protobuf, for gRPC. */
-    struct str event;  /* The same as a server-sent event. */
+    struct str event;  /* The ElectionEvent as a server-sent event, for HTTP. */
     char bytes[];
 };
 

@@ -13,7 +13,7 @@
 #define DELAY_MS           500
 #define CAUSE_RETENTION_MS 5000
 #define CAUSES_MAX         1000
-/* Delay from the first omitted line until the number of omitted lines is logged. */
+/* How long after the rate limit first drops a log line the number of dropped lines is logged. */
 #define SUMMARY_MS 5000
 
 /* Rate limits for log lines. The limit per election keeps a single election from using up the total. */
@@ -49,7 +49,7 @@ struct change_log {
     pthread_mutex_t lock; /* Protects the remaining fields. */
     bool closed;
     bool posted;
-    struct list lines; /* Pending lines, oldest first. `causes` has the same order. */
+    struct list lines; /* Log lines that are not written yet, oldest first. */
     struct list causes;
     size_t n_causes;
     uint64_t omitted;
@@ -59,8 +59,8 @@ struct change_log {
 };
 
 /*
- * Returns the key that matches a log line with its cause. `token` is that of the new lease, or 0 for a
- * resignation.
+ * Returns the key that matches a leader change with the call that caused it. `token` is the new lease's
+ * fencing token, or 0 for a resignation.
  */
 static uint64_t change_key(uint64_t election, struct str candidate, uint64_t token)
 {
@@ -77,7 +77,7 @@ static bool has_budget(struct mono full, struct mono now, int64_t burst, int64_t
     return mono_sub(full, now) <= (burst - 1) * interval_us;
 }
 
-/* --- Causes. The caller holds the lock. --- */
+/* --- Causes: the calls that changed a leader. These functions require the lock. --- */
 
 static void drop_cause(struct change_log *log, struct change_log_cause *cause)
 {
@@ -99,8 +99,8 @@ static void trim_causes(struct change_log *log, struct mono now, size_t max_caus
 }
 
 /*
- * Prefers a handover if several calls match. Its target may have campaigned for the lease itself, but the
- * handover is the cause.
+ * Returns the call that caused this leader change, or NULL. If both a handover and its target's own campaign
+ * match, the handover is the cause.
  */
 static struct change_log_cause *find_cause(const struct change_log *log, const struct change_log_line *line)
 {

@@ -20,7 +20,7 @@ void change_log_close(struct change_log *log);
 /* Call it after the loop is freed. `log` may be NULL. */
 void change_log_free(struct change_log *log);
 
-/* Queues a log line for a leader change. Any thread. */
+/* Queues a log line for a leader change. Thread-safe. */
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
 
 /*

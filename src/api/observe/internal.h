@@ -1,10 +1,11 @@
 /*
  * State shared by the files of observe/.
  *
- *   store ──observe_event()──► topic ──► queue per worker ──loop_post()──► subscribers ──► streams
+ *    store ──observe_event()──► topic ──► queue per worker ──loop_post()──► subscribers ──► streams
  *
- * struct observe owns the topics, and each topic owns one group of subscribers per worker. An observer lives
- * in its call's arena.
+ * An observer is one Observe stream, and lives in its call's arena. A topic is the set of elections that it
+ * observes. struct observe owns the topics, and each topic owns one group of observers (struct subscribers)
+ * per worker.
  *
  * One lock protects the topics and queues. It is not taken while there are no topics. An observer gets its
  * snapshot only when its group's queue is empty, so that it then receives exactly the later changes.
@@ -23,13 +24,16 @@
 
 /* Number of changes that are kept, so that an observer can reconnect and resume from its last event ID. */
 #define RECENT_CHANGES 1024
-/* Limit on a group's queue. If it overflows, all observers of the group get `lagged` and a new snapshot. */
+/*
+ * The maximum number of unsent changes for one group of observers. Beyond it, the changes are discarded, and
+ * all observers of the group get a `lagged` event and a new snapshot.
+ */
 #define QUEUED_CHANGES_MAX 8192
 
 enum topic_state {
     TOPIC_READING, /* The current leaders are being read from the store. */
     TOPIC_READY,
-    /* The store failed. The observers get the error, and the next observer creates a new topic. */
+    /* The store failed. The topic's streams end with the error, and a later stream creates a new topic. */
     TOPIC_FAILED
 };
 
@@ -41,7 +45,7 @@ struct topic {
     enum topic_state state;
     struct error error; /* Set in TOPIC_FAILED. */
     uint64_t since;     /* The earliest change number from which a stream may resume. */
-    struct list groups; /* Its struct subscribers, linked by `of_topic`. */
+    struct list groups; /* The topic's observers, as one struct subscribers per worker thread. */
     unsigned reads;     /* Store reads in flight. The topic is freed when it has no reads and no groups. */
     bool stale;         /* The cache may be incorrect, and must be read again. */
     bool retired;       /* The topic was removed from observe.map. */
@@ -49,7 +53,7 @@ struct topic {
 
 #define KIND_ANY "*"
 
-/* A group: the observers of one topic on one worker. */
+/* A group of observers: all Observe streams on one worker thread that watch the same topic. */
 struct subscribers {
     /* --- Protected by the lock --- */
     struct list of_topic;
@@ -80,21 +84,25 @@ struct observer {
     struct list listening_link; /* Link in group->listening. */
     struct list snapshot_link;  /* Link in group->awaiting_snapshot or observe_worker.slow. */
     struct str prefix;
-    /* The event ID to resume from. If its number is 0, the observer needs a snapshot. */
+    /*
+     * The last event ID that a reconnecting client received. If its number is 0, the observer needs a
+     * snapshot.
+     */
     struct change_id last;
     uint64_t cursor; /* Position in the leader cache while a snapshot is being sent. */
     bool include_vacant;
-    bool filtered;                 /* The caller may observe only part of the topic. */
-    bool lagged;                   /* The observer has missed changes, and must be sent `lagged`. */
-    uint64_t last_write_iteration; /* The observe_worker.iteration in which it was last sent a change. */
-    size_t backlog_bytes;          /* Unsent bytes on its stream after that change. */
+    bool filtered; /* True if the caller lacks permission for some elections, so each event is checked. */
+    bool lagged;   /* The observer has missed changes, and must be sent `lagged`. */
+    /* The value of observe_worker.iteration when this observer was last sent a change. */
+    uint64_t last_write_iteration;
+    size_t backlog_bytes; /* Unsent bytes on the stream after the last change was written. */
 };
 
 struct observe_worker {
     struct observe *observe;
     struct api_worker *api_worker;
     /* --- Protected by the lock --- */
-    struct list busy; /* The groups that have work to do. */
+    struct list busy; /* The groups of observers that have something to send. */
     bool posted;
     struct loop_message message;
     /* --- Used only by the worker's thread --- */
@@ -102,21 +110,21 @@ struct observe_worker {
     uint64_t iteration; /* Counts the runs of `task`. */
     struct loop_timer slow_timer;
     struct list slow;   /* Observers that are paused until their client reads, linked by `snapshot_link`. */
-    struct list groups; /* All groups of this worker. */
+    struct list groups; /* All groups of observers on this worker. */
     struct observe_change **parts; /* Events that snapshot_step() has collected for one observer. */
     size_t n_parts;
     size_t parts_capacity;
 };
 
 /*
- * Size of a hash table of the leases that were most recently reported as ended. It is used to drop start
- * events that arrive late. A collision overwrites the older entry.
+ * The size of the hash table of recently ended leases. It is used to drop an `elected` or `handed_over` event
+ * that arrives after the end of its lease. A collision overwrites the older entry.
  */
 #define ENDED_LEASES 1024
 struct ended_lease {
     uint64_t election; /* Hash of the kind and election. */
     uint64_t token;
-    bool expired; /* The lease expired; it was not resigned. */
+    bool expired; /* True if the lease ended by expiring. */
 };
 
 struct observe {
@@ -125,18 +133,25 @@ struct observe {
     atomic_uint topics;      /* The number of topics. May be read without the lock. */
     struct election_map map; /* Maps (kind, election) to its struct topic. */
     struct change_id last;   /* The ID of the newest change. */
-    /* Indexed by change number. A slot is NULL if its number only marks the start of a topic's history. */
+    /*
+     * A ring buffer of the latest changes, indexed by change number. A slot is NULL if start_history() used
+     * its number.
+     */
     struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];
-    struct loop_timer outage; /* Runs on worker 0 while `store_down` is set. */
+    struct loop_timer outage; /* Ends the streams if a store outage lasts too long. Runs on worker 0. */
     bool store_down;
-    bool missed_events; /* All topics must be read again once the store is available. */
+    /* True if store events were lost. All topics are then read again once the store is available. */
+    bool missed_events;
     struct observe_worker workers[];
 };
 
 /* --- topic.c --- */
 
-/* Returns this worker's group for the topic, creating both if necessary. Call it on the worker's thread. */
+/*
+ * Returns the group of this worker's observers for that kind and election, creating the group and its topic
+ * if necessary. Call it on the worker's thread.
+ */
 struct subscribers *topic_join(struct observe_worker *worker, struct str kind, struct str election);
 
 /*
@@ -145,18 +160,22 @@ struct subscribers *topic_join(struct observe_worker *worker, struct str kind, s
  */
 void topic_leave(struct subscribers *group);
 
-/* Marks the topics of one election, or all topics, as stale. Any thread. */
+/*
+ * These mark the cached leaders as stale, for the topics that include one election or for all topics.
+ * Thread-safe.
+ */
 void topic_invalidate(struct observe *observe, struct str kind, struct str election);
 void topic_invalidate_all(struct observe *observe);
 
 /*
- * Reads a stale topic again. Its observers get `lagged` and a new snapshot. Call it on the worker's thread.
+ * Reads the leaders of a stale topic from the store again. Its observers get a `lagged` event and a new
+ * snapshot. Call it on the worker's thread.
  */
 void topic_refresh(struct observe_worker *worker, struct topic *topic);
 
 /*
- * Fails all topics with this error, except those on a store shard that is up. Their streams end. Call it on
- * worker 0.
+ * Ends the Observe streams with this error, except those whose part of the store (store shard) is still up.
+ * Call it on worker 0.
  */
 void topic_fail_unavailable(struct observe *observe, const struct error *error);
 
@@ -178,7 +197,8 @@ struct subscribers *subscribers_new(struct observe_worker *worker, struct topic 
 void subscribers_free(struct subscribers *group);
 
 /*
- * Queues `change`, which may be NULL, and schedules the group on its worker. Any thread that holds the lock.
+ * Queues `change` for the group's observers, unless it is NULL, and wakes the group's worker. The caller
+ * holds the lock, and may be on any thread.
  */
 void subscribers_wake(struct subscribers *group, struct observe_change *change);
 
@@ -195,7 +215,10 @@ void subscribers_reset(struct subscribers *group);
 /* Returns whether the observer has requested this election and is allowed to see it. */
 bool subscribers_wants(const struct observer *observer, struct str kind, struct str election);
 
-/* Call when the authorization rules have changed. Observers with a partial view get a new snapshot. */
+/*
+ * Call when the authorization rules have changed. An observer that was or is now restricted to some elections
+ * gets a new snapshot.
+ */
 void subscribers_reauthorize(struct observe_worker *worker);
 
 /* Ends all streams of this worker with EA_LEAVING, so that their clients move to another agent. */

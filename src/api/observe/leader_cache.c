@@ -118,7 +118,10 @@ bool leader_cache_apply_event(struct leader_cache *cache, const struct election_
     } else if (known != NULL) {
         remove_entry(cache, known);
     }
-    /* Observers need not learn of the end of a lease that they were never shown. */
+    /*
+     * Return false for the end of a lease that was not cached, because observers were never told of its
+     * start.
+     */
     return start || had_leader;
 }
 

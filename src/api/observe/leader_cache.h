@@ -17,12 +17,18 @@
 
 struct leader_cache {
     struct election_map elections;
-    /* While this is nonzero, ended leases are kept, so that a stale row cannot revive them. */
+    /*
+     * The number of store reads in progress. While there are any, ended leases stay in the cache, so that an
+     * outdated read result cannot add them again.
+     */
     unsigned reads_in_flight;
     size_t n_leaders;
 };
 
-/* An election that has a leader, or one whose last lease ended while a read was in flight. */
+/*
+ * The cached state of one election. It normally has a leader. A vacant election is kept only while a store
+ * read is in flight.
+ */
 struct leader_cache_entry {
     struct election_key key;
     struct str leader; /* The holder of the last lease. */
@@ -47,8 +53,8 @@ void leader_cache_end_read(struct leader_cache *cache);
 bool leader_cache_apply_event(struct leader_cache *cache, const struct election_event *event);
 
 /*
- * Applies a row of a read that is in flight. Returns false if the cache already has that lease or a newer
- * one.
+ * Applies one row of a store read, between leader_cache_begin_read() and leader_cache_end_read(). Returns
+ * false if the cache already has that lease or a newer one.
  */
 bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const struct election_leader *row,
                             struct wall since);

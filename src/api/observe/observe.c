@@ -62,7 +62,7 @@ void observe_elections(struct api_call *call)
         return;
     }
     if (call->ex->method == HTTP_METHOD_HEAD) {
-        /* HEAD has passed the same checks as GET, but gets only the headers: the stream would never end. */
+        /* Respond to HEAD with the headers only, and end the call instead of streaming forever. */
         (void)call_send_event(call, STR(""), STR(""));
         call_finish(call);
         return;
@@ -107,7 +107,8 @@ static void on_outage(struct loop *loop, struct loop_timer *timer)
     if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
         topic_fail_unavailable(observe, &error);
         refresh_if_missed(observe);
-        observe_store_changed(observe); /* Restart the timer, because more store shards may fail. */
+        /* Keep checking, because other parts of a sharded store may fail later. */
+        observe_store_changed(observe);
     }
 }
 

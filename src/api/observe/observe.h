@@ -7,9 +7,12 @@
 #include "api/call/call.h"
 
 void observe_elections(struct api_call *call);
-/* Reports a leader change. Any thread. */
+/* Reports a leader change. Thread-safe. */
 void observe_event(struct observe *observe, const struct election_event *event);
-/* See api_lagged(). */
+/*
+ * Reports that events of this election were lost, so that its observers get a new snapshot. An empty kind
+ * means all elections. Call it on worker 0.
+ */
 void observe_lagged(struct observe *observe, struct str kind, struct str election);
 /* Ends this worker's streams during a shutdown, so that their clients move to another agent. */
 void observe_drain(struct observe *observe, struct api_worker *worker);

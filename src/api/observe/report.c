@@ -12,8 +12,8 @@ static bool store_is_up(struct store *store)
 }
 
 /*
- * Updates the metrics of elections without a leader. A store outage and standby are not counted, because they
- * affect all elections and have their own alerts.
+ * Records in the metrics whether the election has a leader and, if not, why. Vacancies caused by a store
+ * outage or by standby are not recorded, because those affect all elections and have their own alerts.
  */
 void report_attempt(void *user, const struct election_request *request, struct mono now)
 {

@@ -25,8 +25,8 @@ static void add_part(struct observe_worker *worker, struct observe_change *part)
 }
 
 /*
- * Adds an event without a leader: `lagged`, `complete` or `vacant`. The last event of a snapshot carries the
- * ID to resume from.
+ * Adds a `lagged`, `complete` or `vacant` event. Set `last` for the final event of a snapshot, which carries
+ * the event ID that a client can resume from.
  */
 static void add_marker(struct observe_worker *worker, const struct topic *topic, const char *action,
                        bool last)
@@ -43,7 +43,7 @@ static void add_marker(struct observe_worker *worker, const struct topic *topic,
 struct snapshot_context {
     struct observe_worker *worker;
     const struct observer *observer;
-    bool is_single_election; /* The snapshot is then a single event, which carries the ID to resume from. */
+    bool is_single_election; /* If true, the snapshot is one event, which carries the ID to resume from. */
 };
 
 static void add_leader(void *arg, const struct leader_cache_entry *entry)

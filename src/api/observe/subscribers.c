@@ -5,7 +5,10 @@
 #include "api/observe/internal.h"
 #include "base/mem.h"
 
-/* Limits the writes in one loop iteration, so that observers do not delay other requests. */
+/*
+ * The maximum number of events that are written in one loop iteration, so that observers do not delay other
+ * requests.
+ */
 #define WRITES_PER_ITERATION 64
 
 /*
@@ -19,8 +22,8 @@
 #define SLOW_POLL_MS           20
 
 /*
- * A group without observers is kept for this long, so that a client can reconnect and resume from its last
- * event ID.
+ * How long a group is kept after its last observer has left, so that a client can reconnect and resume from
+ * its last event ID.
  */
 #define IDLE_MS 30000
 
@@ -79,7 +82,9 @@ static void queue_add(struct subscribers *group, struct observe_change *change)
     group->queue_n++;
 }
 
-/* Returns the oldest change with the queue's reference to it, or NULL if the queue is empty. */
+/*
+ * Removes and returns the oldest change, or NULL if the queue is empty. The caller must release the change.
+ */
 static struct observe_change *queue_take(struct subscribers *group)
 {
     if (group->queue_n == 0) {
@@ -143,7 +148,10 @@ static void wait_for_reader(struct observer *observer)
     list_move(&worker->slow, &observer->snapshot_link);
 }
 
-/* The observer has missed changes. Once its client reads again, it gets `lagged` and a new snapshot. */
+/*
+ * Stops sending changes to an observer that has missed some. Once its client has read the backlog, it gets a
+ * `lagged` event and a new snapshot.
+ */
 static void mark_lagged(struct observer *observer)
 {
     stop_listening(observer);
@@ -180,9 +188,9 @@ bool subscribers_wants(const struct observer *observer, struct str kind, struct 
 }
 
 /*
- * Continues to send group->change to the listening observers, and returns the remaining budget of writes.
- * Returns 0 if an observer's backlog filled up in this iteration, so that its connection can flush before it
- * counts as slow.
+ * Sends group->change to the observers that have not received it yet, using at most `budget` writes, and
+ * returns the remaining budget. Stops early and returns 0 if an observer's output buffer filled up in this
+ * loop iteration. Its connection can then flush before the observer is treated as too slow.
  */
 static unsigned send_change(struct subscribers *group, unsigned budget)
 {
@@ -222,7 +230,9 @@ static unsigned send_parts(struct observe_worker *worker, struct observer *obser
     if (list_is_empty(&observer->listening_link)) {
         list_insert(&observer->group->listening, &observer->listening_link);
     }
-    /* A resumed stream has missed nothing, but its response must still begin. */
+    /*
+     * If a resumed stream has missed no changes, there is no event to send. Send the response headers anyway.
+     */
     if (worker->n_parts == 0 && last) {
         (void)call_send_event(observer->call, STR(""), STR(""));
     }
@@ -259,7 +269,10 @@ static void fail_all(struct subscribers *group, const struct error *error)
     }
 }
 
-/* Does one unit of a busy group's work, and returns the remaining budget of writes. */
+/*
+ * Does the group's next piece of work, such as sending one change or one part of a snapshot. Returns how many
+ * of the `budget` writes are left.
+ */
 static unsigned step(struct subscribers *group, unsigned budget)
 {
     struct observe_worker *worker = group->worker;
@@ -320,7 +333,7 @@ static void run(struct loop *loop, struct loop_task *task)
         budget = step(group, budget);
     }
     if (group != NULL) {
-        /* Continue after the connections have flushed their output. */
+        /* Work remains. Continue after the connections have flushed their output. */
         loop_at_end(loop, LOOP_STAGE_FREE, task);
     }
 }
@@ -338,7 +351,10 @@ static void deliver(struct loop *loop, struct loop_message *message)
 
 /* --- Adding and removing observers --- */
 
-/* Only a stream of all kinds is filtered per event. Every other topic is authorized as a whole. */
+/*
+ * Returns whether each event needs a permission check. That applies only to a stream of all kinds, because
+ * other streams are authorized once for all their elections.
+ */
 static bool needs_filter(const struct observer *observer)
 {
     return str_eq(observer->group->topic->key.kind, STR(KIND_ANY)) &&

@@ -1,4 +1,7 @@
-/* A topic caches the leaders of the observed elections, from store reads and change events. */
+/*
+ * Manages topics. A topic is the set of elections that an Observe stream watches. It caches their leaders,
+ * from store reads and change events.
+ */
 #include <assert.h>
 
 #include "api/observe/internal.h"
@@ -31,7 +34,10 @@ static struct observe_change **next_change_slot(struct observe *observe, uint64_
     return slot;
 }
 
-/* The topic may have changed unnoticed until now, so no stream may resume from an earlier ID. */
+/*
+ * Prevents the topic's streams from resuming at any event ID issued so far. Call it when earlier changes of
+ * the topic may not have been recorded.
+ */
 static void start_history(struct observe *observe, struct topic *topic)
 {
     (void)next_change_slot(observe, 0);
@@ -165,8 +171,8 @@ static struct observe_change *record_change(struct observe *observe, const struc
 }
 
 /*
- * Applies the event to one topic, if that exists. *change is encoded for the first topic that needs it, and
- * reused for the others.
+ * Applies the event to the topic with this kind and election, if there is one. The encoded event is created
+ * on first use and stored in *change, so that other topics can reuse it.
  */
 static void apply_to_topic(struct observe *observe, struct str kind, struct str election,
                            const struct election_event *event, struct observe_change **change)
@@ -182,8 +188,9 @@ static void apply_to_topic(struct observe *observe, struct str kind, struct str 
 }
 
 /*
- * Records the end of a lease, and returns true for a start event whose lease has already ended. Events from
- * different threads or servers can arrive out of order, and observers must not see such a start.
+ * Returns true if the event announces the start of a lease that has already ended. Events from different
+ * threads or servers can arrive out of order, and observers must not see such an event. To detect them, this
+ * function also remembers each lease that ends.
  */
 static bool is_late_start(struct observe *observe, const struct election_event *event)
 {
@@ -196,8 +203,9 @@ static bool is_late_start(struct observe *observe, const struct election_event *
         *ended = (struct ended_lease){hash, event->token, event->action == ACTION_EXPIRED};
     } else if (same && ended->expired) {
         /*
-         * The lease was reported as expired. Either this event is late, or the lease was renewed while the
-         * agent was stalled. Only a new read can distinguish the two.
+         * This is the start event of a lease that was already reported as expired. Either the event is late,
+         * or the report was wrong because the lease was renewed while the agent was stalled. Read the store
+         * again to find out.
          */
         ended->expired = false;
         mark_election_stale(observe, event->kind, event->election);
@@ -235,7 +243,7 @@ struct topic_read {
     char after[NAME_BYTES_MAX];
 };
 
-/* The caller holds the lock, and this function releases it. */
+/* Completes and frees the read. The caller holds the lock, and this function releases it. */
 static void finish_read(struct topic_read *read)
 {
     struct observe *observe = read->worker->observe;
@@ -362,7 +370,7 @@ static void read_done(struct election_request *request)
     loop_at_start(read->worker->api_worker->loop, &read->next);
 }
 
-/* The caller has already counted this read in topic->reads. */
+/* Starts reading the topic's leaders from the store. The caller has already incremented topic->reads. */
 static void read_begin(struct observe_worker *worker, struct topic *topic)
 {
     struct store *store = worker->api_worker->store;
@@ -410,7 +418,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
     read_begin(worker, topic);
 }
 
-/* --- Groups --- */
+/* --- Groups of observers --- */
 
 static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_worker *worker)
 {

@@ -1,12 +1,12 @@
 /*
- * The Assign method: keeps the caller's slot in a shard group, and returns its shards when they change
- * (core/shards/DESIGN.md, A1 and A5). A round is one listing of the group's leases (group.h). A call's state
- * lives in its arena, and is used on its worker thread.
+ * The Assign method: wins or renews the caller's slot in a shard group, and returns its shards when they
+ * change (core/shards/DESIGN.md, A1 and A5). The shards are computed in rounds; a round lists the group's
+ * leases once (group.h). A call's state lives in its arena, and is used on its worker thread.
  *
- *     with a token ──► renew ───────────────────────► wait for rounds ──► respond
- *                        │ the lease has ended             ▲
- *                        ▼                                 │
- *     without ──► wait for one round ──► campaign for a slot, or the next after a loss
+ *      with a token ──► renew ───────────────────────► wait for rounds ──► respond
+ *                         │ the lease has ended             ▲
+ *                         ▼                                 │
+ *      without ──► wait for one round ──► campaign for a slot, or the next after a loss
  */
 #include <inttypes.h>
 
@@ -30,7 +30,8 @@ struct assign_call {
     struct str member;
     struct group *group;
     struct group_waiter waiter;
-    struct mono waiting_since;       /* MONO_NEVER while the call is not waiting for a round. */
+    /* When the call began to wait in group_wait(), or MONO_NEVER if it is not waiting. */
+    struct mono waiting_since;
     struct election_request request; /* The campaign, renewal or resignation of the slot. */
     struct lease_version lease_version;
     int first_untried_slot;
@@ -39,7 +40,7 @@ struct assign_call {
 
     struct loop_timer timeout;
     bool timed_out;
-    uint64_t version; /* Identifies the assignment. 0 until the first one is computed. */
+    uint64_t version; /* A hash of the assigned shards, or 0 until they are first computed. */
     int32_t *assigned;
     size_t n_assigned;
 
@@ -154,8 +155,8 @@ static void resign_and_fail(struct assign_call *state, enum err err, struct str 
 }
 
 /*
- * Resigns only a slot that the client does not know of. It keeps a known slot, because it may be failing over
- * to another agent.
+ * Called when the client disconnects. Resigns the slot only if this call has just won it, so that the client
+ * does not know of it. An existing slot is kept, because the client may be failing over to another agent.
  */
 static void on_gone(struct api_call *call)
 {
@@ -201,8 +202,8 @@ static void on_campaigned(struct election_request *request)
         fail_store(state, request);
     } else if (request->elected) {
         /*
-         * Only a win is reported. A vacant slot is normal, and must not count as an election without a
-         * leader.
+         * Report only a won campaign to the metrics. Vacant slots are normal, and must not trigger the alert
+         * for elections without a leader.
          */
         report_result(state->call, request);
         state->is_new_lease = !request->renewed;
@@ -258,7 +259,7 @@ static void on_renewed(struct election_request *request)
     }
 }
 
-/* --- Rounds --- */
+/* --- Rounds: computing the caller's shards from a listing of the group's leases --- */
 
 /*
  * Hashes an assignment to its version. The result is nonzero, below 2^53 like a fencing token, and the same
@@ -335,8 +336,8 @@ static void on_round(struct group_waiter *waiter, const struct group_round *roun
         on_plan(state, round);
     } else if (state->version == 0 || store_is_down(call->worker->store)) {
         /*
-         * Fail only without an assignment or during an outage. Otherwise the last assignment remains valid,
-         * and the round is retried.
+         * Listing the group's leases failed. Fail the call only if it has no assignment yet or the store is
+         * down. Otherwise the call keeps its last assignment while the listing is retried.
          */
         fail_store(state, round->failed);
     }

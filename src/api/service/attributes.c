@@ -1,4 +1,4 @@
-/* The methods for what an election keeps across leases: its options and its checkpoint. */
+/* The methods that access an election's options and checkpoint. Both persist when the leader changes. */
 #include "api/codec/pb.h"
 #include "api/service/control.h"
 #include "api/service/election.h"

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define STARTUP_RETRY_MS 20 /* Retry interval until the state has been read once. */
+#define STARTUP_RETRY_MS 20 /* How often the first read of the standby state is retried until it succeeds. */
 
 /* A SetStatus call. It is posted to worker 0, which writes the state, and then back to the call's worker. */
 struct control_update {
@@ -28,7 +28,7 @@ struct control {
     struct loop *loop; /* The loop of worker 0, which owns this struct. */
     struct standby_state_request standby_state;
     bool is_busy;
-    bool is_started;     /* control_new() has returned, so workers must be notified of changes. */
+    bool is_started;     /* False during control_new(), when the workers cannot be notified of changes yet. */
     struct list updates; /* SetStatus calls in arrival order. They are written one at a time. */
     struct loop_timer timer;
 };

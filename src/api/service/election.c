@@ -37,7 +37,10 @@ static int64_t stored_left_ms(const struct election_call *state)
     return lease_left_ms(state->request.lease.expires, loop_refresh(state->call->ex->loop));
 }
 
-/* A grant whose deadline has already passed is reported as a failure (guarantee 3 in docs/guarantees.md). */
+/*
+ * Fails a call whose lease was granted so late that its deadline has already passed (guarantee 3 in
+ * docs/guarantees.md).
+ */
 static void fail_late(struct api_call *call)
 {
     call_fail(
@@ -145,7 +148,10 @@ static void respond_granted(struct election_call *state)
     if (state->successor.n > 0) {
         value.successor = call_text(state->call, state->successor);
     }
-    /* If the target took the lease through its own call, this call has only read it. */
+    /*
+     * If the handover's target took the lease through its own call, this call did not grant the lease. It
+     * then reports the stored expiry instead of a lease deadline.
+     */
     bool is_claimed_by_target = state->request.op == OP_HANDOVER && state->request.renewed;
     value.expires_in = is_claimed_by_target ? stored_left_ms(state) : granted_left_ms(state);
     if (value.expires_in == 0 && !is_claimed_by_target) {
@@ -178,7 +184,10 @@ static void respond_leader(struct election_call *state)
     call_respond(state->call, &value.base);
 }
 
-/* An election that the store does not know still exists if a candidate is waiting or something blocks it. */
+/*
+ * Completes GetElection. An election without a record in the store is still reported if a candidate is
+ * waiting for it, or if its campaigns are blocked, for example by a hold-off.
+ */
 static void on_info(struct election_request *request)
 {
     struct election_call *state = request->user;
@@ -277,7 +286,10 @@ static bool is_grant(const struct election_request *request)
     return (request->op == OP_CAMPAIGN && request->elected) || request->op == OP_HANDOVER;
 }
 
-/* Returns whether the response may be the first to report to the candidate a lease that another call won. */
+/*
+ * Returns whether the response may give the candidate the fencing token of a lease that another call won.
+ * That other call must then no longer resign the lease if its client disconnects.
+ */
 static bool reveals_lease(const struct election_request *request)
 {
     return (request->op == OP_CAMPAIGN && request->elected && request->renewed) ||
@@ -300,8 +312,9 @@ static void on_options(struct election_request *read)
 }
 
 /*
- * If a preferred candidate is waiting, returns true and completes the renewal later, with `successor` set if
- * preemption is due. That takes a read, because not every store returns the current options with a renewal.
+ * For a renewal: returns false if no preferred candidate is waiting. Otherwise reads the election's options
+ * to decide whether preemption is due, and responds later, with `successor` set if it is. The extra read is
+ * needed because not every store returns the options with a renewal.
  */
 static bool find_successor(struct election_call *state)
 {
@@ -339,14 +352,17 @@ static void on_result(struct election_request *request)
         if (reveals_lease(request)) {
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
-        /* If the target of a handover took the lease through its own call, it needs no message. */
+        /*
+         * After a handover, notify the target at whichever agent it waits, unless it has already taken the
+         * lease through its own call.
+         */
         bool is_claimed_by_target = state->waiting != NULL && request->renewed;
         if (request->op == OP_HANDOVER && !is_claimed_by_target) {
             succession_handed_over(scheduler_worker_of(state), request);
         }
         /*
-         * This leader renews by request. Subscribe, so that the agent learns of handovers and challengers at
-         * other agents.
+         * After a renewal, subscribe to messages from other agents. A handover or a preferred candidate at
+         * another agent can then affect this leader's next renewal.
          */
         if (request->op == OP_RENEW || request->renewed) {
             store_subscribe(state->call->worker->store, STORE_MESSAGES);

@@ -23,11 +23,14 @@ struct election_call {
     int32_t wait_ms; /* For a campaign, how long to wait to be elected. */
     /* For a handover, how long the leader may take to stop. If 0, it is replaced immediately. */
     int32_t drain_ms;
-    /* The latest lease deadline that the response may grant. See scheduler_allow(). */
+    /*
+     * The latest lease deadline that the response may grant. It is MONO_NEVER unless a drain or handover is
+     * in progress.
+     */
     struct mono max_deadline;
     int64_t waited_ms; /* For a campaign, how long the candidate has waited in earlier calls. */
-    bool exclusive;    /* For a campaign. See waiter.is_exclusive. */
-    bool preemptible;  /* For a renewal: it specifies a priority, so the response may name a successor. */
+    bool exclusive;    /* For a campaign: keep waiting if a lease already exists under the same name. */
+    bool preemptible;  /* True for a renewal that specifies a priority. Its response may name a successor. */
     struct str successor;
     struct waiting_call *waiting;
 };
@@ -65,14 +68,15 @@ void info_respond_election(struct election_call *state, int64_t left_ms);
 void info_respond_list(struct election_call *state);
 
 /*
- * Queues the call in the scheduler. A campaign waits for at most state->wait_ms. A handover gives the leader
- * state->drain_ms to stop. `on_decided` then receives the result as if it were the store's completion
- * callback.
+ * Queues a campaign or handover in the scheduler. A campaign waits for at most state->wait_ms. A handover
+ * gives the leader state->drain_ms to stop. When the wait ends, `on_decided` is called with the result in the
+ * request.
  */
 void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request));
 
 /*
- * Call after a successful grant. Returns false if no check is needed. Otherwise reads the election's other
- * name, and later either calls done(state) or resigns the lease and fails the call.
+ * Call after a successful grant. Checks that the election has no other leader under its alias, the name that
+ * it has behind a proxy that decodes %2F (path_alias.c). Returns false if no check is needed. Otherwise,
+ * later calls done(state), or resigns the lease and fails the call.
  */
 bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state));

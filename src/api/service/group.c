@@ -12,12 +12,15 @@
 #define ROUND_INTERVAL_MS 50
 #define ROUND_RETRY_MS    1000
 
-/* While a shard is vacant, rounds are at most this far apart, so that the vacancy metric does not expire. */
+/*
+ * The longest interval between listings of a group's leases while a shard has no owner. Each listing
+ * refreshes the vacancy metric, which would otherwise expire.
+ */
 #define VACANT_ROUND_MS (METRICS_WAITING_US / 1000 / 3)
 
 /*
- * Redis reads every lease on a page, so the first page requests only this many rows more than the group had
- * in the last round.
+ * How many rows the first page of a listing requests beyond the group's previous size. The margin is small
+ * because Redis reads every lease on a page.
  */
 #define PAGE_SPARE_ROWS 16
 #define PAGE_ROWS_MAX   1000
@@ -25,7 +28,7 @@
 
 struct groups_worker {
     struct groups *groups;
-    struct list all; /* This worker's records. Only its thread uses the list. */
+    struct list all; /* This worker's shard groups. Only its thread uses the list. */
     struct loop_message message;
     /* The lock protects the remaining fields. */
     struct list notified;
@@ -35,9 +38,9 @@ struct groups_worker {
 struct groups {
     uint64_t seed;
     struct log_limit warnings;
-    atomic_size_t count; /* The number of records. Events read it to skip the lock. */
+    atomic_size_t count; /* The size of `map`. Read without the lock, to ignore events cheaply if it is 0. */
     uv_mutex_t lock;
-    struct map map; /* The records of all workers. */
+    struct map map; /* Every struct group of every worker, by the hash of its kind and name. */
     unsigned n_workers;
     struct groups_worker workers[];
 };
@@ -52,25 +55,25 @@ struct group {
     struct list notified;
 
     unsigned calls;
-    int32_t term_ms;        /* The term of the latest call. */
-    struct loop_timer idle; /* Frees the record after its last call. */
-    struct list arrived;    /* Waiters that arrived after the last round began. */
-    struct list waiting;    /* All other waiters. */
-    bool taken[SLOTS_MAX];  /* See group_pick_slot(). */
+    int32_t term_ms;        /* The term in the most recent Assign call. */
+    struct loop_timer idle; /* Frees this struct after its last call has ended. */
+    struct list arrived; /* Calls that arrived after the last listing (round) began, and need the next one. */
+    struct list waiting; /* Calls that receive the result of the current round. */
+    bool taken[SLOTS_MAX]; /* Slots that have a member, or that group_pick_slot() has handed out. */
     struct shard_vacancies vacancies;
 
     struct loop_timer timer; /* Begins the next round. */
-    struct mono next_round;  /* MONO_NEVER if no round is requested. */
+    struct mono next_round;  /* When the next round is due, or MONO_NEVER if none is requested. */
     struct mono last_round;
     bool in_round;
     unsigned pages;
     struct election_request request;
     struct arena arena; /* Reset after each round. */
     struct election_leader *rows;
-    size_t n_rows; /* Between rounds, the number of rows in the last round. */
+    size_t n_rows; /* The length of `rows`. It is kept after a round, to size the next round's first page. */
 };
 
-/* --- Rounds --- */
+/* --- Rounds: listing a group's leases, and passing the result to the waiting calls --- */
 
 static void request_round(struct group *group, struct mono at)
 {
@@ -258,7 +261,7 @@ int group_pick_slot(struct group *group, int first)
     return -1;
 }
 
-/* --- Records --- */
+/* --- Creating and freeing groups --- */
 
 static void group_free(struct group *group)
 {
@@ -337,8 +340,9 @@ void group_close(struct group *group)
     struct loop *loop = group->worker->loop;
     if (--group->calls == 0) {
         /*
-         * Keep the record for a term to remember its vacancies. A group without members has none, so the
-         * record of a rejected call is freed quickly.
+         * Keep the group's state for a term, so that the member's next call still finds the record of vacant
+         * shards. A group that has no members, for example after a rejected call, has no such record and is
+         * freed quickly.
          */
         int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
         loop_timer_start(loop, &group->idle, mono_add_ms(loop_now(loop), kept_ms));
@@ -379,7 +383,9 @@ void groups_notify(struct groups *groups, struct str kind, struct str election)
     }
     uv_mutex_lock(&groups->lock);
     if (kind.n > 0) {
-        /* Names are not compared, because a hash collision only costs an extra round. */
+        /*
+         * Groups are matched by hash only. A collision merely causes an unnecessary listing of another group.
+         */
         uint64_t hash = election_hash(kind, name.group, groups->seed);
         for (struct map_node *node = map_first(&groups->map, hash); node != NULL;
              node = map_next(node, hash)) {

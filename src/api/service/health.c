@@ -42,7 +42,7 @@ static const struct health_service *service_find(const char *name)
     return NULL;
 }
 
-/* `service` is NULL for an unknown service name. */
+/* Returns the current status of `service`, which is NULL for an unknown service name. */
 static enum serving serving_now(const struct health_service *service, const struct api_worker *worker)
 {
     char reason[API_REASON_BYTES];

@@ -10,7 +10,7 @@
 
 #define LIVE_MAX_MS 60000
 
-/* The call responds with the candidates found so far if a store server takes longer than this. */
+/* How long to wait for a slow store server before responding with the candidates found so far. */
 #define RESPONSE_TIMEOUT_MS 250
 
 struct heartbeat_row {
@@ -57,7 +57,10 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     respond(CONTAINER_OF(timer, struct heartbeat_call, timer));
 }
 
-/* Several servers may report the same candidate. The most recent heartbeat is kept. */
+/*
+ * Adds a live candidate to the result. If several store servers report the same candidate, its most recent
+ * heartbeat is kept.
+ */
 static void on_candidate(void *user, struct str candidate, int32_t priority, int64_t age_us)
 {
     struct heartbeat_call *heartbeat = user;

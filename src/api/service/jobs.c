@@ -60,7 +60,11 @@ static PB(Job) *
     return job;
 }
 
-/* Returns whether the page is complete. The page token must not name an election that the caller may not observe. */
+/*
+ * Adds the jobs in `list` to the response, and returns whether the response is complete. The page token is
+ * built from the last job that was added, so that it never reveals an election that the caller may not
+ * observe.
+ */
 static bool add_jobs(struct job_listing *listing, const struct election_list *list)
 {
     struct api_call *call = listing->call;
@@ -110,7 +114,7 @@ static void take_page(struct loop *loop, struct loop_task *task)
     }
 }
 
-/* Continues in the next loop iteration, so that a long list does not delay renewals. */
+/* Defers the processing of a page to the next loop iteration, so that a long list does not delay renewals. */
 static void on_page(struct election_request *request)
 {
     struct job_listing *listing = request->user;

@@ -18,7 +18,8 @@ struct alias_check {
 };
 
 /*
- * Computes the name that this election has on the other side of such a proxy. Returns false if there is none.
+ * Computes the election's alias: election `team/job` of the default kind becomes election `job` of kind
+ * `team`, and vice versa. Returns false if the election has no alias.
  */
 static bool alias_name(const struct election_request *request, struct arena *arena, struct str *kind,
                        struct str *election)
@@ -60,8 +61,8 @@ static void on_lookup(struct election_request *lookup)
     const struct election_request *request = &check->state->request;
     struct str leader = lookup->lease.leader;
     /*
-     * The same leader under both names is no conflict. That happens while a client switches from one URL form
-     * to the other.
+     * There is no conflict if the alias has no leader, or has the same leader. The latter happens while a
+     * client switches from one URL form to the other.
      */
     if (lookup->err != EA_OK || leader.n == 0 || str_eq(leader, request->candidate)) {
         check->done(check->state);
@@ -100,7 +101,10 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     struct alias_check *check = arena_zalloc(state->call->arena, sizeof *check);
     check->state = state;
     check->done = done;
-    /* The store's copy of the name is valid only during its callback. */
+    /*
+     * lease.leader points to the store's memory, which is valid only during its callback. Use the request's
+     * copy of the same name.
+     */
     request->lease.leader = request->candidate;
     check->lookup =
         (struct election_request){.op = OP_GET, .kind = kind, .election = election, .done = on_lookup};

@@ -15,14 +15,14 @@
 #include "kube/pods/pods.h"
 
 /*
- * A response with at least this many pods is encoded on another thread. At about 1 µs per pod, it would delay
- * election requests.
+ * A response with at least this many pods is encoded on another thread. Encoding takes about 1 µs per pod,
+ * which would delay election requests.
  */
 #define ASYNC_PODS_MIN 500
 
 struct pods_call {
     struct loop_message message;
-    bool posted; /* The message is in transit, or another thread is encoding the response. */
+    bool posted; /* True while `message` is in transit or another thread is encoding the response. */
     struct api_call *call;
     struct api_worker *worker;
     struct list of_worker; /* Link in api_worker.pods. */
@@ -69,8 +69,9 @@ static enum err validate(const PB(GetPodsRequest) * request, struct error *error
 /* --- The response --- */
 
 /*
- * Returns a string of the query's result for use in the response. These strings are null-terminated and valid
- * during on_found(). A small response on worker 0 is sent within that callback, so it needs no copy.
+ * Returns `text` as a string that stays valid until the response is sent. The query's strings are
+ * null-terminated, but valid only during on_found(). They are copied unless the response is sent within that
+ * callback, as a small one on worker 0 is.
  */
 static char *copy(struct pods_call *pods, struct str text)
 {

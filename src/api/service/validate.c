@@ -29,7 +29,9 @@ static enum err check_election(struct election_call *state, const char *kind, co
     return err;
 }
 
-/* `field` is the name of the request field that holds the candidate, for the error message. */
+/*
+ * Validates and stores the candidate's name. `field` is the request field that the error message refers to.
+ */
 static enum err check_candidate(struct election_call *state, const char *field, const char *name,
                                 struct error *error)
 {

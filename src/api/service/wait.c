@@ -1,6 +1,6 @@
 /*
- * Calls that wait in the scheduler: campaigns with `wait`, and handovers that drain the leader or have a
- * local waiter as their target. See scheduler/DESIGN.md.
+ * Calls that wait in the scheduler: campaigns with `wait`, handovers with a drain, and handovers whose target
+ * is waiting at this agent. See scheduler/DESIGN.md.
  */
 
 #include "api/service/control.h"
@@ -10,20 +10,21 @@
 #include "scheduler/waiter.h"
 
 /*
- * If the wait times out during a store operation, the timeout is postponed by this much, because that
- * operation may succeed.
+ * How long a wait's timeout is postponed if it fires during a store operation, which may still elect the
+ * candidate.
  */
 #define IN_FLIGHT_RETRY_MS 5
 
 /*
- * A handover fails this long after both its drain time and the leader's lease have run out. A leader that
- * still leads then is probably renewing at an agent that does not receive the handover's messages.
+ * How long a handover keeps waiting after both its drain time and the leader's lease have run out. It then
+ * fails, because the leader is probably renewing at an agent that does not receive the handover's messages.
  */
 #define HANDOVER_GRACE_MS 2000
 
 /*
- * A handover reads the leader every second. A longer gap means that the agent was paused or the store was
- * unreachable. The handover's deadline restarts after a gap, at most GAPS_MAX times.
+ * A handover normally reads the leader every second. More than GAP_MS between two reads means that the agent
+ * was paused or the store was unreachable. The handover's deadline restarts after such a gap, at most
+ * GAPS_MAX times.
  */
 #define GAP_MS   1500
 #define GAPS_MAX 3
@@ -38,14 +39,20 @@ struct waiting_call {
     void (*on_decided)(struct election_request *request);
     struct loop_timer timeout;
     enum wait_end_reason end_reason;
-    /* Set at the timeout: the call may campaign once more without overtaking another candidate. */
+    /*
+     * True if, after its timeout, the call may make a final campaign because no other candidate is ahead of
+     * it.
+     */
     bool may_campaign;
     uint64_t token; /* For a handover, the fencing token of the first lease that it read, or 0 before that. */
     struct mono last_read; /* For a handover, when it last read the leader. */
     unsigned gaps;
-    bool was_extended;       /* The timeout was postponed once after a gap. */
+    bool was_extended;       /* True if the timeout was already postponed because `last_read` was too old. */
     uint64_t required_token; /* For a handover, the fencing token that the request requires, or 0 for any. */
-    /* Until this time, a handover also waits out renewals made by agents that did not know of it yet. */
+    /*
+     * When a handover gives up. If a read before this time shows that the leader has renewed, at an agent
+     * that did not know of the handover yet, the handover also waits for that renewal to expire.
+     */
     struct mono handover_deadline;
 };
 
@@ -55,7 +62,8 @@ static struct waiting_call *waiting_of(struct waiter *waiter)
 }
 
 /*
- * Ends the wait, so that the call continues like one that never waited. Its latency is measured from `since`.
+ * Stops the wait's timer and restores the request's callback, so that the call can complete like any other.
+ * Time before `since` is excluded from the latency metric.
  */
 static struct election_call *end_wait(struct waiting_call *waiting, struct mono since)
 {
@@ -98,13 +106,16 @@ static void on_final_read(struct election_request *request)
     const struct api_worker *worker = state->call->worker;
     if (request->err == EA_OK && str_eq(request->lease.leader, request->candidate) && !state->exclusive &&
         scheduler_allow(worker->api->scheduler, request, loop_now(worker->loop)).us == MONO_NEVER.us) {
-        /* The candidate already leads, so this renewal overtakes no other waiter. */
+        /*
+         * The candidate is already the leader. Its campaign only renews the lease, so it need not wait for
+         * its turn.
+         */
         submit(state, OP_CAMPAIGN, state->waiting->on_decided);
         return;
     }
     /*
-     * The election is vacant, but the candidates ahead of this one are about to campaign. Report a lost
-     * campaign.
+     * If the election is vacant, the candidates ahead of this one are about to campaign. Report a lost
+     * campaign instead of an error.
      */
     if (request->err == EA_NOT_FOUND) {
         election_request_clear(request, EA_OK, STR(""));
@@ -171,7 +182,8 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), IN_FLIGHT_RETRY_MS));
     } else if (waiting->last_read.us != 0 && !waiting->was_extended &&
                mono_before(mono_add_ms(waiting->last_read, GAP_MS), loop_now(loop))) {
-        waiting->was_extended = true; /* The last read is stale, so wait for a new one before giving up. */
+        /* The handover has not read the leader recently. Wait for another read before failing it. */
+        waiting->was_extended = true;
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HANDOVER_GRACE_MS));
     } else {
         waiting->may_campaign = !waiting->state->exclusive && waiter_may_campaign(&waiting->waiter);
@@ -192,8 +204,9 @@ static bool meets_conditions(const struct election_request *request, uint64_t to
 }
 
 /*
- * Called each time a handover has read the election. Checks its conditions, and updates its timeout. A
- * conditional handover applies only to the lease that it read first.
+ * Called each time a waiting handover has read the current lease. Checks the request's `from` and `token`
+ * conditions, and updates the timeout. A handover with such conditions fails if the lease that it read first
+ * has been replaced.
  */
 static void on_handover_read(struct waiter *waiter)
 {
@@ -213,7 +226,10 @@ static void on_handover_read(struct waiter *waiter)
     if (is_first) {
         waiting->token = lease->token;
     }
-    /* During a gap, other agents stop enforcing the handover and the leader may have renewed. */
+    /*
+     * Set the deadline at the first read. Restart it after a long gap between reads: other agents stop
+     * blocking renewals when a handover goes silent, so the leader may have renewed.
+     */
     if (waiting->handover_deadline.us == 0 ||
         (mono_before(mono_add_ms(waiting->last_read, GAP_MS), now) && waiting->gaps++ < GAPS_MAX)) {
         waiting->handover_deadline = mono_add_ms(after_expiry, waiter->drain_ms);
@@ -282,7 +298,10 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
     state->waiting = arena_zalloc(state->call->arena, sizeof *state->waiting);
     state->waiting->state = state;
     state->waiting->on_decided = on_decided;
-    /* A queued handover immediately drains the leader and blocks its renewals, so its conditions are checked first. */
+    /*
+     * Check a handover's `from` and `token` conditions before queuing it, because a queued handover
+     * immediately drains the leader and blocks its renewals.
+     */
     if (request->op == OP_HANDOVER && (request->from.n > 0 || request->token != 0)) {
         request->user = state;
         submit(state, OP_GET, on_conditions_read);

@@ -58,7 +58,7 @@ static void on_client_gone(struct grpc_call *grpc)
 {
     struct api_call *call = grpc->user;
     if (call->is_bidi && !call->has_first_message) {
-        call_fail(call, EA_CANCELLED, STR("")); /* No service owns the call yet, so complete it here. */
+        call_fail(call, EA_CANCELLED, STR("")); /* The handler has not run yet, so complete the call here. */
     } else {
         call_client_gone(call);
     }
@@ -125,7 +125,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
 {
     struct api_call *call = grpc->user;
     ProtobufCMessage *request = NULL;
-    /* Not the call's arena, which would grow with each of the stream's messages. */
+    /* Decode into temporary memory, because the call's arena would grow with every message of the stream. */
     struct call_message memory;
     if (!call->has_first_message) {
         on_first_message(grpc, message);

@@ -95,8 +95,9 @@ static void add_method(struct rest *rest, const struct api_method *method)
 }
 
 /*
- * Initializes the route of a stream's path without {kind}. It is not added to the router, because the path
- * also matches an election named "events" or "hold". disambiguate_route() chooses between the two.
+ * Initializes the route for /election/{election}/events or /election/{election}/hold. It is not added to the
+ * router, because the same path can also mean /election/{kind}/{election} with an election named "events" or
+ * "hold". disambiguate_route() chooses between the two.
  */
 static void init_short_route(struct rest_route *route, const struct api_method *method)
 {
@@ -226,14 +227,17 @@ static void send_response(struct api_call *call, enum err err, const ProtobufCMe
     } else {
         json_writer_object(&json, NULL);
         if (call->method->id == METHOD_GET_LEADER && err == EA_NOT_FOUND) {
-            /* Some clients read `leader` without checking the status. */
+            /*
+             * Include an empty `leader`, because some clients read that field without checking the HTTP
+             * status.
+             */
             json_writer_text(&json, "leader", STR(""));
         }
         json_writer_text(&json, "code", str_of(err_name(err)));
         json_writer_text(&json, "message", message);
         json_writer_end(&json);
     }
-    /* Existing clients expect 400 from a standby agent for these two methods. */
+    /* Existing clients expect status 400 when a standby agent rejects a renewal or handover. */
     bool is_400 =
         err == EA_STANDBY && (call->method->id == METHOD_EXTEND || call->method->id == METHOD_HANDOVER);
     respond_json(call->ex, is_400 ? 400 : err_http(err), &json);
@@ -387,8 +391,9 @@ static void fail_unknown(const struct rest *rest, struct exchange *ex, const str
 }
 
 /*
- * `route` is NULL if no route matches. Such a request is still authenticated, so that an anonymous caller
- * cannot discover which paths exist.
+ * Returns whether the request may proceed, and sends the error response if not. `route` is NULL for an
+ * unknown path. Such a request is still authenticated, so that an anonymous caller cannot discover which
+ * paths exist.
  */
 static bool is_allowed(const struct rest *rest, const struct rest_route *route, struct exchange *ex,
                        struct api_worker *worker)

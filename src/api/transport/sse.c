@@ -11,9 +11,9 @@
 #define KEEPALIVE_MS 15000
 
 /*
- * Delays the start of the response to an HTTP/1.1 POST. Proxies written in Go cut off a response that begins
- * while they are still reading the request body (https://go.dev/issue/40747). To a Hold client this is like
- * network latency, which it must allow for anyway.
+ * How long the response to an HTTP/1.1 POST is delayed. Proxies written in Go cut off a response that begins
+ * while they are still reading the request body (https://go.dev/issue/40747). The delay is safe, because a
+ * Hold client must allow for network latency anyway.
  */
 #define START_DELAY_MS 10
 
@@ -85,7 +85,10 @@ size_t sse_call_send(struct api_call *call, struct str packed, struct str event)
     return events->pending.n;
 }
 
-/* The event has all fields of the stream's other events, so that existing clients can parse it. */
+/*
+ * Sends an `error` event. It includes all fields of the stream's normal events, so that existing clients can
+ * parse it.
+ */
 static void send_error(struct api_call *call, enum err err, struct str message)
 {
     ProtobufCMessage *event = protobuf_new(call->method->response, call->arena);
