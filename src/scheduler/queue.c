@@ -113,7 +113,7 @@ void queue_join(struct waiter *waiter)
     uv_mutex_lock(&scheduler->lock);
     wait_queue_join(&scheduler->queues, &waiter->entry, request->kind, request->election,
                     waiter->is_handover ? INT32_MIN : request->priority);
-    list_insert(&waiter->worker->waiters, &waiter->work->of_worker);
+    list_insert(&waiter->worker->waiters, &waiter->work->worker_link);
     atomic_fetch_add_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
     atomic_fetch_add_explicit(&scheduler->n_guarded, waiter->is_handover, memory_order_relaxed);
     struct waiter *leader = queue_first(&scheduler->leaders, request->kind, request->election);
@@ -159,7 +159,7 @@ void queue_leave(struct waiter *waiter)
     uv_mutex_lock(&scheduler->lock);
     if (waiter->entry.queue != NULL) {
         struct queue_entry *next = wait_queue_leave(&scheduler->queues, &waiter->entry);
-        list_remove(&waiter->work->of_worker);
+        list_remove(&waiter->work->worker_link);
         atomic_fetch_sub_explicit(&scheduler->n_entries, 1, memory_order_relaxed);
         atomic_fetch_sub_explicit(&scheduler->n_guarded, waiter->is_handover, memory_order_relaxed);
         if (next != NULL) {

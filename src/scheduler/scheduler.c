@@ -204,7 +204,7 @@ void scheduler_each_waiting(struct scheduler *scheduler,
     for (unsigned i = 0; i < scheduler->options.n_workers; i++) {
         const struct list *all = &scheduler->workers[i].waiters;
         for (struct list *at = all->next; at != all; at = at->next) {
-            const struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
+            const struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, worker_link)->waiter;
             if (wait_queue_is_first(&waiter->entry)) {
                 visit(user, waiter->candidacy.kind, waiter->candidacy.election);
             }

@@ -384,14 +384,14 @@ static void report_candidates(struct scheduler_worker *worker)
     struct mono now = loop_now(worker->loop);
     unsigned n_reported = 0;
     for (struct list *at = worker->waiters.next; at != &worker->waiters && n_reported < REPORTS_MAX;) {
-        struct waiter_work *work = CONTAINER_OF(at, struct waiter_work, of_worker);
+        struct waiter_work *work = CONTAINER_OF(at, struct waiter_work, worker_link);
         at = at->next;
         if (!work->waiter->is_handover && !mono_before(now, work->report_at)) {
             n_reported++;
             work->report_at = mono_add_ms(now, STORE_NOTE_MS);
             store_note_candidate(worker->store, worker->index, work->waiter->request);
             uv_mutex_lock(&worker->scheduler->lock);
-            list_move(&worker->waiters, &work->of_worker);
+            list_move(&worker->waiters, &work->worker_link);
             uv_mutex_unlock(&worker->scheduler->lock);
         }
     }
@@ -413,7 +413,7 @@ static void check_health(struct loop *loop, struct loop_timer *timer)
      */
     for (struct list *at = worker->waiters.next;
          at != &worker->waiters && worker->down_checks >= OUTAGE_CHECKS;) {
-        struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, of_worker)->waiter;
+        struct waiter *waiter = CONTAINER_OF(at, struct waiter_work, worker_link)->waiter;
         at = at->next;
         if (waiter_is(waiter, WAITER_QUEUED) && has_outage(waiter)) {
             election_request_clear(waiter->request, EA_UNAVAILABLE, str_of(status.reason));

@@ -84,7 +84,7 @@ struct waiter_work {
     bool takes_handover;
 
     /* The scheduler's lock protects the remaining fields. */
-    struct list of_worker;        /* Link in scheduler_worker.waiters. */
+    struct list worker_link;      /* Link in scheduler_worker.waiters. */
     struct queue_entry abandoned; /* Entry in scheduler.abandoned. */
     /*
      * The fencing token of a lease that must not be resigned, because another call has reported it to this

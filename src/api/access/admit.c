@@ -122,7 +122,7 @@ static void on_complete(struct api_call *call, enum err err)
         call->holds_stream_quota = false;
         quota_release_stream(call->worker->api->quotas, call->caller_key);
     }
-    if (call->audit_as != NULL) {
+    if (call->audit_identity != NULL) {
         authorize_audit(call, err);
     }
 }

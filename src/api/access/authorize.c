@@ -309,7 +309,7 @@ bool authorize_call(struct api_call *call)
         return false;
     }
     if (role == AUTH_ADMIN && call->method->role > AUTH_OBSERVER) {
-        call->audit_as = identity_of(call);
+        call->audit_identity = identity_of(call);
     }
     return true;
 }
@@ -332,7 +332,7 @@ bool authorize_view(const struct api_call *call, struct str kind, struct str ele
 void authorize_audit(const struct api_call *call, enum err err)
 {
     struct auth_wish permission = required_permission(call);
-    log_info("audit", "admin request", LOG_TEXT("caller", call->audit_as),
+    log_info("audit", "admin request", LOG_TEXT("caller", call->audit_identity),
              LOG_STR("method", call->method->name), LOG_STR("kind", permission.kind),
              LOG_STR("election", permission.election), LOG_STR("candidate", permission.candidate),
              LOG_TEXT("result", err_text(err)));
@@ -370,8 +370,8 @@ void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind
         list_move(&unchecked, worker->calls.next);
     }
     while (!list_is_empty(&unchecked)) {
-        struct api_call *call = CONTAINER_OF(unchecked.next, struct api_call, of_worker);
-        list_move(&worker->calls, &call->of_worker);
+        struct api_call *call = CONTAINER_OF(unchecked.next, struct api_call, worker_link);
+        list_move(&worker->calls, &call->worker_link);
         recheck(call);
     }
 }

@@ -16,7 +16,7 @@ struct api_call *call_new(struct api_worker *worker, const struct api_method *me
         .deadline = MONO_NEVER,
     };
     exchange_hold(ex);
-    list_insert(&worker->calls, &call->of_worker);
+    list_insert(&worker->calls, &call->worker_link);
     metrics_request_begin(worker->metrics, method->action);
     return call;
 }
@@ -93,7 +93,7 @@ static void call_count_end(struct api_call *call, enum err err)
         call->on_complete(call, err);
     }
     call->on_gone = NULL;
-    list_remove(&call->of_worker);
+    list_remove(&call->worker_link);
 }
 
 static void call_end(struct api_call *call, enum err err, const ProtobufCMessage *response,

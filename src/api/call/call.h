@@ -45,7 +45,7 @@ struct call_message {
 };
 
 struct api_call {
-    struct list of_worker; /* Link in api_worker.calls. */
+    struct list worker_link; /* Link in api_worker.calls. */
     const struct api_method *method;
     struct api_worker *worker;
     struct exchange *ex;
@@ -73,7 +73,7 @@ struct api_call {
     bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
     /* --- Set by the access layer --- */
-    const char *audit_as; /* The administrator's identity if the call is audited, otherwise NULL. */
+    const char *audit_identity; /* The administrator's identity if the call is audited, otherwise NULL. */
     void (*on_complete)(struct api_call *call, enum err err); /* Runs just before the call ends. */
 
     /* --- Set by the service --- */

@@ -117,7 +117,7 @@ void hold_election(struct api_call *call)
 void hold_drain(struct api_worker *worker)
 {
     for (struct list *at = worker->holds.next; at != &worker->holds;) {
-        struct hold_session *session = CONTAINER_OF(at, struct hold_session, of_worker);
+        struct hold_session *session = CONTAINER_OF(at, struct hold_session, worker_link);
         at = at->next;
         hold_session_shutdown(session);
     }

@@ -155,7 +155,7 @@ static void end_session(struct hold_session *session, enum err err, struct str m
     struct api_call *call = session->call;
     unregister(session);
     loop_timer_stop(call->worker->loop, &session->timer);
-    list_remove(&session->of_worker);
+    list_remove(&session->worker_link);
     end_operation(session);
     call->on_gone = NULL;
     call->on_message = NULL;
@@ -615,7 +615,7 @@ void hold_session_begin(struct hold_session *session, const struct waiter_candid
     session->waiter.is_exclusive = true;
     session->waiter.tracks_renewals = !session->call->is_bidi || session->fast_release;
     session->timer.fire = on_timer;
-    list_insert(&worker->holds, &session->of_worker);
+    list_insert(&worker->holds, &session->worker_link);
     if (token == 0 || session->fast_release) {
         /*
          * Campaign for a new lease. A fast_release client cannot resume its old lease, because its previous

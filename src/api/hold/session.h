@@ -67,7 +67,7 @@ enum hold_code {
 };
 
 struct hold_session {
-    struct list of_worker; /* Link in api_worker.holds. */
+    struct list worker_link; /* Link in api_worker.holds. */
     struct api_call *call;
     struct sm state;
     enum session_ending ending;

@@ -54,8 +54,8 @@ struct change_log {
     size_t n_causes;
     uint64_t omitted;
     struct mono summary_due;
-    struct mono total_full; /* When the token bucket of the total rate limit will be full again. */
-    struct mono election_full[ELECTION_SLOTS];
+    struct mono total_refilled_at; /* When the token bucket of the total rate limit will be full again. */
+    struct mono election_refilled_at[ELECTION_SLOTS];
 };
 
 /*
@@ -72,9 +72,9 @@ static bool starts_lease(enum election_action action)
     return action == ACTION_ELECTED || action == ACTION_HANDED_OVER;
 }
 
-static bool has_budget(struct mono full, struct mono now, int64_t burst, int64_t interval_us)
+static bool has_budget(struct mono refilled_at, struct mono now, int64_t burst, int64_t interval_us)
 {
-    return mono_sub(full, now) <= (burst - 1) * interval_us;
+    return mono_sub(refilled_at, now) <= (burst - 1) * interval_us;
 }
 
 /* --- Causes: the calls that changed a leader. These functions require the lock. --- */
@@ -226,24 +226,24 @@ void change_log_event(struct change_log *log, const struct election_event *event
         return;
     }
     uint64_t election = election_hash(event->kind, event->election, log->seed);
-    struct mono *election_full = &log->election_full[election % ELECTION_SLOTS];
-    bool wakes = false;
+    struct mono *election_refilled_at = &log->election_refilled_at[election % ELECTION_SLOTS];
+    bool must_wake = false;
     pthread_mutex_lock(&log->lock);
     if (log->closed) {
         pthread_mutex_unlock(&log->lock);
         return;
     }
-    if (has_budget(log->total_full, now, TOTAL_BURST, TOTAL_INTERVAL_US) &&
-        has_budget(*election_full, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
-        log->total_full = mono_add_us(mono_max(log->total_full, now), TOTAL_INTERVAL_US);
-        *election_full = mono_add_us(mono_max(*election_full, now), ELECTION_INTERVAL_US);
-        wakes = list_is_empty(&log->lines);
+    if (has_budget(log->total_refilled_at, now, TOTAL_BURST, TOTAL_INTERVAL_US) &&
+        has_budget(*election_refilled_at, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
+        log->total_refilled_at = mono_add_us(mono_max(log->total_refilled_at, now), TOTAL_INTERVAL_US);
+        *election_refilled_at = mono_add_us(mono_max(*election_refilled_at, now), ELECTION_INTERVAL_US);
+        must_wake = list_is_empty(&log->lines);
         list_insert(&log->lines, &line_new(event, election, now)->link);
     } else if (log->omitted++ == 0) {
         log->summary_due = mono_add_ms(now, SUMMARY_MS);
-        wakes = true;
+        must_wake = true;
     }
-    if (wakes && !log->posted) {
+    if (must_wake && !log->posted) {
         log->posted = true;
         loop_post(log->loop, &log->message);
     }
@@ -260,9 +260,10 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
     uint64_t key = change_key(election_hash(request->kind, request->election, log->seed), request->candidate,
                               request->op == OP_RESIGN ? 0 : request->lease.token);
     pthread_mutex_lock(&log->lock);
-    bool wanted = has_budget(log->total_full, now, TOTAL_BURST, TOTAL_INTERVAL_US) || is_pending(log, key);
+    bool may_be_logged =
+        has_budget(log->total_refilled_at, now, TOTAL_BURST, TOTAL_INTERVAL_US) || is_pending(log, key);
     pthread_mutex_unlock(&log->lock);
-    if (!wanted) {
+    if (!may_be_logged) {
         return;
     }
     const struct exchange *ex = call->ex;

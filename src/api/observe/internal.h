@@ -56,7 +56,7 @@ struct topic {
 /* A group of observers: all Observe streams on one worker thread that watch the same topic. */
 struct subscribers {
     /* --- Protected by the lock --- */
-    struct list of_topic;
+    struct list topic_link;
     struct list busy; /* Link in observe_worker.busy while the group has work to do. */
     struct topic *topic;
     struct observe_change **queue; /* A ring buffer of the changes that are not sent yet. */
@@ -68,8 +68,8 @@ struct subscribers {
 
     /* --- Used only by the worker's thread --- */
     struct observe_worker *worker;
-    struct list of_worker;
-    struct list observers;         /* All observers, linked by `of_group`. */
+    struct list worker_link;
+    struct list observers;         /* All observers, linked by `group_link`. */
     struct list listening;         /* The observers that currently receive changes. */
     struct list awaiting_snapshot; /* The observers that wait for a snapshot or its next part. */
     struct observe_change *change; /* The change that is being sent, or NULL. */
@@ -80,7 +80,7 @@ struct subscribers {
 struct observer {
     struct api_call *call;
     struct subscribers *group;
-    struct list of_group;
+    struct list group_link;
     struct list listening_link; /* Link in group->listening. */
     struct list snapshot_link;  /* Link in group->awaiting_snapshot or observe_worker.slow. */
     struct str prefix;
@@ -111,9 +111,9 @@ struct observe_worker {
     struct loop_timer slow_timer;
     struct list slow;   /* Observers that are paused until their client reads, linked by `snapshot_link`. */
     struct list groups; /* All groups of observers on this worker. */
-    struct observe_change **parts; /* Events that snapshot_step() has collected for one observer. */
-    size_t n_parts;
-    size_t parts_capacity;
+    struct observe_change **snapshot_events; /* Events that snapshot_step() has collected for one observer. */
+    size_t n_snapshot_events;
+    size_t snapshot_capacity;
 };
 
 /*
@@ -182,7 +182,7 @@ void topic_fail_unavailable(struct observe *observe, const struct error *error);
 /* --- snapshot.c --- */
 
 /*
- * Appends to worker->parts either the changes that a resuming observer has missed, or the next part of its
+ * Appends to worker->snapshot_events the changes that a resuming observer has missed, or the next part of its
  * snapshot. Returns true if nothing more follows. The caller holds the lock.
  */
 bool snapshot_step(struct observe_worker *worker, const struct topic *topic, struct observer *observer);

@@ -4,7 +4,7 @@
 #include "scheduler/scheduler.h"
 
 /* One snapshot_step() stops after this many events or map buckets, so that it holds the lock only briefly. */
-#define PARTS_PER_STEP   64
+#define EVENTS_PER_STEP  64
 #define BUCKETS_PER_STEP 4096
 
 static bool topic_has(const struct topic *topic, struct str kind, struct str election)
@@ -15,29 +15,31 @@ static bool topic_has(const struct topic *topic, struct str kind, struct str ele
     return str_eq(topic->key.kind, STR(KIND_ANY)) || str_eq(topic->key.kind, kind);
 }
 
-static void add_part(struct observe_worker *worker, struct observe_change *part)
+static void append_event(struct observe_worker *worker, struct observe_change *event)
 {
-    if (worker->n_parts == worker->parts_capacity) {
-        worker->parts_capacity = worker->parts_capacity == 0 ? PARTS_PER_STEP : 2 * worker->parts_capacity;
-        worker->parts = mem_realloc(worker->parts, worker->parts_capacity * sizeof(struct observe_change *));
+    if (worker->n_snapshot_events == worker->snapshot_capacity) {
+        worker->snapshot_capacity =
+            worker->snapshot_capacity == 0 ? EVENTS_PER_STEP : 2 * worker->snapshot_capacity;
+        worker->snapshot_events =
+            mem_realloc(worker->snapshot_events, worker->snapshot_capacity * sizeof(struct observe_change *));
     }
-    worker->parts[worker->n_parts++] = part;
+    worker->snapshot_events[worker->n_snapshot_events++] = event;
 }
 
 /*
  * Adds a `lagged`, `complete` or `vacant` event. Set `last` for the final event of a snapshot, which carries
  * the event ID that a client can resume from.
  */
-static void add_marker(struct observe_worker *worker, const struct topic *topic, const char *action,
-                       bool last)
+static void add_leaderless_event(struct observe_worker *worker, const struct topic *topic, const char *action,
+                                 bool last)
 {
-    add_part(worker, change_new(&(struct change_fields){
-                         .action = action,
-                         .at = loop_wall(worker->api_worker->loop),
-                         .kind = topic->key.kind,
-                         .election = topic->key.election,
-                         .id = last ? worker->observe->last : (struct change_id){0, 0},
-                     }));
+    append_event(worker, change_new(&(struct change_fields){
+                             .action = action,
+                             .at = loop_wall(worker->api_worker->loop),
+                             .kind = topic->key.kind,
+                             .election = topic->key.election,
+                             .id = last ? worker->observe->last : (struct change_id){0, 0},
+                         }));
 }
 
 struct snapshot_context {
@@ -52,17 +54,17 @@ static void add_leader(void *arg, const struct leader_cache_entry *entry)
     if (!subscribers_wants(context->observer, entry->key.kind, entry->key.election)) {
         return;
     }
-    add_part(context->worker, change_new(&(struct change_fields){
-                                  .action = CHANGE_LEADS,
-                                  .at = entry->since,
-                                  .kind = entry->key.kind,
-                                  .election = entry->key.election,
-                                  .leader = entry->leader,
-                                  .metadata = entry->metadata,
-                                  .token = entry->token,
-                                  .id = context->is_single_election ? context->worker->observe->last
-                                                                    : (struct change_id){0, 0},
-                              }));
+    append_event(context->worker, change_new(&(struct change_fields){
+                                      .action = CHANGE_LEADS,
+                                      .at = entry->since,
+                                      .kind = entry->key.kind,
+                                      .election = entry->key.election,
+                                      .leader = entry->leader,
+                                      .metadata = entry->metadata,
+                                      .token = entry->token,
+                                      .id = context->is_single_election ? context->worker->observe->last
+                                                                        : (struct change_id){0, 0},
+                                  }));
 }
 
 static void add_if_vacant(void *arg, struct str kind, struct str election)
@@ -71,12 +73,12 @@ static void add_if_vacant(void *arg, struct str kind, struct str election)
     const struct topic *topic = context->observer->group->topic;
     if (topic_has(topic, kind, election) && !leader_cache_has_leader(&topic->cache, kind, election) &&
         subscribers_wants(context->observer, kind, election)) {
-        add_part(context->worker, change_new(&(struct change_fields){
-                                      .action = CHANGE_VACANT,
-                                      .at = loop_wall(context->worker->api_worker->loop),
-                                      .kind = kind,
-                                      .election = election,
-                                  }));
+        append_event(context->worker, change_new(&(struct change_fields){
+                                          .action = CHANGE_VACANT,
+                                          .at = loop_wall(context->worker->api_worker->loop),
+                                          .kind = kind,
+                                          .election = election,
+                                      }));
     }
 }
 
@@ -101,7 +103,7 @@ static bool resume(struct observe_worker *worker, const struct topic *topic, con
         if (change != NULL && topic_has(topic, change->kind, change->election) &&
             subscribers_wants(observer, change->kind, change->election)) {
             change_retain(change);
-            add_part(worker, change);
+            append_event(worker, change);
         }
     }
     return true;
@@ -115,11 +117,12 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
     observer->last.number = 0;
     if (observer->lagged) {
         observer->lagged = false;
-        add_marker(worker, topic, CHANGE_LAGGED, false);
+        add_leaderless_event(worker, topic, CHANGE_LAGGED, false);
     }
     struct snapshot_context context = {worker, observer, topic->key.election.n > 0};
-    size_t before = worker->n_parts;
-    for (unsigned buckets = 0; buckets < BUCKETS_PER_STEP && worker->n_parts < PARTS_PER_STEP; buckets++) {
+    size_t before = worker->n_snapshot_events;
+    for (unsigned buckets = 0; buckets < BUCKETS_PER_STEP && worker->n_snapshot_events < EVENTS_PER_STEP;
+         buckets++) {
         observer->cursor = leader_cache_scan(&topic->cache, observer->cursor, add_leader, &context);
         if (observer->cursor == 0) {
             if (!context.is_single_election && observer->include_vacant) {
@@ -130,9 +133,9 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
                 scheduler_each_waiting(worker->api_worker->api->scheduler, add_if_vacant, &context);
             }
             if (!context.is_single_election) {
-                add_marker(worker, topic, CHANGE_COMPLETE, true);
-            } else if (worker->n_parts == before) {
-                add_marker(worker, topic, CHANGE_VACANT, true);
+                add_leaderless_event(worker, topic, CHANGE_COMPLETE, true);
+            } else if (worker->n_snapshot_events == before) {
+                add_leaderless_event(worker, topic, CHANGE_VACANT, true);
             }
             return true;
         }

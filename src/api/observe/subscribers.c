@@ -223,8 +223,8 @@ static unsigned send_change(struct subscribers *group, unsigned budget)
 }
 
 /* Sends the events that snapshot_step() has collected, and returns the remaining budget of writes. */
-static unsigned send_parts(struct observe_worker *worker, struct observer *observer, bool last,
-                           unsigned budget)
+static unsigned send_snapshot_events(struct observe_worker *worker, struct observer *observer, bool last,
+                                     unsigned budget)
 {
     size_t backlog_bytes = 0;
     if (list_is_empty(&observer->listening_link)) {
@@ -233,15 +233,16 @@ static unsigned send_parts(struct observe_worker *worker, struct observer *obser
     /*
      * If a resumed stream has missed no changes, there is no event to send. Send the response headers anyway.
      */
-    if (worker->n_parts == 0 && last) {
+    if (worker->n_snapshot_events == 0 && last) {
         (void)call_send_event(observer->call, STR(""), STR(""));
     }
-    for (size_t i = 0; i < worker->n_parts; i++) {
-        backlog_bytes = call_send_event(observer->call, worker->parts[i]->packed, worker->parts[i]->event);
-        change_release(worker->parts[i]);
+    for (size_t i = 0; i < worker->n_snapshot_events; i++) {
+        backlog_bytes = call_send_event(observer->call, worker->snapshot_events[i]->packed,
+                                        worker->snapshot_events[i]->event);
+        change_release(worker->snapshot_events[i]);
     }
-    budget = worker->n_parts < budget ? budget - (unsigned)worker->n_parts : 0;
-    worker->n_parts = 0;
+    budget = worker->n_snapshot_events < budget ? budget - (unsigned)worker->n_snapshot_events : 0;
+    worker->n_snapshot_events = 0;
     if (last) {
         list_remove(&observer->snapshot_link);
     } else if (backlog_bytes > BACKLOG_BYTES) {
@@ -252,7 +253,7 @@ static unsigned send_parts(struct observe_worker *worker, struct observer *obser
     return budget;
 }
 
-static void lag_all(struct subscribers *group)
+static void mark_all_lagged(struct subscribers *group)
 {
     while (!list_is_empty(&group->listening)) {
         mark_lagged(CONTAINER_OF(group->listening.next, struct observer, listening_link));
@@ -262,7 +263,7 @@ static void lag_all(struct subscribers *group)
 static void fail_all(struct subscribers *group, const struct error *error)
 {
     while (!list_is_empty(&group->observers)) {
-        struct observer *observer = CONTAINER_OF(group->observers.next, struct observer, of_group);
+        struct observer *observer = CONTAINER_OF(group->observers.next, struct observer, group_link);
         struct api_call *call = observer->call;
         subscribers_remove(observer);
         call_fail(call, error->code, str_of(error->text));
@@ -284,7 +285,7 @@ static unsigned step(struct subscribers *group, unsigned budget)
     if (group->has_overflowed) {
         group->has_overflowed = false;
         unlock(worker);
-        lag_all(group);
+        mark_all_lagged(group);
         return budget;
     }
     if (topic->stale && topic->state == TOPIC_READY && !group->is_idle) {
@@ -311,7 +312,7 @@ static unsigned step(struct subscribers *group, unsigned budget)
     if (failed) {
         fail_all(group, &topic->error);
     } else if (observer != NULL) {
-        budget = send_parts(worker, observer, last, budget);
+        budget = send_snapshot_events(worker, observer, last, budget);
     }
     return budget;
 }
@@ -364,9 +365,9 @@ static bool needs_filter(const struct observer *observer)
 void subscribers_reauthorize(struct observe_worker *worker)
 {
     for (struct list *group = worker->groups.next; group != &worker->groups; group = group->next) {
-        struct list *observers = &CONTAINER_OF(group, struct subscribers, of_worker)->observers;
+        struct list *observers = &CONTAINER_OF(group, struct subscribers, worker_link)->observers;
         for (struct list *at = observers->next; at != observers; at = at->next) {
-            struct observer *observer = CONTAINER_OF(at, struct observer, of_group);
+            struct observer *observer = CONTAINER_OF(at, struct observer, group_link);
             bool was_filtered = observer->filtered;
             observer->filtered = needs_filter(observer);
             if ((was_filtered || observer->filtered) && !list_is_empty(&observer->listening_link)) {
@@ -382,7 +383,7 @@ void subscribers_add(struct subscribers *group, struct observer *observer)
     observer->group = group;
     observer->filtered = needs_filter(observer);
     list_init(&observer->listening_link);
-    list_insert(&group->observers, &observer->of_group);
+    list_insert(&group->observers, &observer->group_link);
     list_insert(&group->awaiting_snapshot, &observer->snapshot_link);
     loop_timer_stop(worker->api_worker->loop, &group->idle_timer);
     lock(worker);
@@ -398,7 +399,7 @@ void subscribers_remove(struct observer *observer)
     struct loop *loop = worker->api_worker->loop;
     stop_listening(observer);
     list_remove(&observer->snapshot_link);
-    list_remove(&observer->of_group);
+    list_remove(&observer->group_link);
     if (list_is_empty(&group->observers)) {
         lock(worker);
         group->is_idle = true;
@@ -426,8 +427,8 @@ struct subscribers *subscribers_new(struct observe_worker *worker, struct topic 
     list_init(&group->observers);
     list_init(&group->listening);
     list_init(&group->awaiting_snapshot);
-    list_insert(&worker->groups, &group->of_worker);
-    list_insert(&topic->groups, &group->of_topic);
+    list_insert(&worker->groups, &group->worker_link);
+    list_insert(&topic->groups, &group->topic_link);
     return group;
 }
 
@@ -440,8 +441,8 @@ void subscribers_free(struct subscribers *group)
     }
     queue_clear(group);
     list_remove(&group->busy);
-    list_remove(&group->of_worker);
-    list_remove(&group->of_topic);
+    list_remove(&group->worker_link);
+    list_remove(&group->topic_link);
     mem_free(group);
 }
 
@@ -461,10 +462,10 @@ void subscribers_worker_fini(struct observe_worker *worker)
 {
     assert(list_is_empty(&worker->slow));
     while (!list_is_empty(&worker->groups)) {
-        topic_leave(CONTAINER_OF(worker->groups.next, struct subscribers, of_worker));
+        topic_leave(CONTAINER_OF(worker->groups.next, struct subscribers, worker_link));
     }
     loop_timer_stop(worker->api_worker->loop, &worker->slow_timer);
-    mem_free(worker->parts);
+    mem_free(worker->snapshot_events);
 }
 
 void subscribers_finish(struct observe_worker *worker)
@@ -472,6 +473,6 @@ void subscribers_finish(struct observe_worker *worker)
     struct error error = ERROR_NONE;
     (void)error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
     for (struct list *at = worker->groups.next; at != &worker->groups; at = at->next) {
-        fail_all(CONTAINER_OF(at, struct subscribers, of_worker), &error);
+        fail_all(CONTAINER_OF(at, struct subscribers, worker_link), &error);
     }
 }

@@ -76,7 +76,7 @@ static void free_if_unused(struct observe *observe, struct topic *topic)
 static void wake_all(struct topic *topic, struct observe_change *change)
 {
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
-        subscribers_wake(CONTAINER_OF(at, struct subscribers, of_topic), change);
+        subscribers_wake(CONTAINER_OF(at, struct subscribers, topic_link), change);
     }
 }
 
@@ -412,7 +412,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
     leader_cache_init(&topic->cache, observe->map.seed);
     leader_cache_begin_read(&topic->cache);
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
-        subscribers_reset(CONTAINER_OF(at, struct subscribers, of_topic));
+        subscribers_reset(CONTAINER_OF(at, struct subscribers, topic_link));
     }
     unlock(observe);
     read_begin(worker, topic);
@@ -423,7 +423,7 @@ void topic_refresh(struct observe_worker *worker, struct topic *topic)
 static struct subscribers *subscribers_on(const struct topic *topic, const struct observe_worker *worker)
 {
     for (struct list *at = topic->groups.next; at != &topic->groups; at = at->next) {
-        struct subscribers *group = CONTAINER_OF(at, struct subscribers, of_topic);
+        struct subscribers *group = CONTAINER_OF(at, struct subscribers, topic_link);
         if (group->worker == worker) {
             return group;
         }
@@ -436,8 +436,8 @@ struct subscribers *topic_join(struct observe_worker *worker, struct str kind, s
     struct observe *observe = worker->observe;
     lock(observe);
     struct topic *topic = election_map_find(&observe->map, kind, election);
-    bool fresh = topic == NULL;
-    if (fresh) {
+    bool is_new = topic == NULL;
+    if (is_new) {
         topic = add(observe, kind, election);
         topic->reads++;
         leader_cache_begin_read(&topic->cache);
@@ -447,7 +447,7 @@ struct subscribers *topic_join(struct observe_worker *worker, struct str kind, s
         group = subscribers_new(worker, topic);
     }
     unlock(observe);
-    if (fresh) {
+    if (is_new) {
         read_begin(worker, topic);
     }
     return group;

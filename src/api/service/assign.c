@@ -287,14 +287,14 @@ static void update_assignment(struct assign_call *state, const struct group_roun
     }
 }
 
-static void fail_count(struct assign_call *state, int in_force)
+static void fail_count_mismatch(struct assign_call *state, int current_count)
 {
     resign_and_fail(
         state, EA_HELD,
         arena_format(state->call->arena,
                      "shard count mismatch: group \"%.*s\" is running with %d shards, got %" PRId32
                      "; a new count takes effect after all members with the old count have left",
-                     STR_ARG(state->group_name), in_force, state->in->shards));
+                     STR_ARG(state->group_name), current_count, state->in->shards));
 }
 
 static void on_plan(struct assign_call *state, const struct group_round *round)
@@ -302,7 +302,7 @@ static void on_plan(struct assign_call *state, const struct group_round *round)
     const struct shard_plan *plan = round->plan;
     const struct plan_slot *slot = &plan->slots[state->waiter.slot];
     if (plan->n_shards != 0 && plan->n_shards != state->in->shards) {
-        fail_count(state, plan->n_shards);
+        fail_count_mismatch(state, plan->n_shards);
     } else if (state->waiter.token == 0) {
         join(state, plan);
     } else if (slot->token != state->waiter.token) {

@@ -202,10 +202,10 @@ void control_get_status(struct api_call *call)
     struct store_status store;
     store_status(call->worker->store, &store);
     enum readiness_state state = readiness_state(call->worker->api);
-    bool serves = store.state == STORE_UP && state != READINESS_UNKNOWN;
+    bool is_available = store.state == STORE_UP && state != READINESS_UNKNOWN;
     PB(AgentStatus) status = GRPC__ELECTION_AGENT__V1__AGENT_STATUS__INIT;
     /* The casts are safe, because protobuf-c does not modify the strings that it encodes. */
-    status.state = (char *)(serves ? state_names[state] : "unavailable");
+    status.state = (char *)(is_available ? state_names[state] : "unavailable");
     status.mode = (char *)"normal";
     status.store_id = store.id;
     call_respond(call, &status.base);

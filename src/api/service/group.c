@@ -47,10 +47,10 @@ struct groups {
 
 struct group {
     struct api_worker *worker;
-    struct groups_worker *home;
+    struct groups_worker *per_worker;
     struct str kind;
     struct str name;
-    struct list of_worker;
+    struct list worker_link;
     struct map_node node; /* The lock protects this field and the next. */
     struct list notified;
 
@@ -91,7 +91,7 @@ static void move_all(struct list *to, struct list *from)
     }
 }
 
-static void serve(struct group *group, const struct group_round *round)
+static void deliver_round(struct group *group, const struct group_round *round)
 {
     /* Completing one call can end others, so no pointer into the list is kept across a callback. */
     struct list unserved;
@@ -113,7 +113,7 @@ static void report_vacancies(struct group *group, const struct shard_plan *plan,
     metrics_elections_group(elections, group->kind, group->name, update->vacant > 0, now);
     metrics_shard_reassignments(worker->metrics, group->kind, (uint64_t)update->reassigned);
     uint64_t suppressed = 0;
-    if (update->reassigned > 0 && log_limit_allow(&group->home->groups->warnings, now, &suppressed)) {
+    if (update->reassigned > 0 && log_limit_allow(&group->per_worker->groups->warnings, now, &suppressed)) {
         int shard = update->first_reassigned;
         log_warning("shards", "shard was not taken by its assignee; offering it to another member",
                     LOG_STR("kind", group->kind), LOG_STR("group", group->name), LOG_INT("shard", shard),
@@ -155,7 +155,7 @@ static void end_round(struct group *group, enum err err)
     } else {
         round.failed = &group->request;
     }
-    serve(group, &round);
+    deliver_round(group, &round);
     mem_free(group->rows);
     group->rows = NULL;
     arena_reset(&group->arena);
@@ -229,7 +229,7 @@ static void begin_round(struct loop *loop, struct loop_timer *timer)
     group->last_round = loop_now(loop);
     move_all(&group->waiting, &group->arrived);
     if (atomic_load(&group->worker->api->draining)) {
-        serve(group, &(struct group_round){.err = EA_LEAVING});
+        deliver_round(group, &(struct group_round){.err = EA_LEAVING});
         return;
     }
     size_t rows = group->n_rows + PAGE_SPARE_ROWS;
@@ -265,14 +265,14 @@ int group_pick_slot(struct group *group, int first)
 
 static void group_free(struct group *group)
 {
-    struct groups *groups = group->home->groups;
+    struct groups *groups = group->per_worker->groups;
     assert(group->calls == 0 && !group->in_round);
     uv_mutex_lock(&groups->lock);
     map_remove(&groups->map, &group->node);
     list_remove(&group->notified);
     atomic_store(&groups->count, groups->map.nodes);
     uv_mutex_unlock(&groups->lock);
-    list_remove(&group->of_worker);
+    list_remove(&group->worker_link);
     loop_timer_stop(group->worker->loop, &group->timer);
     loop_timer_stop(group->worker->loop, &group->idle);
     mem_free((char *)group->kind.p);
@@ -296,7 +296,7 @@ static struct group *group_new(struct api_worker *worker, struct str kind, struc
     struct groups *groups = worker->api->groups;
     struct group *group = mem_zalloc(sizeof *group);
     group->worker = worker;
-    group->home = &groups->workers[worker->index];
+    group->per_worker = &groups->workers[worker->index];
     group->kind = str_from(mem_text(kind), kind.n);
     group->name = str_from(mem_text(name), name.n);
     group->idle.fire = on_idle;
@@ -306,7 +306,7 @@ static struct group *group_new(struct api_worker *worker, struct str kind, struc
     list_init(&group->notified);
     list_init(&group->arrived);
     list_init(&group->waiting);
-    list_insert(&group->home->all, &group->of_worker);
+    list_insert(&group->per_worker->all, &group->worker_link);
     map_add(&groups->map, &group->node, election_hash(kind, name, groups->seed));
     atomic_store(&groups->count, groups->map.nodes);
     return group;
@@ -353,25 +353,25 @@ void group_close(struct group *group)
 
 static void deliver(struct loop *loop, struct loop_message *message)
 {
-    struct groups_worker *home = CONTAINER_OF(message, struct groups_worker, message);
-    uv_mutex_lock(&home->groups->lock);
-    home->posted = false;
-    while (!list_is_empty(&home->notified)) {
-        struct group *group = CONTAINER_OF(home->notified.next, struct group, notified);
+    struct groups_worker *per_worker = CONTAINER_OF(message, struct groups_worker, message);
+    uv_mutex_lock(&per_worker->groups->lock);
+    per_worker->posted = false;
+    while (!list_is_empty(&per_worker->notified)) {
+        struct group *group = CONTAINER_OF(per_worker->notified.next, struct group, notified);
         list_remove(&group->notified);
         request_round(group, loop_now(loop));
     }
-    uv_mutex_unlock(&home->groups->lock);
+    uv_mutex_unlock(&per_worker->groups->lock);
 }
 
 /* The caller holds the lock. */
 static void notify(struct map_node *node, void *unused)
 {
     struct group *group = CONTAINER_OF(node, struct group, node);
-    list_move(&group->home->notified, &group->notified);
-    if (!group->home->posted) {
-        group->home->posted = true;
-        loop_post(group->worker->loop, &group->home->message);
+    list_move(&group->per_worker->notified, &group->notified);
+    if (!group->per_worker->posted) {
+        group->per_worker->posted = true;
+        loop_post(group->worker->loop, &group->per_worker->message);
     }
 }
 
@@ -404,10 +404,10 @@ void groups_check_readiness(struct groups *groups, const struct api_worker *work
 {
     const struct list *all = &groups->workers[worker->index].all;
     for (struct list *at = all->next; at != all; at = at->next) {
-        struct group *group = CONTAINER_OF(at, struct group, of_worker);
+        struct group *group = CONTAINER_OF(at, struct group, worker_link);
         if (atomic_load(&worker->api->draining)) {
             move_all(&group->waiting, &group->arrived);
-            serve(group, &(struct group_round){.err = EA_LEAVING});
+            deliver_round(group, &(struct group_round){.err = EA_LEAVING});
         } else {
             request_round(group, loop_now(worker->loop));
         }
@@ -427,11 +427,11 @@ struct groups *groups_new(struct api *api)
     groups->n_workers = n_workers;
     map_init(&groups->map);
     for (unsigned i = 0; i < n_workers; i++) {
-        struct groups_worker *home = &groups->workers[i];
-        home->groups = groups;
-        home->message.deliver = deliver;
-        list_init(&home->all);
-        list_init(&home->notified);
+        struct groups_worker *per_worker = &groups->workers[i];
+        per_worker->groups = groups;
+        per_worker->message.deliver = deliver;
+        list_init(&per_worker->all);
+        list_init(&per_worker->notified);
     }
     return groups;
 }
@@ -441,7 +441,7 @@ void groups_close(struct groups *groups)
     for (unsigned i = 0; i < groups->n_workers; i++) {
         struct list *all = &groups->workers[i].all;
         for (struct list *at = all->next; at != all;) {
-            struct group *group = CONTAINER_OF(at, struct group, of_worker);
+            struct group *group = CONTAINER_OF(at, struct group, worker_link);
             at = at->next;
             group_free(group);
         }

@@ -75,7 +75,7 @@ void health_check(struct api_call *call)
 
 /* A Watch stream. It lives in its exchange's arena. */
 struct health_watch {
-    struct list of_worker;
+    struct list worker_link;
     struct api_worker *worker;
     struct grpc_call *grpc;
     const struct health_service *service;
@@ -111,7 +111,7 @@ static void watch_writable(struct grpc_call *grpc)
 static void watch_cancelled(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
-    list_remove(&watch->of_worker);
+    list_remove(&watch->worker_link);
 }
 
 /* Ends a stream during a shutdown, so that its client moves to another agent. */
@@ -124,7 +124,7 @@ static void watch_drained(struct grpc_call *grpc)
 {
     struct health_watch *watch = grpc->user;
     watch_update(watch);
-    list_remove(&watch->of_worker);
+    list_remove(&watch->worker_link);
     if (atomic_load(&watch->worker->api->draining)) {
         watch_finish(grpc);
     } else {
@@ -152,7 +152,7 @@ void health_watch(struct grpc_call *grpc, struct str message)
         watch_finish(grpc);
         return;
     }
-    list_insert(&worker->watches, &watch->of_worker);
+    list_insert(&worker->watches, &watch->worker_link);
     grpc->user = watch;
     grpc->on_writable = watch_writable;
     grpc->on_drain = watch_drained;
@@ -163,11 +163,11 @@ void health_notify(struct api_worker *worker)
 {
     bool draining = atomic_load(&worker->api->draining);
     for (struct list *at = worker->watches.next; at != &worker->watches;) {
-        struct health_watch *watch = CONTAINER_OF(at, struct health_watch, of_worker);
+        struct health_watch *watch = CONTAINER_OF(at, struct health_watch, worker_link);
         at = at->next;
         watch_update(watch);
         if (draining) {
-            list_remove(&watch->of_worker);
+            list_remove(&watch->worker_link);
             watch_finish(watch->grpc);
         }
     }

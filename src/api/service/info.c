@@ -15,7 +15,7 @@ static char *time_text(const struct api_call *call, struct wall t)
  * Allocates `n` messages of `bytes` each, and the array of pointers to them that protobuf-c needs for a
  * repeated field.
  */
-static void *repeated(const struct api_call *call, size_t n, size_t bytes, void ***pointers)
+static void *alloc_repeated(const struct api_call *call, size_t n, size_t bytes, void ***pointers)
 {
     *pointers = arena_alloc(call->arena, n * sizeof **pointers);
     char *messages = arena_alloc(call->arena, n * bytes);
@@ -29,7 +29,7 @@ static void add_candidates(const struct api_call *call, PB(ElectionInfo) * out,
                            const struct election_info *info)
 {
     PB(Candidate) *candidates =
-        repeated(call, info->n_candidates, sizeof *candidates, (void ***)(void *)&out->candidates);
+        alloc_repeated(call, info->n_candidates, sizeof *candidates, (void ***)(void *)&out->candidates);
     out->n_candidates = info->n_candidates;
     for (size_t i = 0; i < info->n_candidates; i++) {
         const struct election_candidate *from = &info->candidates[i];
@@ -44,7 +44,7 @@ static void add_candidates(const struct api_call *call, PB(ElectionInfo) * out,
 static void add_events(const struct api_call *call, PB(ElectionInfo) * out, const struct election_info *info)
 {
     PB(ElectionEvent) *events =
-        repeated(call, info->n_events, sizeof *events, (void ***)(void *)&out->events);
+        alloc_repeated(call, info->n_events, sizeof *events, (void ***)(void *)&out->events);
     out->n_events = info->n_events;
     for (size_t i = 0; i < info->n_events; i++) {
         const struct election_event *from = &info->events[i];
@@ -91,7 +91,7 @@ void info_respond_list(struct election_call *state)
     const struct api_call *call = state->call;
     const struct election_list *list = &state->request.list;
     PB(Leaders) out = GRPC__ELECTION_AGENT__V1__LEADERS__INIT;
-    PB(Leader) *leaders = repeated(call, list->n, sizeof *leaders, (void ***)(void *)&out.leaders);
+    PB(Leader) *leaders = alloc_repeated(call, list->n, sizeof *leaders, (void ***)(void *)&out.leaders);
     out.n_leaders = list->n;
     for (size_t i = 0; i < list->n; i++) {
         leaders[i] = (PB(Leader))GRPC__ELECTION_AGENT__V1__LEADER__INIT;

@@ -81,7 +81,7 @@ void pages_openapi(struct exchange *ex, struct api_worker *worker)
     "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " \
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'"
 
-static const struct embedded_web *find(struct str path)
+static const struct embedded_web *find_web_file(struct str path)
 {
     const char *slash = memrchr(path.p, '/', path.n); /* Every path starts with a slash. */
     struct str name = str_from(slash + 1, (size_t)(path.p + path.n - slash) - 1);
@@ -95,7 +95,7 @@ static const struct embedded_web *find(struct str path)
 
 void pages_status(struct exchange *ex, struct api_worker *worker)
 {
-    const struct embedded_web *file = find(ex->path);
+    const struct embedded_web *file = find_web_file(ex->path);
     if (file == NULL) {
         rest_fail(ex, 404, EA_UNKNOWN_METHOD, STR("no such path"));
         return;
@@ -109,6 +109,7 @@ void pages_status(struct exchange *ex, struct api_worker *worker)
         {STR("x-content-type-options"), STR("nosniff")},
         {STR("referrer-policy"), STR("no-referrer")},
     };
-    bool known = str_eq(ex->header[HTTP_IF_NONE_MATCH], file->etag);
-    exchange_respond(ex, known ? 304 : 200, fields, ARRAY_LENGTH(fields), known ? STR("") : file->bytes);
+    bool is_unmodified = str_eq(ex->header[HTTP_IF_NONE_MATCH], file->etag);
+    exchange_respond(ex, is_unmodified ? 304 : 200, fields, ARRAY_LENGTH(fields),
+                     is_unmodified ? STR("") : file->bytes);
 }

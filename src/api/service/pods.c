@@ -25,7 +25,7 @@ struct pods_call {
     bool posted; /* True while `message` is in transit or another thread is encoding the response. */
     struct api_call *call;
     struct api_worker *worker;
-    struct list of_worker; /* Link in api_worker.pods. */
+    struct list worker_link; /* Link in api_worker.pods. */
     struct kube_pods_query query;
     struct arena arena;
     PB(Pods) response;
@@ -73,7 +73,7 @@ static enum err validate(const PB(GetPodsRequest) * request, struct error *error
  * null-terminated, but valid only during on_found(). They are copied unless the response is sent within that
  * callback, as a small one on worker 0 is.
  */
-static char *copy(struct pods_call *pods, struct str text)
+static char *response_text(struct pods_call *pods, struct str text)
 {
     if (pods->worker->index == 0 && pods->query.n_pods < ASYNC_PODS_MIN && text.p != NULL) {
         return (char *)text.p;
@@ -87,25 +87,25 @@ struct pod_parts {
     PB(ReplicaSet) replica_set;
 };
 
-static void fill(struct pods_call *pods, struct pod_parts *parts, const struct kube_pod *from,
-                 char *deployment)
+static void fill_pod(struct pods_call *pods, struct pod_parts *parts, const struct kube_pod *from,
+                     char *deployment)
 {
     parts->pod = (PB(Pod))GRPC__ELECTION_AGENT__V1__POD__INIT;
     parts->status = (PB(PodStatus))GRPC__ELECTION_AGENT__V1__POD_STATUS__INIT;
     parts->replica_set = (PB(ReplicaSet))GRPC__ELECTION_AGENT__V1__REPLICA_SET__INIT;
-    parts->pod.name = copy(pods, from->name);
+    parts->pod.name = response_text(pods, from->name);
     parts->pod.deployment = deployment;
-    parts->pod.ip = copy(pods, from->ip);
+    parts->pod.ip = response_text(pods, from->ip);
     parts->pod.status = &parts->status;
     parts->pod.replicaset = &parts->replica_set;
-    parts->status.phase = copy(pods, from->phase);
-    parts->status.reason = copy(pods, from->reason);
+    parts->status.phase = response_text(pods, from->phase);
+    parts->status.reason = response_text(pods, from->reason);
     parts->status.terminating = from->terminating;
     parts->status.podscheduled = from->scheduled;
     parts->status.podinitialized = from->initialized;
     parts->status.podready = from->ready;
     parts->status.containersready = from->containers_ready;
-    parts->replica_set.name = copy(pods, from->replica_set);
+    parts->replica_set.name = response_text(pods, from->replica_set);
     parts->replica_set.revision = from->revision;
     parts->replica_set.availablereplicas = from->available_replicas;
     parts->replica_set.fullylabeledreplicas = from->fully_labeled_replicas;
@@ -119,12 +119,12 @@ static void build_response(struct pods_call *pods)
 {
     const struct kube_pods_query *query = &pods->query;
     struct pod_parts *parts = arena_alloc(&pods->arena, (query->n_pods + 1) * sizeof *parts);
-    char *deployment = copy(pods, query->deployment_found);
+    char *deployment = response_text(pods, query->deployment_found);
     pods->response = (PB(Pods))GRPC__ELECTION_AGENT__V1__PODS__INIT;
     pods->response.items = arena_alloc(&pods->arena, (query->n_pods + 1) * sizeof(PB(Pod) *));
     pods->response.n_items = query->n_pods;
     for (size_t i = 0; i < query->n_pods; i++) {
-        fill(pods, &parts[i], &query->pods[i], deployment);
+        fill_pod(pods, &parts[i], &query->pods[i], deployment);
         pods->response.items[i] = &parts[i].pod;
     }
 }
@@ -158,7 +158,7 @@ static enum err client_error(enum err err)
 
 static void free_call(struct pods_call *pods)
 {
-    list_remove(&pods->of_worker);
+    list_remove(&pods->worker_link);
     arena_reset(&pods->arena);
     mem_free(pods);
 }
@@ -244,7 +244,7 @@ void pods_get(struct api_call *call)
     arena_init(&pods->arena, NULL, 0);
     pods->call = call;
     pods->worker = worker;
-    list_insert(&worker->pods, &pods->of_worker);
+    list_insert(&worker->pods, &pods->worker_link);
     pods->query.kube = options->kube;
     pods->query.cache = options->kube_cache;
     pods->query.ns = request->namespace_; /* The request's strings stay valid until the call ends. */
@@ -266,7 +266,7 @@ static bool any_posted(const struct api *api)
     for (unsigned i = 0; i < api->options.n_workers; i++) {
         const struct list *all = &api->workers[i].pods;
         for (struct list *at = all->next; at != all; at = at->next) {
-            if (CONTAINER_OF(at, struct pods_call, of_worker)->posted) {
+            if (CONTAINER_OF(at, struct pods_call, worker_link)->posted) {
                 return true;
             }
         }
@@ -289,7 +289,7 @@ void pods_cancel_all(struct api *api)
     for (unsigned i = 0; i < api->options.n_workers; i++) {
         struct list *all = &api->workers[i].pods;
         for (struct list *at = all->next; at != all;) {
-            struct pods_call *pods = CONTAINER_OF(at, struct pods_call, of_worker);
+            struct pods_call *pods = CONTAINER_OF(at, struct pods_call, worker_link);
             at = at->next;
             assert(!pods->posted);
             kube_pods_cancel(&pods->query);

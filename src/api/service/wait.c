@@ -34,7 +34,7 @@ enum wait_end_reason { END_NONE, END_TIMEOUT, END_CLIENT_GONE, END_SHUTDOWN, END
 struct waiting_call {
     struct waiter waiter;
     struct waiter_work work;
-    struct list of_worker; /* Link in api_worker.waiting. */
+    struct list worker_link; /* Link in api_worker.waiting. */
     struct election_call *state;
     void (*on_decided)(struct election_request *request);
     struct loop_timer timeout;
@@ -70,7 +70,7 @@ static struct election_call *end_wait(struct waiting_call *waiting, struct mono 
     struct election_call *state = waiting->state;
     struct api_call *call = state->call;
     loop_timer_stop(call->worker->loop, &waiting->timeout);
-    list_remove(&waiting->of_worker);
+    list_remove(&waiting->worker_link);
     call->on_gone = NULL;
     call->waited_us = mono_sub(since, call->arrived);
     state->request.done = waiting->on_decided;
@@ -263,7 +263,7 @@ static void enqueue(struct election_call *state)
     waiting->waiter.work = &waiting->work;
     waiting->waiter.is_exclusive = is_handover || state->exclusive;
     call->ex->lasts = true;
-    list_insert(&worker->waiting, &waiting->of_worker);
+    list_insert(&worker->waiting, &waiting->worker_link);
     waiting->timeout.fire = on_timeout;
     /* A handover has no `on_gone`: once begun, it continues even if its caller disconnects. */
     if (is_handover) {
@@ -313,7 +313,7 @@ void wait_begin(struct election_call *state, void (*on_decided)(struct election_
 void wait_drain(struct api_worker *worker)
 {
     for (struct list *at = worker->waiting.next; at != &worker->waiting;) {
-        struct waiting_call *waiting = CONTAINER_OF(at, struct waiting_call, of_worker);
+        struct waiting_call *waiting = CONTAINER_OF(at, struct waiting_call, worker_link);
         at = at->next;
         leave(waiting, END_SHUTDOWN);
     }

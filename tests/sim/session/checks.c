@@ -374,7 +374,7 @@ void check_invariants(struct world *world)
         for (unsigned worker = 0; agent->up && worker < agent->n_workers; worker++) {
             const struct list *all = &api_worker(agent->api, worker)->holds;
             for (struct list *at = all->next; at != all && violation == NULL; at = at->next) {
-                violation = hold_session_check(CONTAINER_OF(at, struct hold_session, of_worker));
+                violation = hold_session_check(CONTAINER_OF(at, struct hold_session, worker_link));
             }
         }
         if (violation != NULL) {

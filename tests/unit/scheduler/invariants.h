@@ -30,7 +30,7 @@ static inline const char *scheduler_check(const struct scheduler *scheduler)
         }
         for (struct list *at = worker->waiters.next; at != &worker->waiters && violation == NULL;
              at = at->next) {
-            violation = scheduler_check_waiter(CONTAINER_OF(at, struct waiter_work, of_worker)->waiter);
+            violation = scheduler_check_waiter(CONTAINER_OF(at, struct waiter_work, worker_link)->waiter);
         }
     }
     return violation;

@@ -78,7 +78,8 @@ static void a_namesake_is_waited_for(void **state)
 
 static bool looks_at_the_time(const struct fixture *fx)
 {
-    const struct hold_session *session = CONTAINER_OF(fx->worker->holds.next, struct hold_session, of_worker);
+    const struct hold_session *session =
+        CONTAINER_OF(fx->worker->holds.next, struct hold_session, worker_link);
     assert_true(sm_table_is_sound(session->state.table, SESSION_STATES, SESSION_SILENT));
     assert_null(hold_session_check(session));
     return wheel_started(&session->timer.entry);
