@@ -107,24 +107,24 @@ ELECTION_API void election_log_stderr(void *user, enum election_level level, con
 
 enum election_strategy {
     ELECTION_RACE = 0,    /* the leader is never preempted */
-    ELECTION_PRIORITY = 1 /* the leader hands over to a live node with a lower number */
+    ELECTION_PRIORITY = 1 /* the leader hands over to a live node with a lower node_priority */
 };
 
 enum election_redis_mode {
     ELECTION_REDIS_SINGLE = 0,   /* a URL is one server */
     ELECTION_REDIS_SHARDING = 1, /* a URL is a group of servers that share the keys: ...?addr=host2:port2 */
-    ELECTION_REDIS_CLUSTER = 2   /* a URL names seeds of a Redis Cluster */
+    ELECTION_REDIS_CLUSTER = 2   /* a URL lists the seed nodes of a Redis Cluster */
 };
 
 enum election_redis_layout {
-    ELECTION_REDIS_FLAT = 0, /* lease at prefix/project */
-    ELECTION_REDIS_KIND = 1, /* lease at prefix/lease/default/project */
-    ELECTION_REDIS_AUTO = 2  /* the layout that the servers already use */
+    ELECTION_REDIS_FLAT = 0, /* the lease's key is PREFIX/PROJECT for the default kind */
+    ELECTION_REDIS_KIND = 1, /* the lease's key is PREFIX/lease/KIND/PROJECT */
+    ELECTION_REDIS_AUTO = 2  /* detect the layout that the servers already use */
 };
 
 enum election_loop {
-    ELECTION_LOOP_THREAD = 0, /* a thread of the library */
-    ELECTION_LOOP_PROGRAM = 1 /* the program's loop: election_fd() and election_dispatch() */
+    ELECTION_LOOP_THREAD = 0, /* the library runs its event loop on its own thread */
+    ELECTION_LOOP_PROGRAM = 1 /* the program polls election_fd() and calls election_dispatch() */
 };
 
 struct election;
@@ -133,7 +133,7 @@ struct election_context;
 /* A change of leader, as this node sees it. */
 struct election_change {
     const char *leader;   /* empty if there is no leader */
-    const char *previous; /* empty if there was none or it is unknown */
+    const char *previous; /* the previous leader; empty if there was none or it is unknown */
     uint64_t token;       /* the leader's fencing token; 0 if there is none or it is unknown */
     bool self;            /* the new leader is this node */
 };
@@ -152,20 +152,21 @@ struct election_config {
      */
     const char *node_id;
     int32_t node_priority;           /* 1 (default) to 1000000; lower is preferred */
-    enum election_strategy strategy; /* default ELECTION_RACE; the same on all nodes */
+    enum election_strategy strategy; /* default ELECTION_RACE; must be the same on all nodes */
 
     /*
-     * Like `store`, for Redis only: an odd number of independent servers, at most 15, separated by commas. A
-     * majority forms the quorum. Format: redis://user:password@host:port/db, or rediss:// for TLS.
+     * A Redis-only alternative to `store`: the URLs of an odd number of independent servers, at most 15,
+     * separated by commas. A majority forms the quorum. Format: redis://user:password@host:port/db, or
+     * rediss:// for TLS.
      */
     const char *redis_urls;
     enum election_redis_mode redis_mode;
     enum election_redis_layout redis_layout;
     const char *redis_prefix;          /* key prefix; default: project, or "ela" on PostgreSQL */
-    bool redis_allow_eviction;         /* accept any eviction policy; unsafe */
+    bool redis_allow_eviction;         /* allow Redis servers that may evict keys; unsafe */
     const char *redis_tls_ca;          /* CA certificates (PEM file); default: the system's */
     const char *redis_tls_cert;        /* client certificate (PEM file); requires redis_tls_key */
-    const char *redis_tls_key;         /* PEM file */
+    const char *redis_tls_key;         /* private key of the client certificate (PEM file) */
     const char *redis_tls_server_name; /* name to verify; default: the host of the URL */
 
     /*
@@ -175,14 +176,20 @@ struct election_config {
     const char *agent;
 
     int64_t lease_ttl_ms; /* lease duration and failover time; 100 to 3600000, default 3000 */
-    /* The leader steps down after this long without a renewal. Default: lease_ttl_ms / 2; at most 90% of it. */
+    /*
+     * How long the leader continues without a successful renewal before it steps down. Default: lease_ttl_ms
+     * / 2. Maximum: 90% of lease_ttl_ms.
+     */
     int64_t max_drift_ms;
-    /* Interval of renewals and campaigns, with 20% jitter. 10 to max_drift_ms / 2. Default: the smaller of 500
-     * and max_drift_ms / 3. */
+    /*
+     * The interval between renewals or campaigns (one "tick"), with 20% jitter. Range: 10 to max_drift_ms /
+     * 2. Default: the smaller of 500 and max_drift_ms / 3.
+     */
     int64_t tick_interval_ms;
-    int64_t fail_back_delay_ms; /* hand over only to a node that has been alive this long; default 0 */
-    int64_t min_tenure_ms;      /* hand over only after leading this long; default 0 */
-    int64_t close_timeout_ms;   /* how long election_close() waits for on_start; default 5000 */
+    /* How long a preferred node must be alive before the leader hands over to it. Default: 0. */
+    int64_t fail_back_delay_ms;
+    int64_t min_tenure_ms;    /* How long a node leads before a preferred node may preempt it. Default: 0. */
+    int64_t close_timeout_ms; /* how long election_close() waits for on_start; default 5000 */
 
     enum election_loop loop;
 
@@ -196,9 +203,9 @@ struct election_config {
      */
     int (*on_start)(void *user, struct election_context *context);
     /*
-     * Optional. Called on the same thread after the leadership has ended and on_start has returned. After 1
-     * s the library logs a warning and releases the lease without waiting. The node does not campaign until
-     * it returns.
+     * Optional. Called on on_start's thread after the leadership has ended and on_start has returned. If
+     * on_stop takes longer than 1 s, the library logs a warning and releases the lease anyway. The node does
+     * not campaign until on_stop returns.
      */
     void (*on_stop)(void *user, uint64_t token);
     /*
@@ -214,9 +221,13 @@ struct election_config {
 
     const char *kind; /* namespace; 1 to 63 of A-Z a-z 0-9 . _ -; default "default" */
 
-    /* --- used only if `agent` is set --- */
-    const char *agent_token;  /* bearer token; never shown in a log or an error */
-    const char *agent_tls_ca; /* These four mean the same as the redis_tls_* fields, for https:// agents. */
+    /* --- credentials and TLS for agents; used only if `agent` is set --- */
+    const char *agent_token; /* bearer token; never shown in a log or an error */
+    /*
+     * TLS for https:// agents: the CA certificates, the client certificate and its key (all PEM files), and
+     * the name to verify. The defaults are those of the redis_tls_* fields.
+     */
+    const char *agent_tls_ca;
     const char *agent_tls_cert;
     const char *agent_tls_key;
     const char *agent_tls_server_name;
@@ -224,7 +235,10 @@ struct election_config {
     /* Connect directly to this store. Same syntax as the agent's EA_STORE, for Redis and PostgreSQL. Set exactly one of
      * store, redis_urls and agent. */
     const char *store;
-    /* Minimum wait after the store may have lost leases, like the agent's store.holdoff. Default: 0. */
+    /*
+     * The minimum hold-off: how long no leader is elected after the store may have lost leases. Corresponds
+     * to the agent's store.holdoff. Default: 0.
+     */
     int64_t store_holdoff_ms;
     const char *metadata; /* stored with the lease, such as this node's address; at most 1024 bytes */
 };
@@ -291,9 +305,9 @@ ELECTION_API enum election_error election_step_down(struct election *election);
 ELECTION_API enum election_error election_hand_over(struct election *election, const char *node_id);
 
 enum election_until {
-    ELECTION_UNTIL_LEADING = 0,     /* election_is_leader() */
-    ELECTION_UNTIL_NOT_LEADING = 1, /* !election_is_leader() */
-    ELECTION_UNTIL_CLOSED = 2       /* election_close() has completed */
+    ELECTION_UNTIL_LEADING = 0,     /* until election_is_leader() is true */
+    ELECTION_UNTIL_NOT_LEADING = 1, /* until election_is_leader() is false */
+    ELECTION_UNTIL_CLOSED = 2       /* until election_close() has completed */
 };
 
 /*
@@ -310,7 +324,7 @@ ELECTION_API enum election_error election_wait(struct election *election, enum e
 /* The fencing token of this leadership: pass it along with every write that must not come from a former leader. */
 ELECTION_API uint64_t election_context_token(const struct election_context *context);
 
-/* Whether the leadership has ended. Lock-free. */
+/* Returns true if the leadership has ended. Lock-free. */
 ELECTION_API bool election_context_is_over(const struct election_context *context);
 
 /*
@@ -324,14 +338,14 @@ ELECTION_API int64_t election_context_left_ms(const struct election_context *con
  */
 ELECTION_API enum election_error election_context_wait(struct election_context *context, int64_t timeout_ms);
 
-/* Becomes readable (POLLIN) when the leadership ends. Do not read or close it. */
+/* Returns a descriptor that becomes readable (POLLIN) when the leadership ends. Do not read or close it. */
 ELECTION_API int election_context_fd(const struct election_context *context);
 
 /* --- the program's loop (ELECTION_LOOP_PROGRAM) --- */
 
 /*
- * Becomes readable (POLLIN) when election_dispatch() is due. It never changes. -1 with
- * ELECTION_LOOP_THREAD.
+ * Returns a descriptor that becomes readable (POLLIN) when the program must call election_dispatch(). The
+ * descriptor never changes. Returns -1 with ELECTION_LOOP_THREAD.
  */
 ELECTION_API int election_fd(const struct election *election);
 
@@ -346,7 +360,7 @@ ELECTION_API enum election_error election_dispatch(struct election *election);
 /* --- status --- */
 
 #define ELECTION_NAME_BYTES  254 /* size of a node or project name, with its terminator */
-#define ELECTION_NODES_MAX   64  /* if more nodes are alive, those with the best priority are listed */
+#define ELECTION_NODES_MAX   64  /* maximum listed nodes; those with the best priority are kept */
 #define ELECTION_ENTRIES_MAX 100
 #define ELECTION_TEXT_BYTES  1025 /* size of metadata or a reason, with its terminator */
 
@@ -378,7 +392,7 @@ enum election_act {
     ELECTION_ACT_LOST = 3,         /* the node's lease expired or was taken over */
     ELECTION_ACT_STEPPED_DOWN = 4, /* this node began to stop its work */
     ELECTION_ACT_START_FAILED = 5, /* on_start returned nonzero */
-    ELECTION_ACT_STOP_LATE = 6,    /* on_stop was abandoned after 1 s */
+    ELECTION_ACT_STOP_LATE = 6,    /* on_stop did not return within 1 s */
     ELECTION_ACT_JOINED = 7,       /* the node's first heartbeat arrived */
     ELECTION_ACT_LEFT = 8          /* the node's heartbeats stopped */
 };
@@ -394,11 +408,14 @@ struct election_entry {
     char node_id[ELECTION_NAME_BYTES];
 };
 
-/* About 47 KiB: avoid small stacks. Set `size` to sizeof(struct election_stats) before the call. */
+/*
+ * The status that election_stats() reports. Set `size` to sizeof(struct election_stats) before the call. The
+ * struct takes about 47 KiB, so do not put it on a small stack.
+ */
 struct election_stats {
     size_t size;
     char project[ELECTION_NAME_BYTES];
-    char leader[ELECTION_NAME_BYTES]; /* as last seen by this node; empty if there is no leader */
+    char leader[ELECTION_NAME_BYTES]; /* last known leader; empty if there is none */
     uint64_t leader_token;            /* 0 if there is no leader or its token is unknown */
     bool is_leader;                   /* the result of election_is_leader() */
     uint64_t revision;                /* the result of election_revision() */
@@ -420,7 +437,10 @@ struct election_stats {
  */
 ELECTION_API enum election_error election_node_info(struct election *election, struct election_node *out);
 
-/* In C++, write `struct election_stats` to distinguish the type from the function. */
+/*
+ * Fills in the status of the election as this node sees it. In C++, write `struct election_stats` to
+ * distinguish the type from the function.
+ */
 #if defined(__GNUC__) && defined(__cplusplus)
 #pragma GCC diagnostic push
 #pragma GCC diagnostic ignored "-Wshadow"

@@ -180,7 +180,10 @@ static enum err open_store(struct store **out, const struct store_options *optio
     struct agent_store *self = mem_zalloc(sizeof *self);
     self->store.ops = &agent_store_ops;
     self->options = *options;
-    /* Delay the first diagnostic request, because most campaigns are decided sooner. */
+    /*
+     * Delay the first request for the reason why the election is blocked. Most campaigns are decided before
+     * then, and never need it.
+     */
     self->block_request_at = mono_add_ms(clock_mono(options->clock), INSPECT_MS);
     self->watch.kind = agent->kind;
     self->watch.election = agent->election;

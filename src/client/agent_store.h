@@ -22,8 +22,8 @@ struct agent_store_options {
 };
 
 /*
- * At most one lease request and one checkpoint request may be in flight. In a granted lease, `expires` is the
- * lease deadline by this process's clock.
+ * The driver's operations. At most one lease request and one checkpoint request may be in flight. When a
+ * lease is granted, its `expires` field is the lease deadline on this process's clock.
  */
 extern const struct store_ops agent_store_ops;
 
@@ -31,8 +31,8 @@ extern const struct store_ops agent_store_ops;
 void agent_store_set_fields(struct store *store, struct agent_request_fields fields);
 
 /*
- * Returns the preferred candidate that the agent reported in response to a renewal, or an empty string. Valid
- * only during the request's `done` callback.
+ * Returns the name of a waiting candidate with a better priority, if the agent's response to a renewal
+ * reported one, or an empty string. Valid only during the renewal's `done` callback.
  */
 const char *agent_store_successor(struct store *store);
 
@@ -46,9 +46,9 @@ void agent_store_cancel_campaign(struct store *store);
 void agent_store_request_id(struct store *store);
 
 /*
- * Requests the reason why no leader can be elected, such as a hold-off, because a waiting campaign does not
- * report it. Sends at most one request per second and ignores other calls. `done` receives
- * store_options.user.
+ * Fetches from the agent the reason why no leader can be elected, such as a hold-off. A campaign that is
+ * waiting at the agent does not report that reason. Sends at most one request per second; additional calls
+ * are ignored. `done` is called with store_options.user.
  */
 void agent_store_request_block(struct store *store,
                                void (*done)(void *user, enum election_block block, struct mono until));

@@ -100,8 +100,8 @@ enum election_error election_context_wait(struct election_context *context, int6
         struct pollfd fd = {.fd = context->epoll_fd, .events = POLLIN};
         if (poll(&fd, 1, ms > 3600000 ? 3600000 : (int)ms) > 0 && left_us(context) > 0) {
             /*
-             * The timer fired, but a concurrent renewal has moved the deadline. Sleep briefly while the timer
-             * is set again.
+             * The descriptor is readable although the leadership continues: its timer fired while a renewal
+             * was moving the deadline. Sleep briefly instead of spinning until the timer is reset.
              */
             (void)poll(NULL, 0, 1);
         }
@@ -151,8 +151,8 @@ static void run_start(struct election *e)
     post_done(e, TASK_START, result);
     if (e->is_loop_stopped && e->callbacks.task == TASK_NONE) {
         /*
-         * The loop has stopped (out of memory, or closed without waiting for on_start), so it cannot request
-         * on_stop. Run on_stop anyway.
+         * The event loop normally requests on_stop, but it has stopped (it ran out of memory, or was closed
+         * without waiting for on_start). Schedule on_stop here instead.
          */
         e->callbacks.task = TASK_STOP;
     }

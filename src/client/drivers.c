@@ -63,7 +63,8 @@ static enum err check_keys(const struct election_settings *settings, const struc
 
 /*
  * libelection's default key prefix is the project name, and the agent's is "ela". If the configured prefix is
- * one of them, returns the other, so that the store can warn about processes that use it.
+ * one of these two defaults, returns the other one, otherwise NULL. The store uses the result to warn about
+ * processes that run the same election under the other prefix.
  */
 static const char *other_default_prefix(const struct election_settings *settings)
 {
@@ -170,7 +171,7 @@ static enum err configure_agent(struct election_settings *out, const struct elec
 static const struct driver {
     const char *scheme;
     const struct store_ops *ops;
-    /* Reads out->url_text and sets out->driver_options. */
+    /* Builds the driver's options from the URLs in out->url_text, and sets out->driver_options. */
     enum err (*configure)(struct election_settings *out, const struct election_config *config,
                           struct error *error);
 } drivers[] = {

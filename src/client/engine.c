@@ -14,11 +14,17 @@
 #include <jansson.h>
 #include <uv.h>
 
-#define STEPS_MAX 64 /* loop iterations per election_dispatch(); remaining work waits for the next call */
+/*
+ * The maximum number of loop iterations in one election_dispatch(). Remaining work waits for the next call.
+ */
+#define STEPS_MAX 64
 
 #define RETIRED_POLL_MS 50
 
-/* Sizes of the instance's memory pool. The pool is virtual memory, so unused pages cost nothing. */
+/*
+ * The parts that add up to the size of an instance's memory pool. The pool is virtual memory, so unused pages
+ * cost nothing.
+ */
 #define POOL_BYTES         ((size_t)4 * 1024 * 1024)
 #define POOL_SERVER_BYTES  ((size_t)512 * 1024)
 #define POOL_CLUSTER_BYTES ((size_t)16 * 1024 * 1024)
@@ -77,7 +83,7 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
 {
     struct election *e = arg;
     if (e->n_changes == CHANGES_MAX) {
-        return; /* unreachable: the list is emptied after each step, and a step adds fewer changes */
+        return; /* cannot happen: one step() adds fewer changes than fit, and then reports them all */
     }
     struct unreported_change *change = &e->changes[e->n_changes++];
     (void)snprintf(change->leader, sizeof change->leader, "%s", leader);
@@ -178,7 +184,7 @@ static enum failover_outcome outcome_of(const struct election_request *request)
     }
 }
 
-/* The caller must hold the lock. */
+/* Saves the leader's metadata for election_stats(). The caller must hold the lock. */
 static void remember_metadata(struct election *e, uint64_t token, struct str metadata)
 {
     if (metadata.n > 0) {
@@ -200,8 +206,9 @@ static void remember_result(struct election *e, const struct election_request *r
         remember_metadata(e, request->lease.token, request->lease.metadata);
     }
     /*
-     * Update the reason why no leader can be elected, if this response can tell. A read that finds no leader
-     * cannot. An agent's responses never include the reason; job.c requests it separately.
+     * Update e->blocked, the reason why no leader can be elected. Keep the old value if the response has no
+     * information about it: a read that found no leader, or an agent's response without a leader. With an
+     * agent, job.c fetches the reason separately.
      */
     bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
     if (has_leader || (!e->settings.uses_agent && request->err != EA_NOT_FOUND)) {
@@ -594,8 +601,8 @@ void engine_free(struct election *e)
 {
     struct engine_scope before = engine_enter(e);
     /*
-     * After running out of memory, the loop and the store are in an undefined state. Skip closing them and
-     * only release the pool.
+     * After running out of memory, the loop and the store are in an undefined state. In that case, skip
+     * closing them and only release the pool.
      */
     if (!e->is_out_of_memory && setjmp(e->out_of_memory) == 0) {
         if (e->store != NULL) {

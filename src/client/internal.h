@@ -83,7 +83,7 @@ struct unreported_change {
     uint64_t token;
 };
 
-// NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): one per instance, and grouped by topic
+/* NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): grouped by topic; padding is negligible */
 struct election {
     struct election_settings settings;
     struct shared_lease *lease;
@@ -114,43 +114,44 @@ struct election {
     struct loop_message inspect;
     struct loop_message retire;
     bool close_received;
-    struct mono announce_at;    /* earliest time to send the next PEER_STEP_DOWN */
-    uint64_t announced_token;   /* the leader's token in the last PEER_STEP_DOWN, or 0 */
+    struct mono announce_at; /* Earliest time for the next message that asks the leader to step down. */
+    /* The leader's token when this node last asked it to step down, or 0 if no request is outstanding. */
+    uint64_t announced_token;
     uint64_t handed_over_token; /* token of the last lease that this node handed over */
 
     pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
     enum phase phase;
     enum election_error result;
-    unsigned references; /* one for the handle, one for the callback thread */
+    unsigned references; /* reference count: the program's handle and the callback thread */
     bool step_down_posted;
-    char step_down_to[ELECTION_NAME_BYTES]; /* successor for the posted step-down; empty to resign */
+    char step_down_to[ELECTION_NAME_BYTES]; /* successor for the pending step-down request; empty to resign */
     bool is_loop_stopped;                   /* no more messages may be posted to the loop */
     bool is_out_of_memory;
     bool has_late_renewal; /* a renewal arrived after the lease deadline had passed */
     struct failover failover;
     struct election_entry entries[ELECTION_ENTRIES_MAX];
     char entry_reasons[ELECTION_ENTRIES_MAX][64];
-    uint64_t n_entries; /* total ever added; `entries` is a ring buffer */
-    uint64_t n_logged;  /* how many of those entries have been logged */
+    uint64_t n_entries; /* number of entries ever added; `entries` is a ring buffer */
+    uint64_t n_logged;  /* number of entries that have been passed to the logger */
     struct unreported_change changes[CHANGES_MAX];
     unsigned n_changes;
     bool store_up;
     char store_reason[STORE_REASON_BYTES];
     bool store_permanent;
     bool store_readmitting;
-    enum err failure; /* error of the last request, or EA_OK if the store decided it */
+    enum err failure; /* error of the last request; EA_OK if it had a definite result */
     char failure_reason[STORE_REASON_BYTES];
     char store_id[STORE_ID_BYTES];
     enum election_block blocked;
     struct mono blocked_until;
     bool inspect_posted;
     bool wants_store_id;
-    uint64_t metadata_token; /* the lease that leader_metadata belongs to */
+    uint64_t metadata_token; /* token of the lease that leader_metadata belongs to */
     char leader_metadata[ELECTION_TEXT_BYTES];
 };
 
-/* --- engine.c --- */
+/* --- the event loop (engine.c) --- */
 
 enum err engine_open(struct election *e, struct error *error) EA_MUST_CHECK;
 /* Runs the loop on the library's own thread until the instance is closed. */
@@ -174,14 +175,17 @@ struct engine_scope {
 struct engine_scope engine_enter(struct election *e);
 void engine_leave(struct engine_scope before);
 
-/* --- peers.c; call these on the loop's thread, without the lock --- */
+/* --- messages to and from other processes (peers.c); call on the loop's thread, without the lock --- */
 
 void peers_receive(void *election, struct str text);
 void peers_withdraw(struct election *e);
-/* Publishes the handover or preemption message, if any, that follows from a completed request. */
+/*
+ * Notifies other processes after a request has completed. After a handover, tells the successor to claim the
+ * lease. After a read or a lost campaign, may ask the leader to step down.
+ */
 void peers_report(struct election *e, enum failover_op op, const struct failover_response *response);
 
-/* --- callbacks.c --- */
+/* --- the thread that runs on_start and on_stop (callbacks.c) --- */
 
 enum err callbacks_open(struct election *e, struct error *error) EA_MUST_CHECK;
 /* Closes the context's descriptors. The callback thread must have exited. */
@@ -191,7 +195,7 @@ void callbacks_close(struct election *e);
  * the previous deadline.
  */
 bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t token);
-/* The caller of these four functions must hold the lock. */
+/* These four functions control the callback thread. The caller must hold the instance's lock. */
 void callbacks_start(struct election *e, uint64_t token);
 void callbacks_end_context(struct election *e);
 void callbacks_stop(struct election *e, uint64_t token);
@@ -199,7 +203,7 @@ void callbacks_quit(struct election *e);
 /* Drops a reference to the instance, and frees it with the last one. */
 void instance_release(struct election *e);
 
-/* --- status.c --- */
+/* --- logging (status.c) and fork detection (library.c) --- */
 
 void status_log(struct log_tap *tap, enum log_level level, const char *part, const char *message,
                 const struct log_field *fields, size_t n);

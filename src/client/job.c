@@ -34,8 +34,8 @@ static void on_inspect(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Makes the loop request the store ID or the blocking reason from the agent. A direct store reports both by
- * itself. The caller must hold the lock.
+ * Makes the loop's thread fetch from the agent either the store ID or the reason why the election is blocked.
+ * Does nothing without an agent, because a store reports both unasked. The caller must hold the lock.
  */
 static void inspect_agent(struct election *e)
 {
@@ -66,8 +66,8 @@ void job_status(struct election *e, struct job_status *out)
     const struct failover *f = &e->failover;
     (void)pthread_mutex_lock(&e->lock);
     /*
-     * An agent or a single Redis reports itself as down during a hold-off, which is not a failure. In a real
-     * outage, the next request clears `blocked`.
+     * During a hold-off, an agent or a single Redis server reports the store as down. Do not treat that as a
+     * failure. If a real outage follows, the next request resets `blocked`, so the outage is still reported.
      */
     bool held_off = e->blocked == BLOCK_HOLD_OFF;
     *out = (struct job_status){
@@ -120,7 +120,10 @@ static void checkpoint_done(struct election_request *request)
                       : request->reason.n > 0 ? request->reason
                                               : str_of(err_text(request->err));
     (void)snprintf(call->out, ELECTION_TEXT_BYTES, "%.*s", (int)text.n, text.n > 0 ? text.p : "");
-    /* Wake the caller later, because the store may still use the request until this callback has returned. */
+    /*
+     * Wake the waiting thread through a loop message, not directly. That thread frees the request, which the
+     * store may still use until this callback has returned.
+     */
     loop_post(call->election->loop, &call->release);
 }
 

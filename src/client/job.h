@@ -10,14 +10,15 @@
 
 struct job_status {
     bool failing;                     /* the store is down, or the last request failed */
-    bool permanent;                   /* the failure dates from startup, and retrying cannot fix it */
+    bool permanent;                   /* the store was never usable, and retrying cannot fix that */
     bool held;                        /* another process holds the lease */
     bool handing_over;                /* the last leadership ended with a handover */
     bool readmitting;                 /* a Redis node is about to rejoin the quorum */
-    char leader[ELECTION_NAME_BYTES]; /* empty if unknown */
+    char leader[ELECTION_NAME_BYTES]; /* the leader's name; empty if unknown */
     char reason[ELECTION_TEXT_BYTES];
     /*
-     * Why no leader can be elected. The value can be a second or two old. A hold-off does not set `failing`.
+     * Why no leader can be elected, such as a hold-off. The value can be a second or two old. A hold-off is
+     * not a failure, so it does not set `failing`.
      */
     enum election_block blocked;
     struct mono blocked_until; /* when `blocked` ends, or 0 if unknown */
@@ -44,8 +45,8 @@ enum err job_write_checkpoint(struct election *e, uint64_t token, const char *te
 void job_demote(struct election *e, int64_t ms);
 
 /*
- * Declares that no other process has this node's name. The node may then adopt a lease with its name after
- * the response to a campaign was lost.
+ * Declares that no other process has this node's name. If the response to a campaign is lost, the node can
+ * then assume that a lease with its name is its own, and lead under it.
  */
 void job_declare_unique_name(struct election *e);
 

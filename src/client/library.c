@@ -137,7 +137,7 @@ static struct election *new_election(const struct election_config *config)
         return NULL;
     }
     /*
-     * A program that was built with an older header passes a shorter struct, so copy only its size.
+     * A program that was built with an older header passes a shorter struct, so copy only config->size bytes.
      * settings_load() validates the size.
      */
     memcpy(&e->settings.program, config, config->size < sizeof *config ? config->size : sizeof *config);
@@ -148,7 +148,7 @@ static struct election *new_election(const struct election_config *config)
     e->context.timer_fd = -1;
     e->program_fd = -1;
     e->program_timer = -1;
-    /* None of these allocates or fails in glibc and musl with default attributes. */
+    /* These calls neither allocate nor fail in glibc and musl, so their results are ignored. */
     (void)pthread_condattr_init(&attributes);
     (void)pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
     (void)pthread_mutex_init(&e->lock, NULL);
@@ -324,8 +324,8 @@ static void dispatch_until_closed(struct election *e)
 }
 
 /*
- * After running out of memory, the state machine no longer times the callbacks, so wait for them here. The
- * caller must hold the lock.
+ * If the instance has run out of memory, waits a limited time for on_start and on_stop to return. The state
+ * machine normally does this, but it has stopped. The caller must hold the lock.
  */
 static void wait_for_callbacks(struct election *e)
 {
@@ -347,7 +347,7 @@ static enum election_error finish_close(struct election *e)
     e->is_loop_stopped = true; /* keeps the callback thread from posting to the loop */
     (void)pthread_mutex_unlock(&e->lock);
     if (busy) {
-        (void)pthread_detach(e->callbacks.thread); /* it exits when the callback returns */
+        (void)pthread_detach(e->callbacks.thread); /* the thread exits when the callback returns */
     } else {
         join_callback_thread(e);
     }
@@ -471,8 +471,8 @@ static bool is_condition_met(const struct election *e, enum election_until until
 }
 
 /*
- * Returns the earlier of `end` and the lease deadline. A waiter must wake up at the deadline, because no
- * thread may signal it.
+ * Returns when election_wait() must check its condition again: at `end`, or at the lease deadline if that is
+ * earlier. The leadership can expire without any thread signaling it.
  */
 static struct mono next_check(const struct election *e, struct mono end)
 {

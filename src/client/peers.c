@@ -17,7 +17,9 @@ static void publish(struct election *e, struct peer_message message)
     buf_fini(&text);
 }
 
-/* Announces the lease that this node has just handed over, so that the successor claims it. */
+/*
+ * Tells `successor` that this node has handed the lease over to it, so that the successor claims the lease.
+ */
 static void offer_lease(struct election *e, struct str successor)
 {
     publish(
@@ -40,7 +42,11 @@ void peers_receive(void *election, struct str text)
     }
     if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->handed_over_token &&
         str_eq(message.candidate, str_of(e->handover_to))) {
-        offer_lease(e, message.candidate); /* the successor is still waiting, so it missed the first offer */
+        /*
+         * The successor of this node's handover has not claimed the lease, so it must have missed the
+         * notification. Send it again.
+         */
+        offer_lease(e, message.candidate);
     }
     (void)pthread_mutex_lock(&e->lock);
     failover_on_message(&e->failover, &message, loop_now(e->loop));
@@ -49,8 +55,8 @@ void peers_receive(void *election, struct str text)
 }
 
 /*
- * Whether the node `name` sends heartbeats. Such a leader also receives this node's heartbeats, so it needs
- * no message.
+ * Whether heartbeats from the node `name` are arriving. A leader that sends heartbeats also receives them, so
+ * it learns this node's priority without a PEER_STEP_DOWN message.
  */
 static bool sends_heartbeats(const struct failover *f, const char *name)
 {
@@ -63,8 +69,9 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
 }
 
 /*
- * Sends PEER_STEP_DOWN, at most once a second per lease. This asks the leader to yield if this node has a
- * better priority. If the lease has this node's name, it makes the previous leader repeat its offer.
+ * Publishes a PEER_STEP_DOWN message, at most once a second per lease, which asks the leader to yield if this
+ * node has a better priority. The message is also sent if the lease already has this node's name. The
+ * previous leader then repeats its handover notification, so that this node can claim the lease.
  */
 static void announce(struct election *e, const struct failover_response *response)
 {

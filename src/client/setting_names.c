@@ -14,7 +14,8 @@ static const struct name_replacement library_names[] = {
     {"redis.tls.key", "redis_tls_key"},
     {"redis.tls.server_name", "redis_tls_server_name"},
     {"key_prefix", "redis_prefix"},
-    {"for redis.operation_timeout", "in time"}, /* libelection derives this timeout from lease_ttl_ms */
+    {"for redis.operation_timeout", "in time"},
+    /* libelection has no setting for the operation timeout, and derives it from lease_ttl_ms. */
     {"redis.operation_timeout", "lease_ttl_ms"},
     {"lease.max_term", "lease_ttl_ms"},
     {"every agent", "every node"},

@@ -11,7 +11,7 @@
  */
 void setting_names_translate(char *out, size_t bytes, const char *from);
 
-/* A table of replacements ends with a NULL `from`. */
+/* A name to replace, and its replacement. A table of these ends with an entry whose `from` is NULL. */
 struct name_replacement {
     const char *from;
     const char *to;

@@ -35,7 +35,10 @@ struct election_settings {
     struct election_config program;
 };
 
-/* Errors begin with the name of the invalid field. `out` points into itself and must not be moved. */
+/*
+ * Validates `config` and copies it to `out`. An error message begins with the name of the invalid field.
+ * `out` contains pointers into itself, so it must not be moved.
+ */
 enum err settings_load(struct election_settings *out, const struct election_config *config,
                        struct error *error) EA_MUST_CHECK;
 void settings_fini(struct election_settings *settings);

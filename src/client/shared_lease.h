@@ -16,7 +16,7 @@
 
 #include "base/clock.h"
 
-/* In a forked child, all members are zero. */
+/* The lease as other threads see it. In a forked child, all members are zero. */
 struct shared_lease {
     _Atomic uint64_t is_creator; /* 1 in the process that created the instance */
     _Atomic int64_t deadline_us;
@@ -26,14 +26,14 @@ struct shared_lease {
 /* --- called on the loop's thread --- */
 
 /*
- * Starts a leadership. No two leaderships have the same deadline, so a reader that finds the deadline
- * unchanged has read the matching token.
+ * Publishes the deadline and token of a new leadership. Readers rely on no two leaderships having the same
+ * deadline: if the deadline is unchanged after reading the token, the two belong together.
  */
 void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token);
 
 /*
- * Moves the deadline. Returns false and ends the leadership if the previous deadline has passed, by `now` or
- * for any reader.
+ * Moves the deadline to `until`. Returns false and ends the leadership instead if the previous deadline is
+ * not after `now`, or if a reader has already seen it pass.
  */
 bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mono now);
 

@@ -118,7 +118,10 @@ void status_log(struct log_tap *tap, enum log_level level, const char *part, con
                     n);
 }
 
-/* Uses a single write(), so that lines from different threads and processes do not interleave. */
+/*
+ * Writes each line with a single write(), so that lines from different threads and processes do not
+ * interleave.
+ */
 void election_log_stderr(void *user, enum election_level level, const char *message,
                          const struct election_field *fields, size_t n)
 {
@@ -152,7 +155,7 @@ static int by_priority(const void *a, const void *b)
     return strcmp(x->node_id, y->node_id);
 }
 
-/* The caller must hold the lock. */
+/* Describes this node. The caller must hold the lock. */
 static void fill_self(const struct election *e, struct election_node *out)
 {
     *out = (struct election_node){.priority = e->settings.failover.priority,
@@ -185,8 +188,8 @@ static void fill_entries(const struct election *e, struct election_stats *out)
 }
 
 /*
- * A follower that uses an agent nearly always has a campaign waiting there. Report it as following while
- * another node leads.
+ * Returns the state to report to the program. With an agent, a follower is nearly always in STANDING, because
+ * its campaign is waiting at the agent. Report FOLLOWING instead while another node leads.
  */
 static enum election_state public_state(const struct failover *f)
 {
@@ -283,7 +286,8 @@ static void add_line(struct html_page *page, const char *format, ...)
 }
 
 /*
- * escape_html() replaces special characters with entities, and truncates a long name at a character boundary.
+ * The buffer size for escape_html(), which truncates a name to SHOWN_NAME bytes and replaces special
+ * characters with entities of up to 6 bytes.
  */
 #define HTML_BYTES (SHOWN_NAME * 6 + 8)
 static const char *escape_html(const char *text, char out[HTML_BYTES])
@@ -325,8 +329,8 @@ static const char *clock_time(int64_t ms, char out[WALL_TEXT_BYTES])
 }
 
 /*
- * Reads the instance directly, because a struct election_stats would need 47 KiB of stack. The caller must
- * hold the lock.
+ * Formats the status as HTML. Reads the instance directly instead of calling election_stats(), whose result
+ * would need 47 KiB of stack. The caller must hold the lock.
  */
 static void write_page(const struct election *e, struct html_page *page)
 {

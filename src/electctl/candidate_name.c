@@ -7,8 +7,9 @@
 #include "electctl/output.h"
 
 /*
- * A candidate counts as live if it was seen within this time. Waiting candidates are reported at least every
- * 10 seconds, but one that has exited stays listed for a minute.
+ * How recently a candidate must have been seen to count as live, in seconds. A waiting candidate is seen at
+ * least every 10 seconds. Being listed is not enough, because a candidate stays listed for a minute after it
+ * exits.
  */
 #define LIVE_S 25
 

@@ -13,7 +13,8 @@
 bool candidate_name_matches(const char *candidate, const char *name);
 
 /*
- * Returns the live candidate in a GetElection response that matches `name`. If none does, it returns `name`, with a warning if
- * other candidates are waiting. If several do, it prints them and returns NULL. `info` may be NULL.
+ * Resolves `name` against the live candidates in `info`, which is a GetElection response or NULL. If one
+ * matches, returns its full name. If several match, prints them and returns NULL. If none matches, returns
+ * `name`, and prints a warning if other candidates are waiting.
  */
 const char *candidate_name_resolve(const json_t *info, const char *name, struct wall now);

@@ -151,7 +151,10 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
         return error_set(error, EA_CONFIG, "%s: missing argument; usage: electctl %s %s", command->name,
                          command->name, command->arguments);
     }
-    /* An unlimited number of arguments belongs to another program, so those are not checked. */
+    /*
+     * Reject empty and non-UTF-8 arguments. Commands without an argument limit, such as `run`, are exempt,
+     * because their arguments belong to another program.
+     */
     for (int i = 0; i < invocation->n_args && command->max_args >= 0; i++) {
         if (invocation->args[i][0] == '\0') {
             return error_set(error, EA_CONFIG, "empty argument; usage: electctl %s %s", command->name,
@@ -175,15 +178,18 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
 enum intent { INTENT_COMMAND, INTENT_HELP, INTENT_VERSION };
 
 /*
- * Whether the last argument named the program that `run` starts. As with sudo and ssh, all later options
- * belong to that program, even without "--".
+ * Whether the argument just parsed is the program that `electctl run` starts. As with sudo and ssh, all later
+ * options belong to that program, even without "--".
  */
 static bool ends_options(const struct invocation *invocation)
 {
     return invocation->n_args == 2 && strstr(invocation->command->arguments, "-- ") != NULL;
 }
 
-/* -h means --host, but without a value it can only be a request for help. */
+/*
+ * Determines whether args[0] requests help or the version. -h normally means --host, but without a value it
+ * is taken as a request for help.
+ */
 static enum intent intent_of(const struct invocation *invocation, char *const *args)
 {
     if (strcmp(args[0], "--help") == 0 ||
@@ -223,7 +229,7 @@ static enum err parse_command_line(struct invocation *invocation, char **argv, e
             int used = 0;
             invocation->command = command_find(&argv[i], &used);
             if (invocation->command == NULL && argv[i + 1] != NULL && strcmp(argv[i + 1], "--help") == 0) {
-                /* it may be a group, as in "elect --help" */
+                /* The word is not a command but may be a group of commands, as in "elect --help". */
                 invocation->args[invocation->n_args++] = argv[i];
                 *intent = INTENT_HELP;
                 return EA_OK;

@@ -55,7 +55,7 @@ struct command {
     const struct option *options;
     bool store;   /* the command accepts the store options */
     int min_args; /* minimum number of positional arguments */
-    int max_args; /* -1 if there is no limit */
+    int max_args; /* maximum number of positional arguments; -1 if unlimited */
     const char *arguments;
     const char *summary;
     const char *example;

@@ -27,7 +27,7 @@ struct direct {
     struct loop *loop;
     struct store *store;
     struct store_status status;
-    struct election_request request; /* after completion, its strings are no longer valid */
+    struct election_request request; /* the last request; its strings are invalid once it has completed */
     struct ctl_response *response;
     bool done;
 };
@@ -226,7 +226,7 @@ static void publish(struct direct *direct, const struct election_request *handov
                         &text);
     store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
     buf_fini(&text);
-    run_for(direct->loop, DRAIN_POLL_MS); /* lets the store send the message */
+    run_for(direct->loop, DRAIN_POLL_MS); /* run the loop so that the store sends the message */
 }
 
 static bool is_leader(const struct direct *direct, struct str name)
@@ -286,10 +286,14 @@ static void drain(struct direct *direct, const struct election_request *handover
             publish(direct, handover, PEER_TAKE_OVER, lease->token, 0);
         }
     }
-    publish(direct, handover, PEER_HANDOVER_DONE, 1, 0); /* receivers ignore the token of this message */
+    /* Let the other candidates campaign again. The token 1 is a placeholder that receivers ignore. */
+    publish(direct, handover, PEER_HANDOVER_DONE, 1, 0);
 }
 
-/* Validates a handover as an agent would. The store treats invalid arguments as a bug and aborts. */
+/*
+ * Validates the arguments of a handover, as an agent would. This must happen here, because the store treats
+ * invalid arguments as a bug and aborts the process.
+ */
 static enum err check_handover(const struct election_request *request, struct error *error)
 {
     enum err err = name_check("leader", request->candidate, error);

@@ -10,7 +10,7 @@
 
 struct direct;
 
-/* The two read modes never initialize an empty store. */
+/* How a command uses the store. Only DIRECT_WRITE initializes a store that is still empty. */
 enum direct_access {
     DIRECT_WRITE,
     DIRECT_READ,
@@ -18,8 +18,8 @@ enum direct_access {
 };
 
 /*
- * Opens the store and waits up to 5 seconds for it. If it is still unavailable, this succeeds and each
- * request reports the cause.
+ * Opens the store and waits up to 5 seconds for it to become available. An unavailable store is not an error
+ * here. Instead, each later request fails with the cause.
  */
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access,
@@ -30,8 +30,8 @@ void direct_close(struct direct *direct);
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
 /*
- * Like request_election(), but `fields` supplies only drain_ms. OP_LIST_CHECKPOINTS returns a page in the
- * format of ListJobs.
+ * Executes an election request on the store, as request_election() does on an agent. Of `fields`, only
+ * drain_ms is used. OP_LIST_CHECKPOINTS returns a page in the format of the ListJobs API.
  */
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct agent_request_fields *fields, struct ctl_response *response);

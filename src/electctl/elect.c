@@ -17,7 +17,10 @@
 #define PAGE_SIZE         100
 #define STEP_DOWN_NAME    "electctl/step-down"
 #define STEP_DOWN_TERM_MS 10000
-/* A drain can take this much longer, because an unresponsive leader's lease must expire first. */
+/*
+ * The extra request timeout for a handover with --drain. If the leader is unresponsive, the handover waits
+ * for its lease to expire, which can take an hour.
+ */
 #define LEASE_EXPIRY_MAX_MS (CONFIG_HOUR_US / 1000)
 
 static enum outcome submit_or_report(struct ctl_session *session, struct election_request request)
@@ -28,7 +31,7 @@ static enum outcome submit_or_report(struct ctl_session *session, struct electio
 
 /* --- argument parsers; each prints the error before returning false --- */
 
-/* The lowest possible lease.min_term. A smaller number without a unit was probably meant as seconds. */
+/* The shortest term that any agent accepts. A smaller number without a unit was probably meant as seconds. */
 #define TERM_MIN_MS 100
 
 static bool reject(const char *name, const char *text, const char *expected)
@@ -192,7 +195,7 @@ int command_extend(const struct invocation *invocation)
          !parse_ms("retry_interval", invocation->args[4], &fields.retry_interval_ms))) {
         return OUTCOME_USAGE_ERROR;
     }
-    /* allows for ten retries of 3 s with 1 s between them */
+    /* Extend the timeout by 40 s, which allows the agent ten retries of 3 s each, with pauses of 1 s. */
     session_open(&session, invocation, INT64_C(40000));
     session.fields = fields;
     enum outcome outcome = submit_or_report(&session, request);
@@ -203,7 +206,8 @@ int command_extend(const struct invocation *invocation)
 }
 
 /*
- * Warns only on a terminal. Scripts use these commands for their own leases, and cron would mail the warning.
+ * Warns that the previous leader may still be working, but only on a terminal. A script usually ends its own
+ * lease, which is safe, and cron would mail the warning.
  */
 static void warn_of_overlap(const char *advice)
 {
@@ -251,7 +255,10 @@ int command_handover(const struct invocation *invocation)
     session_open(&session, invocation,
                  options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
     (void)session_submit(&session, (struct election_request){.op = OP_INFO});
-    /* The agent is unreachable. Any other failure is left for the handover request to report. */
+    /*
+     * Stop here only if no response arrived. If the lookup failed for another reason, the handover request
+     * reports it.
+     */
     if (session.response.err != EA_OK) {
         return session_close(&session, output_failure(&session.response, invocation->global->output));
     }
@@ -286,8 +293,8 @@ const struct option options_step_down[] = {OPTION(TEXT, struct lease_options, fr
                                            OPTION_END(struct lease_options)};
 
 /*
- * Hands over with a drain to a placeholder candidate, which then resigns. This works with every client that
- * supports handovers.
+ * Makes the leader step down by handing its lease over to a placeholder candidate, with a drain timeout. The
+ * placeholder then resigns. This works with every client that supports handovers.
  */
 int command_step_down(const struct invocation *invocation)
 {
@@ -343,8 +350,8 @@ int command_leader(const struct invocation *invocation)
 
 /*
  * Adds the response's leaders to `all`, and sets `path` to the next page. Returns false after the last page.
- * Also stops at a page that names itself as the next one, which happens behind a cache that ignores the query
- * string.
+ * Also returns false if the next page would be the same as this one, which happens behind a cache that
+ * ignores the query string.
  */
 static bool collect_page(const struct ctl_session *session, json_t *all, struct buf *path)
 {

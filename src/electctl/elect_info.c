@@ -166,8 +166,9 @@ static void add_job_record(struct ctl_session *session)
     session->response = (struct ctl_response){.json = NULL};
     enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
     /*
-     * If the read failed, report that failure. Omitting the record would suggest that the job has never
-     * succeeded. During a hold-off, the output already explains why it is missing.
+     * If the store could not be read, report that error instead of the election's details. Output without the
+     * record would suggest that the job has never succeeded. A hold-off is the exception, because the output
+     * shows it as the cause.
      */
     if (err_retryable(err) &&
         election_block_parse(str_of(response_text(&info, "blocked"))) != BLOCK_HOLD_OFF) {
@@ -238,8 +239,8 @@ static void print_options(const int32_t *ms, enum output output)
 }
 
 /*
- * The API replaces all options at once, so this first reads the current values of those that were not
- * specified.
+ * Shows or changes an election's options. The API replaces all options at once, so this first reads the
+ * current values to preserve those that the user did not specify.
  */
 int command_options(const struct invocation *invocation)
 {

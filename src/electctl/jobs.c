@@ -164,8 +164,8 @@ static enum outcome read_record(struct ctl_session *session, struct job_record *
 }
 
 /*
- * Marks the job as forgotten. Its last success stays in the record, so that a late invocation does not repeat
- * the run.
+ * Marks the job as forgotten, which removes it from the list of jobs. Its last success stays in the record,
+ * so that a late invocation does not repeat the run.
  */
 static enum outcome mark_forgotten(struct ctl_session *session)
 {
@@ -185,8 +185,8 @@ static enum outcome mark_forgotten(struct ctl_session *session)
 }
 
 /*
- * Takes the job's lease, because only the leader can write its record. Reads the record first, to avoid
- * taking the lease of an election that is not a job.
+ * Implements `jobs forget`. Only the leader can write a job's record, so this briefly takes the job's lease.
+ * It reads the record first, to avoid taking the lease of an election that is not a job.
  */
 static enum outcome forget(struct ctl_session *session)
 {
@@ -210,7 +210,7 @@ static enum outcome forget(struct ctl_session *session)
                                  "electctl elect info");
     }
     outcome = mark_forgotten(session);
-    /* If this fails, the lease expires by itself. */
+    /* Release the lease. If that fails, the lease expires by itself. */
     (void)session_submit(session, (struct election_request){.op = OP_RESIGN, .candidate = STR(FORGET_NAME)});
     if (outcome == OUTCOME_SUCCESS && output == OUTPUT_JSON) {
         output_json_new(json_pack("{s:o,s:s}", "kind", output_json_string(str_of(session->kind)), "election",

@@ -8,9 +8,15 @@
 
 #include "jobs/record.h"
 
-/* Adds last_success and the object `job`, which has the fields of a row of ListJobs, to the result of `elect info`. */
+/*
+ * Adds a job's record to `info`, the result of `elect info`, as the fields "last_success" and "job". "job"
+ * has the format of a row of ListJobs.
+ */
 void jobs_add_record(json_t *info, const struct job_record *record);
 
-/* Describes a last_attempt object, such as "failed with status 42 after 3.0 s (attempt 2)". Not escaped. */
+/*
+ * jobs_describe_attempt() turns a job's "last_attempt" JSON object into text such as "failed with status 42
+ * after 3.0 s (attempt 2)". The text is not escaped.
+ */
 #define JOBS_RESULT_BYTES 128
 const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BYTES]);

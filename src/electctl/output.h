@@ -48,7 +48,7 @@ void output_escape(struct buf *out, const char *text);
 /* output_duration() formats a duration for people, such as "350 ms", "4.2 s" or "2 h 5 min". */
 #define OUTPUT_DURATION_BYTES 32
 const char *output_duration(int64_t us, char out[OUTPUT_DURATION_BYTES]);
-/* The same for milliseconds. Clamps values that are negative or would overflow. */
+/* Like output_duration(), but takes milliseconds. Clamps values that are negative or would overflow. */
 const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]);
 
 /* --- responses --- */
@@ -56,8 +56,9 @@ const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]);
 enum outcome output_outcome(const struct ctl_response *response);
 
 /*
- * Returns the outcome of a response, and prints the error if it is not a success. Text goes to standard
- * error. With -o json, prints the agent's response to standard output, or {"message": ...} if there is none.
+ * Returns the exit status for a response, and prints the error if the response is a failure. Text output goes
+ * to standard error. With -o json, prints the agent's JSON body to standard output, or {"message": ...} if
+ * there is no such body.
  */
 enum outcome output_failure(const struct ctl_response *response, enum output output);
 

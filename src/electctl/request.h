@@ -26,7 +26,10 @@ struct request_client {
 struct http_client_options request_options(struct loop *loop, const struct global_options *global,
                                            struct str servers, struct tls_options *tls);
 
-/* Returns EA_CONFIG if the addresses or credentials are invalid. */
+/*
+ * Creates an HTTP client for the agents in `servers`. Returns EA_CONFIG if the addresses or credentials are
+ * invalid.
+ */
 enum err request_open(struct request_client *agent, const struct global_options *global, struct str servers,
                       int64_t timeout_ms, struct error *error) EA_MUST_CHECK;
 void request_close(struct request_client *agent);

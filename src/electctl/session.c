@@ -6,7 +6,10 @@
 #include "base/mem.h"
 #include "electctl/target.h"
 
-/* An agent responds within its redis.operation_timeout, which is 3 s by default. */
+/*
+ * The timeout of a request to an agent. It is well above the agent's own redis.operation_timeout, which is 3
+ * s by default.
+ */
 #define REQUEST_TIMEOUT_MS INT64_C(10000)
 
 #define JOBS_PAGE_SIZE 250
@@ -63,7 +66,9 @@ enum err session_open_jobs(struct ctl_session *session, const struct invocation 
     do {
         read_jobs(session, str_of(token));
         const char *next = response_text(&session->response, "next_page_token");
-        /* A cache that ignores the query string returns the same page again. */
+        /*
+         * Stop if the same page comes back again, which happens behind a cache that ignores the query string.
+         */
         bool repeated = token[0] != '\0' && strcmp(token, next) == 0;
         if (!repeated) {
             (void)json_array_extend(jobs, json_object_get(session->response.json, "jobs"));

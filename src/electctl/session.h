@@ -42,7 +42,10 @@ const char *describe_block(const struct ctl_response *response, char out[BLOCK_T
 enum outcome session_send(struct ctl_session *session, const char *method, const char *path,
                           const char *body);
 
-/* Submits a request for the election that the first argument names, to the agent or the store. Prints nothing. */
+/*
+ * Submits a request to the agent or the store, for the election named by the command's first argument. Prints
+ * nothing.
+ */
 enum err session_submit(struct ctl_session *session, struct election_request request);
 
 int session_close(struct ctl_session *session, enum outcome outcome);

@@ -7,14 +7,17 @@
 #include "core/shards/plan.h"
 #include "electctl/session.h"
 
-#define PAGE_SIZE 600 /* the largest group fits on one page */
+#define PAGE_SIZE 600 /* large enough for all shards and slots of the largest group */
 
 static struct str text_of(const json_t *object, const char *name)
 {
     return str_of(json_string_value(json_object_get(object, name)));
 }
 
-/* ListLeaders accepts an election name as a page token, so the list can start at the group. */
+/*
+ * Appends the leaders of the group's elections to `leaders`. ListLeaders accepts an election name as its page
+ * token, so the listing can skip directly to the group.
+ */
 static enum outcome list_group(struct ctl_session *session, struct str group, json_t *leaders,
                                struct arena *arena)
 {
@@ -33,7 +36,7 @@ static enum outcome list_group(struct ctl_session *session, struct str group, js
         json_t *page = json_object_get(session->response.json, "leaders");
         struct str last = text_of(json_array_get(page, json_array_size(page) - 1), "election");
         if (str_cmp(last, after) <= 0) {
-            break; /* an empty page, or one from a cache that ignores the query */
+            break; /* the page is empty, or a cache has repeated the previous page */
         }
         (void)json_array_extend(leaders, page);
         bool more = response_text(&session->response, "next_page_token")[0] != '\0';
@@ -58,8 +61,8 @@ static const struct shard_plan *read_plan(struct str group, const json_t *leader
 }
 
 /*
- * Returns the shard numbers that `member` owns. With NO_MEMBER, returns those that `leader` leads without
- * being a member, or the vacant shards if `leader` is empty.
+ * Returns a JSON array of the shard numbers that `member` owns. If `member` is NO_MEMBER, selects the shards
+ * of the non-member `leader` instead, or the vacant shards if `leader` is empty.
  */
 static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str leader)
 {
@@ -80,8 +83,8 @@ static void add_owner(json_t *owners, struct str name, struct str slot, json_t *
 }
 
 /*
- * Lists the members, followed by shard leaders that have no slot. Those are shutting down, have crashed, or
- * received a handover.
+ * Returns a JSON array of the group's members, followed by candidates that lead a shard without being
+ * members. Such a candidate is shutting down, has crashed, or received the shard by a handover.
  */
 static json_t *new_owners(const struct shard_plan *plan, struct str group, struct arena *arena)
 {
@@ -106,7 +109,7 @@ static json_t *new_owners(const struct shard_plan *plan, struct str group, struc
     return owners;
 }
 
-/* Adds the count, and the shards as ranges such as "0-3,7". */
+/* Adds two cells to the table: the number of shards, and their list as ranges such as "0-3,7". */
 static void add_shard_cells(struct output_table *table, enum text_style style, const json_t *shards)
 {
     struct buf text = BUF_EMPTY;

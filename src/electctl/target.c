@@ -144,7 +144,10 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
         {"ELECTION_REDIS_FLAT", "--redis-layout flat"},
         {"ELECTION_REDIS_KIND", "--redis-layout kind"},
         {NULL, NULL}};
-    /* These setting names are also ordinary words, so they are replaced only at the start of the message. */
+    /*
+     * These setting names are also ordinary English words, so they are replaced only at the start of the
+     * message.
+     */
     const struct name_replacement subjects[] = {{"store:", url},
                                                 {"project:", "election"},
                                                 {"kind:", "--kind"},

@@ -9,10 +9,18 @@
 #include "core/lease.h"
 #include "core/names.h"
 
-#define TICK_JITTER_PERCENT      20
-#define POLL_JITTER_MS           INT64_C(20)   /* spreads out the nodes' requests after a leader change */
-#define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000) /* agents announce a waiting candidate this often */
-/* outlasts two announcements of a handover, which come every second */
+#define TICK_JITTER_PERCENT 20
+/* maximum random delay of a follower's request after a leader change */
+#define POLL_JITTER_MS INT64_C(20)
+/*
+ * The minimum time for which a successor counts as alive after it was last seen. Agents report a waiting
+ * candidate only once per second.
+ */
+#define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000)
+/*
+ * How long followers refrain from campaigning after a message about an operator's handover. The message is
+ * repeated every second, so this tolerates one lost message.
+ */
 #define RESERVED_MS INT64_C(2500)
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
@@ -140,7 +148,7 @@ void failover_clear_leader(struct failover *f)
 
 static void begin_stop_callback(struct failover *f, struct mono now)
 {
-    /* F2: on_stop follows a finished on_start */
+    /* Invariant F2: on_stop runs only after on_start has returned. */
     assert(f->callback_token != 0 && !f->is_in_on_start && !f->is_in_on_stop);
     f->is_in_on_stop = true;
     f->on_stop_deadline = mono_add_ms(now, FAILOVER_STOP_MS);
@@ -153,7 +161,8 @@ static void begin_stop_callback(struct failover *f, struct mono now)
  */
 static void leave_stopping(struct failover *f, struct mono now)
 {
-    assert(!f->is_in_on_start || f->is_closing); /* F3: only closing may abandon on_start */
+    /* Invariant F3: on_start must have returned. Only a node that is closing may stop waiting for it. */
+    assert(!f->is_in_on_start || f->is_closing);
     f->on_stop_deadline = MONO_NEVER;
     if ((f->holds_lease || f->must_resign) && !f->is_in_on_start) {
         failover_set_state(f, ELECTION_GIVING);
@@ -174,7 +183,8 @@ static void stop_leading(struct failover *f, struct mono now, bool holds_lease)
     f->renew_until = holds_lease ? mono_add_ms(now, f->settings.ttl_ms) : now;
     failover_exclude_token(f, f->token);
     /*
-     * Withdraw the candidacy immediately, so that other nodes neither wait for this node nor hand over to it.
+     * Send a heartbeat now to report that this node is no longer a candidate. Otherwise other nodes might
+     * wait for it or hand over to it.
      */
     f->is_heartbeat_due = true;
     failover_clear_leader(f);
@@ -272,7 +282,8 @@ void failover_on_stop_returned(struct failover *f, struct mono now)
 
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall)
 {
-    assert(f->callback_token == 0 && token != 0); /* F2: the previous on_stop has returned */
+    /* Invariant F2: on_start runs only after the previous on_stop has returned. */
+    assert(f->callback_token == 0 && token != 0);
     failover_set_state(f, ELECTION_LEADING);
     f->token = token;
     f->callback_token = token;
@@ -285,7 +296,7 @@ void failover_begin_leading(struct failover *f, uint64_t token, struct mono now,
     f->is_safe_to_campaign = true;
     f->challenged_at = (struct mono){0};
     failover_set_leader(f, f->settings.node_id, token, now);
-    /* Publish the lease deadline (F1) first, because on_start may read it immediately. */
+    /* Publish the lease deadline (invariant F1) before starting on_start, which may read it immediately. */
     f->settings.hooks.set_deadline(f->settings.hooks.arg,
                                    lease_valid_until(f->renewed_at, f->settings.ttl_ms), token);
     f->settings.hooks.start(f->settings.hooks.arg, token);
@@ -321,15 +332,19 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now)
     return ms < 0 ? 0 : ms < ELECTION_OPTION_MS_MAX ? (int32_t)ms : ELECTION_OPTION_MS_MAX;
 }
 
-/* Whether both this node's delay setting and the election's option have elapsed since `since`. */
+/*
+ * Whether a delay that began at `since` has elapsed. The delay is the longer of this node's own setting and
+ * the corresponding election option.
+ */
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms)
 {
     return mono_sub(now, since) >= (setting_ms > option_ms ? setting_ms : option_ms) * 1000;
 }
 
 /*
- * Returns a table entry for a new node, or NULL. A full table evicts the node with the worst priority,
- * because successors are chosen among the best.
+ * Returns a free entry of f->nodes for a new node. If the table is full, reuses the entry with the worst
+ * priority, since that node is the least likely successor. Returns NULL if the new node's priority is no
+ * better.
  */
 static struct failover_node *allocate_node(struct failover *f, int32_t priority)
 {
@@ -347,8 +362,9 @@ static struct failover_node *allocate_node(struct failover *f, int32_t priority)
 }
 
 /*
- * Notes that the chosen successor is still alive. Stopping the work can take long, and handing the lease to a
- * candidate that has left meanwhile would block the election for a term.
+ * If `name` is the successor of a pending handover, extends the time for which it counts as alive. Stopping
+ * the work can take long, and handing the lease to a candidate that has left meanwhile would block the
+ * election for a term.
  */
 static void confirm_successor(struct failover *f, const char *name, struct mono now)
 {
@@ -454,8 +470,8 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
         f->reserved_until = now;
     } else if (message->what == PEER_STEP_DOWN && message->named) {
         /*
-         * An operator is handing over to `name`. Followers do not campaign meanwhile, and the leader
-         * complies.
+         * An operator is handing the lease over to `name`. A follower refrains from campaigning for a while,
+         * and the leader begins the handover.
          */
         f->reserved_until = mono_add_ms(now, RESERVED_MS);
         if (message->token == f->token) {
@@ -475,8 +491,8 @@ static void tick_stopping(struct failover *f, struct mono now)
 {
     if (f->holds_lease && f->is_in_on_start && !mono_before(now, f->renew_until)) {
         /*
-         * on_start has outlasted a whole term. Let the lease expire; from now on only the fencing token
-         * protects the resource.
+         * on_start is still running a whole term after it was told to stop. Let the lease expire. From now
+         * on, only the fencing token protects against its writes.
          */
         f->holds_lease = false;
     }
@@ -526,7 +542,10 @@ void failover_tick(struct failover *f, struct mono now)
 void failover_poll_soon(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
-        /* Jitter keeps all followers from sending at once. A node's first request needs none. */
+        /*
+         * A random delay keeps all followers from sending at once. A node that is not yet allowed to
+         * campaign, as at startup, does not wait.
+         */
         struct mono soon =
             f->is_safe_to_campaign ? mono_add_us(now, rng_range(&f->rng, 0, POLL_JITTER_MS * 1000)) : now;
         f->tick_at = mono_min(f->tick_at, soon);

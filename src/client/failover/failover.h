@@ -56,8 +56,9 @@ enum failover_op {
     FAILOVER_RENEW,
     FAILOVER_RESIGN,
     FAILOVER_HAND_OVER,
-    FAILOVER_CONFIRM, /* renews a lease that was won after a long poll, to get a usable lease deadline */
-    FAILOVER_CLAIM    /* takes over a lease that another process handed to this node's name (F4) */
+    /* renews a lease that was won after a long wait at the agent, to get a fresh deadline */
+    FAILOVER_CONFIRM,
+    FAILOVER_CLAIM /* takes over a lease that another process handed to this node's name (invariant F4) */
 };
 
 /* A request for the caller to send to the store. Its strings remain valid until the response is applied. */
@@ -65,14 +66,16 @@ struct failover_request {
     enum failover_op op;
     struct mono start;
     struct mono deadline;
-    uint64_t token;               /* the lease to renew, release or claim */
-    uint64_t past;                /* campaign: the highest token that this node has released */
-    const char *successor;        /* handover: the new leader */
-    struct lease_version version; /* claim: succeed only if the lease still has this version */
+    uint64_t token; /* fencing token of the lease to renew, release or claim */
+    /* For a campaign: the highest token that this node has released. The store must not resume that lease. */
+    uint64_t past;
+    const char *successor; /* for a handover: the new leader */
+    /* For a claim: the request succeeds only if the lease still has this version. */
+    struct lease_version version;
     int32_t priority;
-    bool exclusive;    /* campaign: never adopt an existing lease with this node's name */
-    int64_t wait_ms;   /* campaign: how long the agent may wait for the lease */
-    int64_t waited_ms; /* campaign: how long this node has been a candidate */
+    bool exclusive;    /* for a campaign: never adopt an existing lease with this node's name */
+    int64_t wait_ms;   /* for a campaign: how long the agent may wait for the lease */
+    int64_t waited_ms; /* for a campaign: how long this node has been a candidate */
 };
 
 enum failover_outcome {
@@ -86,10 +89,10 @@ struct failover_response {
     /* The current leader, or an empty string if there is none. Valid only during the call. */
     const char *leader;
     uint64_t token; /* the leader's fencing token, or 0 if unknown */
-    bool held;      /* A renewal was rejected because another lease exists, even if `leader` is empty. */
+    bool held; /* True if a renewal was rejected because another lease exists. `leader` may still be empty. */
     /*
-     * The lease deadline that an agent reported for a campaign or renewal, or 0. It can only shorten the
-     * deadline that follows from the term.
+     * The lease deadline that an agent reported for a campaign or renewal, or 0. The node uses it only if it
+     * is earlier than the deadline that the node computes from the term.
      */
     struct mono until;
     bool adopted; /* the campaign renewed an existing lease with this node's name */
@@ -101,7 +104,10 @@ struct failover_response {
     struct election_options options; /* the election's options, if the response has them */
 };
 
-/* Actions that the state machine triggers. They are called synchronously and must not call back into it. */
+/*
+ * Actions that the state machine triggers. Hooks are called synchronously and must not call any failover
+ * function.
+ */
 struct failover_hooks {
     /*
      * Publishes the lease deadline and token of this node's leadership. Both are 0 when the leadership ends.
@@ -128,7 +134,7 @@ struct failover_settings {
     int64_t fail_back_delay_ms;
     int64_t min_tenure_ms;
     int64_t close_timeout_ms;
-    bool long_poll; /* the node uses an agent, where campaigns wait for the lease */
+    bool long_poll; /* true if the node uses an agent, which holds a campaign open until the lease is free */
     uint64_t seed;
     struct failover_hooks hooks;
 };
@@ -142,7 +148,7 @@ struct failover_node {
     struct wall seen_wall;
 };
 
-// NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): one per instance, and grouped by topic
+/* NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): grouped by topic; padding is negligible */
 struct failover {
     struct failover_settings settings;
     struct sm state;
@@ -155,24 +161,32 @@ struct failover {
 
     enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */
     struct mono sent_at;         /* when the last request was sent */
-    bool is_request_due;         /* send the next request without waiting for a tick */
+    bool is_request_due;         /* true to send the next request without waiting for tick_at */
 
     uint64_t token; /* The fencing token of this node's lease until it is released or lost, otherwise 0. */
     uint64_t past; /* The highest token that this node has released. It never leads under that token again. */
-    /* A read has shown that no other process holds a lease under this node's name (F4). */
+    /*
+     * True once a read has shown that no other process holds a lease under this node's name. A campaign
+     * before that could adopt the other process's lease (invariant F4).
+     */
     bool is_safe_to_campaign;
     bool is_held_by_same_name; /* another process with this node's name holds the lease */
-    bool has_unique_name;      /* no other process has this node's name, so F4 does not apply */
+    bool has_unique_name;      /* true if no other process can have this node's name */
     bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
-    bool has_campaigned;       /* the store has decided at least one campaign */
-    int64_t wait_ms;           /* long-poll time of the last campaign */
-    bool has_lost_campaign;    /* the last campaign was lost, so the next one is a long poll */
+    bool has_campaigned;       /* true once any campaign has been won or lost */
+    int64_t wait_ms;           /* how long the last campaign could wait at the agent */
+    bool has_lost_campaign;    /* true if the last campaign lost; the next waits longer at the agent */
     uint64_t offered_token;    /* token of a lease that was handed to this node, or 0 */
     struct lease_version offered_version;
     struct mono candidate_since;
-    struct mono reserved_until; /* until then, stay out of a handover to another node */
-    struct mono demoted_until;  /* until then, campaign with the worst priority */
-    /* Since when every renewal has reported a preferred candidate. 0 if the last renewal reported none. */
+    /* The node does not campaign before this time, because the lease is being handed over to another node. */
+    struct mono reserved_until;
+    /* Until this time, the node campaigns with the worst priority. Set by job_demote(). */
+    struct mono demoted_until;
+    /*
+     * The time since which the agent has reported a waiting candidate with a better priority in every renewal
+     * response. 0 if the last response reported none.
+     */
     struct mono challenged_at;
     struct election_options options;
     struct mono elected_at;
@@ -183,20 +197,27 @@ struct failover {
     uint64_t callback_token;
     bool is_in_on_start;
     bool is_in_on_stop;
-    bool holds_lease;        /* while STOPPING: the node still holds the lease */
-    bool must_resign;        /* while STOPPING: resign even if the lease seems lost */
+    bool holds_lease; /* while STOPPING: the node still holds the lease */
+    bool must_resign; /* While STOPPING: true if the node must resign even though its renewal was rejected. */
     struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
     struct mono close_deadline; /* when a closing node stops waiting for on_start */
     bool is_handing_over;
-    struct mono successor_valid_until; /* after this time, resign instead of handing over */
-    bool has_abandoned_callback;       /* the node closed while a callback was still running */
+    /*
+     * The time until which `successor` is assumed to be alive. After it, the node resigns instead of handing
+     * over.
+     */
+    struct mono successor_valid_until;
+    bool has_abandoned_callback; /* the node closed while a callback was still running */
     bool is_closing;
     char successor[ELECTION_NAME_BYTES];
 
     char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
     uint64_t leader_token;
-    /* The last leader that resigned or failed. Its heartbeats from before former_leader_at are ignored. */
+    /*
+     * The last leader that resigned or failed. Heartbeats that it sent before former_leader_at do not count
+     * as a sign of life.
+     */
     char former_leader[ELECTION_NAME_BYTES];
     struct mono former_leader_at;
 
@@ -215,7 +236,10 @@ void failover_on_start_returned(struct failover *f, int result, struct mono now)
 void failover_on_stop_returned(struct failover *f, struct mono now);
 /* Makes a follower send its next request within a few milliseconds, because the leader may have changed. */
 void failover_poll_soon(struct failover *f, struct mono now);
-/* Records a new leader that an event reported. During a long poll, events are the only source of that. */
+/*
+ * Records a new leader that the agent's event stream reported. While a campaign is waiting at the agent, only
+ * events reveal leader changes.
+ */
 void failover_on_leader_event(struct failover *f, const char *leader, uint64_t token, struct mono now);
 void failover_step_down(struct failover *f, struct mono now);
 /* Like failover_step_down(), but transfers the lease to `successor` instead of resigning. */
@@ -224,8 +248,8 @@ void failover_hand_over(struct failover *f, const char *successor, struct mono n
 void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /*
- * Steps down because hooks.set_deadline came too late: the old deadline had passed, and the program may have
- * seen that.
+ * Steps down because a renewal was passed to hooks.set_deadline after the previous lease deadline. The
+ * program may already have seen its leadership end.
  */
 void failover_on_late_renewal(struct failover *f, struct mono now);
 
@@ -257,7 +281,7 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
  */
 struct failover_request failover_next_request(struct failover *f, struct mono now);
 
-/* Returns true if a heartbeat is due, which happens once per tick, and clears that flag. */
+/* Returns true if a heartbeat is due, and marks it as sent. A heartbeat is due once per tick. */
 bool failover_take_heartbeat(struct failover *f);
 
 /* When to call failover_tick() and failover_next_request() again if no other input arrives first. */

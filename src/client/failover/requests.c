@@ -4,8 +4,16 @@
 #include "client/failover/internal.h"
 #include "core/lease.h"
 
-#define DEFER_TICKS   2            /* ticks for which a vacant election is left to a preferred live node */
-#define POLL_FIRST_MS INT64_C(100) /* short, to learn quickly whether the agent works */
+/*
+ * How many ticks a node waits before it campaigns for a vacant election, if a node with a better priority is
+ * alive.
+ */
+#define DEFER_TICKS 2
+/*
+ * How long the first campaign waits at the agent. It is short so that the node learns quickly whether the
+ * agent works.
+ */
+#define POLL_FIRST_MS INT64_C(100)
 #define POLL_MAX_MS   INT64_C(20000)
 
 /* --- choosing the next request --- */
@@ -88,7 +96,10 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
         request.version = f->offered_version;
         f->offered_token = 0;
     } else if (request.op == FAILOVER_CAMPAIGN && f->settings.long_poll) {
-        int64_t poll_ms = f->settings.ttl_ms / 3; /* short enough to detect a dead agent within a term */
+        /*
+         * Limit the wait at the agent to a third of the term, so that a dead agent is detected within a term.
+         */
+        int64_t poll_ms = f->settings.ttl_ms / 3;
         f->wait_ms = !f->has_lost_campaign ? POLL_FIRST_MS : poll_ms < POLL_MAX_MS ? poll_ms : POLL_MAX_MS;
         request.wait_ms = f->wait_ms;
         request.waited_ms = failover_waited_ms(f, now);
@@ -100,8 +111,8 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
 /* --- applying responses --- */
 
 /*
- * Returns the time from which a granted lease counts. That is the send time of the request, moved back if an
- * agent reported an earlier deadline than the term implies.
+ * Returns the time at which a granted lease is considered to have started. This is the request's send time.
+ * If the agent reported an earlier deadline than the term implies, the start moves back by the difference.
  */
 static struct mono lease_start(const struct failover *f, const struct failover_response *response)
 {
@@ -120,7 +131,10 @@ static void update_leader(struct failover *f, const struct failover_response *re
         failover_is_self(f, response->leader) && response->token != 0 && response->token <= f->past;
     f->is_held_by_same_name = failover_is_self(f, response->leader);
     if (f->is_held_by_same_name && !is_released) {
-        /* Another process has this node's name. Reporting that name would suggest that this node leads. */
+        /*
+         * The leader is another process with this node's name. Report no leader, because that name would
+         * suggest to the program that this node leads.
+         */
         failover_clear_leader(f);
     } else if (!is_released) {
         failover_set_leader(f, response->leader, response->token, now);
@@ -128,8 +142,8 @@ static void update_leader(struct failover *f, const struct failover_response *re
 }
 
 /*
- * Starts leading under the lease f->token. Releases it instead if its confirmation failed, it has already
- * expired, or the node is closing.
+ * Starts leading under the newly granted lease f->token. Releases the lease instead if the response is a
+ * failure, the lease has already expired, or the node is closing.
  */
 static void accept_grant(struct failover *f, const struct failover_response *response, struct mono now,
                          struct wall wall)
@@ -155,27 +169,37 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
         return;
     }
     f->has_campaigned = true;
-    /* An adopted lease may belong to another process with the same name, so it counts as a loss (F4). */
+    /*
+     * `adopted` means that the campaign renewed an existing lease with this node's name. That lease may
+     * belong to another process with the same name, so treat it as a loss (invariant F4).
+     */
     if (response->outcome == FAILOVER_LOST || (response->adopted && !f->has_unique_name)) {
         failover_set_state(f, ELECTION_FOLLOWING);
         f->deferred_ticks = 0;
         update_leader(f, response, now);
         if (f->settings.long_poll) {
             /*
-             * Campaign again immediately to stay in the agent's queue. If the agent responded early, as one
-             * in standby does, wait for the next tick.
+             * If the campaign waited at the agent, send the next one immediately to stay in the agent's
+             * queue. If the agent responded early, as it does in standby, wait for the next tick.
              */
             f->is_request_due = f->is_request_due || mono_sub(now, f->sent_at) >= f->wait_ms * 1000 / 2;
         } else if (f->is_held_by_same_name) {
-            /* Only read from now on, because each campaign would renew the other process's lease. */
+            /*
+             * A process with the same name holds the lease, and each campaign would renew that lease. Send
+             * only reads until the lease has ended.
+             */
             f->is_safe_to_campaign = false;
         }
         return;
     }
     f->token = response->token;
+    /*
+     * The lease deadline counts from the send time, so after a long wait at the agent little of the lease may
+     * be left. In that case stay in STANDING, where choose_op() renews the lease before the node leads.
+     */
     if (!f->settings.long_poll || mono_sub(now, f->sent_at) <= f->settings.tick_ms * 1000) {
         accept_grant(f, response, now, wall);
-    } /* after a longer wait, choose_op() first renews the lease to confirm it */
+    }
 }
 
 static void on_renew_response(struct failover *f, const struct failover_response *response, struct mono now,
@@ -202,7 +226,7 @@ static void on_renew_response(struct failover *f, const struct failover_response
         f->renewed_at = from;
         f->renewed_wall = wall;
         if (state == ELECTION_LEADING && mono_before(now, until)) {
-            /* F1: `until` counts from the send time */
+            /* Invariant F1: the new deadline counts from the time when the renewal was sent. */
             f->settings.hooks.set_deadline(f->settings.hooks.arg, until, f->token);
         }
     }
@@ -225,8 +249,8 @@ static void on_release_response(struct failover *f, enum failover_op op,
         f->is_handing_over = false;
         if (response->outcome != FAILOVER_OK) {
             /*
-             * The next request resigns instead. It carries this node's token, so it cannot end a successor's
-             * lease.
+             * The handover failed or its outcome is unknown, so the next request resigns instead. The
+             * resignation carries this node's token, so it cannot end the successor's lease.
              */
             return;
         }
@@ -242,9 +266,9 @@ static void on_release_response(struct failover *f, enum failover_op op,
 }
 
 /*
- * Applies the response to a read. A lease that has this node's name before its first campaign belongs to an
- * earlier process, whose resignation may still be in flight, or to another process with the same name. A
- * campaign would adopt that lease, so the node waits for it to end (F4).
+ * Applies the response to a read. If the node finds a lease under its own name before it has campaigned, that
+ * lease belongs to another process: a predecessor that is still resigning, or one with the same name. A
+ * campaign would adopt the lease, so the node waits for it to end (invariant F4).
  */
 static void on_read_response(struct failover *f, const struct failover_response *response, struct mono now)
 {

@@ -162,7 +162,10 @@ static void on_response(void *user, unsigned index, const struct load_answer *re
     enum step step = bench->clients[index].step;
     histogram_add(&bench->recent, response->delay_ns / 1000);
     bench->failed += !response->good;
-    /* Check the result only for campaigns. The HTTP response to a renewal has no such field. */
+    /*
+     * Count unexpected results. Only campaigns are checked, because the HTTP response to a renewal has no
+     * `elected` field.
+     */
     bench->lost += response->good && !response->yes && step == STEP_CAMPAIGN;
     bench->stolen += response->good && response->yes && step == STEP_LOSE;
 }

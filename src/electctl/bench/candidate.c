@@ -123,11 +123,11 @@ static void on_campaign_response(struct simulated_candidate *candidate,
 {
     if (request->err != EA_OK || !request->elected) {
         schedule_after(candidate, candidate->simulation->interval_ms);
-        /*
-     * After a long poll, the send time is too old to give a usable lease deadline. Renew immediately to get
-     * one.
-     */
     } else if (candidate->uses_long_poll) {
+        /*
+         * The lease deadline counts from the send time, which is long past after a long poll. Renew
+         * immediately to get a usable deadline.
+         */
         candidate->token = request->lease.token;
         candidate->state = CANDIDATE_LEADING;
         candidate->until = (struct mono){0};
@@ -167,8 +167,8 @@ static void on_response(struct agent_call *call)
         on_renew_response(candidate, request);
     } else {
         /*
-         * A resignation or handover has ended. If its outcome is unknown, do not campaign before the old
-         * lease deadline.
+         * This is the response to a resignation or handover. Campaign again now or, if the outcome is
+         * unknown, after the old lease has expired.
          */
         schedule(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
     }

@@ -110,7 +110,8 @@ static void send_next(struct load *load, struct load_client *client, int64_t due
     *conn->end = client;
     conn->end = &client->next;
     load->in_flight++;
-    if (!conn->is_closing) { /* Otherwise open_conn() writes the request to the next connection. */
+    /* If the connection is closing, leave the request queued. open_conn() writes it after reconnecting. */
+    if (!conn->is_closing) {
         write_request(conn, client);
     }
     mark_dirty(conn);
@@ -168,8 +169,8 @@ static void fail_tls(struct load_conn *conn)
 }
 
 /*
- * The handshake and writes block. Later input goes through a memory BIO, so that a partial TLS record cannot
- * block a read.
+ * Performs the TLS handshake. The handshake and all writes block. Later input is fed through a memory BIO, so
+ * that a partial TLS record cannot block a read.
  */
 static void start_tls(struct load_conn *conn)
 {
@@ -262,8 +263,8 @@ static void flush(struct load *load)
         load->dirty = conn->next_dirty;
         conn->dirty = false;
         /*
-         * Reopen a closing connection that has queued requests. An HTTP/2 server still responds to requests
-         * in flight, so wait for those. An HTTP/1.1 server does not.
+         * If a closing connection has queued requests, reopen it. With HTTP/2, first wait for the requests in
+         * flight, because the server still responds to them. An HTTP/1.1 server does not.
          */
         if (conn->is_closing && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
             open_conn(conn);

@@ -29,7 +29,7 @@ void load_grpc(struct load_request *request, const char *method, struct str mess
 void load_http(struct load_request *request, const char *host, const char *verb, struct str path,
                struct str json, const char *bearer);
 
-/* Append a protobuf field to `message`. An empty or zero value is omitted. */
+/* These two functions append a protobuf field to `message`. An empty or zero value is omitted. */
 void load_add_text(struct buf *message, unsigned field, const char *text);
 void load_add_number(struct buf *message, unsigned field, uint64_t value);
 

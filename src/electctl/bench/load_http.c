@@ -49,7 +49,8 @@ static bool has_close_token(struct str value)
 
 /*
  * Parses the response headers, sets conn->skip to the body's length, and returns the body's offset. Returns 0
- * on an error, or if more input is needed for the headers or for the start of the body that shows the result.
+ * on an error or if more input is needed. The input must include the headers, and enough of the body to check
+ * for "elected":true.
  */
 static size_t read_head(struct load_conn *conn, struct load_client *client, struct str input)
 {

@@ -8,7 +8,10 @@
 
 #define FRAME_HEAD_BYTES 9
 #define CONTROL_BYTES    64 /* payload bytes kept per frame; enough for PING and the start of DATA */
-/* Bytes kept per gRPC response: the 5-byte prefix, and a first field that is a boolean. */
+/*
+ * How many bytes of a gRPC response are kept: the 5-byte message prefix, and 2 bytes for a boolean first
+ * field such as `elected`.
+ */
 #define MESSAGE_BYTES 7
 
 struct load_client {
@@ -30,7 +33,7 @@ struct load_conn {
     bool is_closing;           /* the server accepts no more requests on this connection */
     struct load_client *first; /* queue of clients with a request, oldest first */
     struct load_client **end;
-    unsigned written; /* how many clients at the front of the queue have been written */
+    unsigned written; /* number of requests at the front of the queue that have been written */
     struct buf out;   /* output collected for the next flush */
     bool dirty;
     struct load_conn *next_dirty;
@@ -73,6 +76,6 @@ enum err load_read(struct load_conn *conn, struct str input); /* processes bytes
 void load_grpc_preface(struct buf *out);
 /* Appends the client's request to conn->out on a new stream. */
 void load_grpc_write(struct load_conn *conn, struct load_client *client);
-/* Parse bytes from the server, and call load_complete() for each finished response. */
+/* These two functions parse bytes from the server, and call load_complete() for each finished response. */
 void load_grpc_read(struct load_conn *conn, struct str input);
 void load_http_read(struct load_conn *conn, struct str input);

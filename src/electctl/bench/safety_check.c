@@ -71,7 +71,7 @@ void safety_check_grant(struct safety_check *checker, const char *candidate_name
         checker->highest = token;
     }
     if (!mono_before(now, until)) {
-        return; /* the response arrived after its own lease deadline */
+        return; /* the lease expired before the response arrived, so it was never used */
     }
     check_overlap(checker, candidate_name, token, now, report);
     if (is_new) {

@@ -28,8 +28,8 @@ struct safety_check {
 };
 
 /*
- * Call this before sending a request, and pass the result to safety_check_grant(). A new lease must not have
- * a lower token.
+ * Returns the highest token granted so far. Call it before sending a request, and pass the result to
+ * safety_check_grant(), which checks that a new lease does not have a lower token.
  */
 static inline uint64_t safety_check_highest_token(const struct safety_check *checker)
 {

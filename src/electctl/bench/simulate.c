@@ -246,12 +246,19 @@ static void create_candidates(struct simulate_run *run)
     for (uint32_t i = 0; i < simulation->n_candidates; i++) {
         struct simulated_candidate *candidate = &simulation->candidates[i];
         candidate->simulation = simulation;
-        /* Consecutive candidates share an election, and consecutive clients prefer different agents. */
+        /*
+         * Assign consecutive candidates to the same election but to different clients, so that each election
+         * is contested through several agents.
+         */
         candidate->election =
             &simulation->elections[(uint64_t)i * options->elections / simulation->n_candidates];
         candidate->client = run->clients[i % options->clients];
         candidate->number = i;
-        candidate->uses_long_poll = i / 2 % 2 == 1; /* alternate pairs, so that elections have both kinds */
+        /*
+         * Every other pair of candidates uses long polling, so that elections have both polling and waiting
+         * candidates.
+         */
+        candidate->uses_long_poll = i / 2 % 2 == 1;
         candidate_start(candidate);
     }
 }

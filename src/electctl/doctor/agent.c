@@ -11,7 +11,7 @@
 #include "store/store.h"
 
 #define REQUEST_TIMEOUT_MS INT64_C(5000)
-#define EVENT_MS           INT64_C(3000) /* an agent sends the current state immediately */
+#define EVENT_MS           INT64_C(3000) /* how long to wait for an event */
 #define SILENCE_MS         INT64_C(40000)
 #define FILES_USED_MAX     0.9
 #define ABOUT_BYTES        300
@@ -123,7 +123,11 @@ struct event_test {
 
 static void wake_waiter(struct event_test *test)
 {
-    if (test->is_waiting) { /* Otherwise the loop is running for another request, and must not be stopped. */
+    /*
+     * Stop the loop only if wait_for_events() is running it. At other times, it is running for an unrelated
+     * request.
+     */
+    if (test->is_waiting) {
         loop_stop(test->loop);
     }
 }
@@ -220,8 +224,9 @@ static void check_event_delivery(struct agent_check *check)
     http_send(check->agent.client, &test.events);
     buf_fini(&path);
     /*
-     * The first event does not prove delivery, because even a buffering proxy forwards data that arrives with
-     * the response headers. So also cause a change.
+     * An agent sends the current state as soon as the stream opens. That first event does not prove delivery,
+     * because even a buffering proxy forwards data that arrives with the response headers. So also cause a
+     * leader change, and wait for its event.
      */
     bool opened = wait_for_events(&test, 1);
     bool delivered = opened && delivers_change(check, &test);
@@ -309,8 +314,9 @@ bool doctor_agent(struct doctor *doctor, struct str host)
 }
 
 /*
- * If both agents use one store, campaigns under the same name return the same token. A third campaign, again
- * at the first agent, shows that the lease did not change in between.
+ * Campaigns under one name at the first agent, the second, and the first again. Agents that share a store
+ * return the same token each time. The third campaign rules out that the tokens differ only because the lease
+ * changed in between.
  */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second)
 {

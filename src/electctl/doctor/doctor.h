@@ -28,5 +28,8 @@ void doctor_report(struct doctor *doctor, enum grade grade, const char *about, c
 /* Checks one agent and returns whether it can elect a leader. */
 bool doctor_agent(struct doctor *doctor, struct str host);
 
-/* Checks with a test election that two working agents share a store. Equal IDs do not prove it: a restored backup has the same ID. */
+/*
+ * Checks with a test election that two working agents share a store. Equal store IDs would not prove that,
+ * because a copy restored from a backup has the same ID.
+ */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second);

@@ -157,10 +157,16 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
         record_success(attempt);
         return;
     }
-    /* Log each failure now, because no process may be left to report it when the period ends. */
+    /*
+     * Log every failure immediately. By the end of the period, no electctl process may be running to report
+     * it.
+     */
     run_log(run, RUN_ALWAYS, "attempt %u of job \"%s\" failed with status %d", last->number, run->election,
             status);
-    /* If this write fails, the attempt appears as lost, which also counts as a failure. */
+    /*
+     * Record the failure. An error here is harmless: an attempt without a recorded end is shown as "lost",
+     * which also counts as a failure.
+     */
     if (result != JOB_RESULT_LOST && write_record(attempt, reason) != EA_OK) {
         run_log(run, RUN_VERBOSE, "cannot record the failure: %s", reason);
     }

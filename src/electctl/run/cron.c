@@ -8,8 +8,12 @@
 #define MINUTE_S    INT64_C(60)
 #define DAY_MINUTES 1440
 #define DAY_S       (DAY_MINUTES * MINUTE_S)
-#define CYCLE_DAYS  (28 * 366)         /* in 28 years, every date falls on every day of the week */
-#define HORIZON_S   (DAY_S * 41 * 366) /* February 29 can take 40 years to fall on a given day of the week */
+/* The length of the calendar's cycle. Within 28 years, every date falls on every day of the week. */
+#define CYCLE_DAYS (28 * 366)
+/*
+ * How far to search for a scheduled time. February 29 can take 40 years to fall on a given day of the week.
+ */
+#define HORIZON_S   (DAY_S * 41 * 366)
 #define SHOWN_BYTES 48
 #define SUNDAY      7
 
@@ -90,7 +94,7 @@ static bool matches_between(const struct cron *cron, int64_t local, int64_t end)
     return local < end;
 }
 
-/* True if the expression matches this many days in a row at some point. */
+/* Whether the expression ever matches `in_a_row` consecutive days. */
 static bool matches_days(const struct cron *cron, int in_a_row)
 {
     int found = 0;
@@ -236,7 +240,10 @@ static bool parse_value(const struct field *field, struct str text, unsigned *ou
     return true;
 }
 
-/* Adds the values of "*", "A", "A-B" or "A~B", with an optional "/STEP". */
+/*
+ * Parses one item of a field's list, and sets the matching bits in *values. An item is "*", "A" or "A-B",
+ * each with an optional "/STEP", or the random range "A~B".
+ */
 static enum err parse_item(const struct field *field, struct str item, uint64_t *values, struct error *error)
 {
     char shown[SHOWN_BYTES];
@@ -278,7 +285,8 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
                          shown);
     }
     /*
-     * With A~B, each host's cron picks its own random value. Use the middle, which is closest to all of them.
+     * "A~B" makes each host's cron pick a random value in the range. All hosts must agree on one scheduled
+     * time here, so use the middle of the range.
      */
     if (random) {
         low = high = (low + high + 1) / 2;

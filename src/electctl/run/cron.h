@@ -19,8 +19,8 @@ enum cron_field { CRON_MINUTE, CRON_HOUR, CRON_DAY, CRON_MONTH, CRON_WEEKDAY, CR
 struct cron {
     uint64_t values[CRON_FIELDS]; /* bit n is set if the value n matches; Sunday is 0 */
     /*
-     * The field starts with '*'. This affects how the two day fields combine, and how clock changes are
-     * handled.
+     * True for each field that starts with '*'. As in cron(8), this affects how the day of month and the day
+     * of week combine, and how daylight saving changes are handled.
      */
     bool wildcard[CRON_FIELDS];
     /* The zone in a CRON_TZ= prefix, or empty. The caller must apply it with zone_call(). */
@@ -31,10 +31,12 @@ struct cron {
 enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_MUST_CHECK;
 
 /*
- * The first scheduled time after `t`, and the last one before it. False if there is none within 41 years.
+ * cron_next() finds the first scheduled time after `t`, and cron_previous() the last one before `t`. Both
+ * return false if there is none within 41 years.
  *
- * Clock changes follow cron(8). If the minute or hour is a wildcard, the times follow the wall clock, so some are skipped or
- * occur twice. Otherwise a skipped time moves to the moment of the change, and a repeated time counts only once.
+ * Daylight saving changes are handled as in cron(8). If the minute or hour is a wildcard, the times follow
+ * the wall clock, so some are skipped or occur twice. Otherwise a skipped time moves to the moment of the
+ * change, and a repeated time counts only once.
  */
 bool cron_next(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
 bool cron_previous(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;

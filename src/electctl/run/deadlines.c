@@ -3,17 +3,20 @@
 #include "config/value.h"
 #include "core/lease.h"
 
-#define KILL_AFTER_MS  5000 /* the default, unless a third of the term is shorter */
+#define KILL_AFTER_MS  5000 /* default --kill-after, unless a third of the term is shorter */
 #define MARGIN_MIN_MS  20
 #define MARGIN_MAX_MS  500
-#define MARGIN_DIVISOR 10 /* the margin is a tenth of the term */
-/* max_drift is at least a third of the term. Otherwise one lost renewal would stop the command. */
+#define MARGIN_DIVISOR 10 /* SIGKILL precedes the lease deadline by a tenth of the term */
+/*
+ * At least a third of the term is reserved for retrying renewals (max_drift). With less, one lost renewal
+ * would stop the command.
+ */
 #define MAX_DRIFT_DIVISOR 3
 #define TICK_MAX_MS       1000
 #define CHECK_US          INT64_C(100000)
 #define CHECK_MIN_US      INT64_C(5000)
 #define CHECK_MAX_US      INT64_C(1000000)
-#define RENEWALS          3 /* renewals attempted within max_drift */
+#define RENEWALS          3 /* number of renewal attempts before the command is stopped */
 
 static int64_t clamp(int64_t v, int64_t low, int64_t high)
 {

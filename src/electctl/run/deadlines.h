@@ -15,15 +15,15 @@
 
 struct deadlines {
     int64_t term_ms;
-    int64_t kill_after_ms; /* from the stop signal to SIGKILL */
-    int64_t margin_ms;     /* from SIGKILL to the lease deadline, for processes to die */
-    int64_t max_drift_ms;  /* the leader steps down after this long without a renewal */
+    int64_t kill_after_ms; /* time from the stop signal to SIGKILL */
+    int64_t margin_ms;     /* time from SIGKILL to the lease deadline, for the processes to exit */
+    int64_t max_drift_ms;  /* time without a renewal after which the leader steps down */
     int64_t tick_ms;       /* interval between renewals */
 };
 
 /*
- * Divides the term into the intervals above. A `kill_after_ms` of 0 selects the default. Returns EA_CONFIG if
- * it is too long for the term.
+ * Divides the term into the intervals of struct deadlines. A `kill_after_ms` of 0 selects the default.
+ * Returns EA_CONFIG if `kill_after_ms` is too long for the term.
  */
 enum err deadlines_plan(struct deadlines *deadlines, int64_t term_ms, int64_t kill_after_ms,
                         struct error *error) EA_MUST_CHECK;
@@ -31,11 +31,12 @@ enum err deadlines_plan(struct deadlines *deadlines, int64_t term_ms, int64_t ki
 /* Returns when to send SIGKILL, given that the lease deadline is `left_ms` after `now`. */
 struct mono deadlines_kill_at(const struct deadlines *deadlines, struct mono now, int64_t left_ms);
 
-/* Returns when to send the stop signal, unless a renewal moves `kill_at` first. */
+/* Returns when to send the stop signal, given that SIGKILL is due at `kill_at`. */
 struct mono deadlines_stop_at(const struct deadlines *deadlines, struct mono kill_at);
 
 /*
- * Returns when to check again on processes that must be dead by `due`. Checks become less frequent after
- * `due`, because a process that waits for a broken disk can survive SIGKILL for hours.
+ * Returns when to check again whether the command's processes have exited. `due` is the time of SIGKILL.
+ * Checks become less frequent after `due`, because a process that is blocked on a broken disk can survive
+ * SIGKILL for hours.
  */
 struct mono deadlines_next_check(struct mono due, struct mono now);

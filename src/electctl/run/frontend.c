@@ -29,9 +29,9 @@ struct frontend {
     bool has_notified_ready; /* READY=1 has been sent to systemd */
     int timer_fd;            /* expires when the command must be killed */
     int terminal;            /* the controlling terminal, or -1 */
-    bool has_lent_terminal;  /* the command is the terminal's foreground process group */
-    bool has_sent_stop;      /* the supervisor died, and this process sent the stop signal */
-    struct mono kill_at;     /* when SIGKILL follows that stop signal */
+    bool has_lent_terminal;  /* true while the command has the terminal's foreground */
+    bool has_sent_stop;      /* true once this process has sent the stop signal, after the supervisor died */
+    struct mono kill_at;     /* when to send SIGKILL, if has_sent_stop is set */
 };
 
 /* --- terminal and job control --- */
@@ -54,8 +54,10 @@ static bool is_pipe(int fd)
 }
 
 /*
- * Gives the terminal to an interactive command immediately, because wrappers such as runuser and timeout hide
- * that their child needs it. A command in a pipeline does not get it, because another member may need it.
+ * Makes an interactive command the terminal's foreground process group as soon as it starts. This cannot wait
+ * until the command is suspended for reading the terminal, because wrappers such as runuser and timeout hide
+ * their child's suspension. A command in a pipeline stays in the background, because another member of the
+ * pipeline may need the terminal.
  */
 static void on_started(struct frontend *f)
 {
@@ -84,7 +86,7 @@ static bool stop_job(int signal)
     sigset_t pending;
     (void)sigemptyset(&only);
     (void)sigaddset(&only, signal);
-    (void)kill(0, signal); /* includes the other members of a pipeline */
+    (void)kill(0, signal); /* signals the whole process group, including the rest of a pipeline */
     (void)sigprocmask(SIG_UNBLOCK, &only, &before);
     (void)sigprocmask(SIG_SETMASK, &before, NULL);
     return sigpending(&pending) == 0 && sigismember(&pending, SIGCONT) == 1;
@@ -100,10 +102,11 @@ static void on_stopped(struct frontend *f, int signal)
     bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
     bool had_terminal = f->has_lent_terminal;
     if (!wants_terminal && signal != SIGTSTP) {
-        return; /* the sender of SIGSTOP is responsible for SIGCONT */
+        return; /* whoever sent SIGSTOP must also resume the command */
     }
+    /* The command may have been suspended just before it was given the terminal. If so, simply resume it. */
     if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->shared->group)) {
-        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL); /* it was suspended just before it got the terminal */
+        run_send(f->socket_fd, RUN_CONTINUE, 0, NULL);
         return;
     }
     if (!wants_terminal || !in_foreground(f)) {
@@ -136,10 +139,14 @@ static void on_child(struct frontend *f)
                         info.si_status);
             }
         } else if (info.si_pid == f->supervisor) {
-            /* A suspended supervisor could not renew the lease or enforce the deadline. */
+            /*
+             * The supervisor was suspended. Resume it, so that it can renew the lease and enforce the
+             * deadline.
+             */
             (void)kill(f->supervisor, SIGCONT);
         }
-        info.si_pid = 0; /* Other children are inherited orphans, which only need to be reaped. */
+        /* Any other child is an adopted orphan, and waitid() has already reaped it. */
+        info.si_pid = 0;
     }
 }
 
@@ -156,7 +163,7 @@ static void on_signal(struct frontend *f, int signal)
             (void)stop_job(SIGTSTP);
             break;
         }
-        /* Forward the signal. This process suspends itself once the command is suspended. */
+        /* Forward Ctrl-Z to the command. on_stopped() suspends this process once the command is suspended. */
         run_send(f->socket_fd, RUN_SIGNAL, signal, NULL);
         break;
     case SIGTTIN:
@@ -214,8 +221,8 @@ static unsigned signal_command(const struct frontend *f, int signal)
 }
 
 /*
- * Kills the command if it is still running at the deadline, which means that the supervisor hangs or is
- * suspended.
+ * Handles the kill timer. Kills the command if it is still running at its deadline, which happens only if the
+ * supervisor hangs or is suspended.
  */
 static void on_timer(struct frontend *f)
 {

@@ -12,15 +12,15 @@
 #include "base/clock.h"
 
 struct health_check {
-    char *command; /* run by /bin/sh; NULL disables health checks */
+    char *command; /* shell command of the check; NULL disables health checks */
     int64_t interval_us;
     uint32_t failures_max;
 
     const sigset_t *mask; /* signal mask for the check's process */
     int nice;             /* nice value for the check's process */
-    char *const *env;     /* its environment; NULL while checks are stopped */
+    char *const *env;     /* the check's environment; NULL while checks are stopped */
     struct mono at;       /* when the next check starts and the current one times out */
-    pid_t pid;            /* the running check, or 0 */
+    pid_t pid;            /* process ID of the running check, or 0 */
     uint32_t failures;    /* consecutive failures so far */
 };
 

@@ -56,7 +56,8 @@ static void on_log(void *user, enum election_level level, const char *message,
     }
     target_translate(l->run->invocation, text, sizeof text, line);
     /*
-     * Only split brain is always logged. For other warnings, wait.c and the supervisor log the consequences.
+     * Show libelection's warnings only with --verbose, because `electctl run` reports their consequences
+     * itself. A split brain warning is always shown.
      */
     run_log(l->run, strstr(message, "split brain") != NULL ? RUN_ALWAYS : RUN_VERBOSE, "%s", text);
 }
@@ -101,12 +102,15 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
     config.node_id = run->candidate;
     config.metadata = options->metadata;
     /*
-     * With a short --wait, this invocation must not preempt a leader: it could give up before that leader's
-     * command has stopped.
+     * If --wait is shorter than --kill-after, this invocation must not preempt a leader. It could give up and
+     * exit before the leader's command has stopped, leaving no host to run the command.
      */
     bool has_short_wait =
         mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->deadlines.kill_after_ms));
-    /* Preempting a job that is meant to run once would only repeat its work. */
+    /*
+     * With --priority, yield to preferred candidates. A job that runs only once never yields, because the
+     * successor would have to repeat its work.
+     */
     bool yields = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
     config.strategy = yields ? ELECTION_PRIORITY : ELECTION_RACE;
     config.fail_back_delay_ms = options->fail_back_delay_us / 1000;

@@ -18,9 +18,10 @@ struct leadership {
 
     pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
-    struct election_context *context; /* set while on_start is blocked, otherwise NULL */
+    /* Set while this node is elected and on_start is waiting for leadership_release(). Otherwise NULL. */
+    struct election_context *context;
     int result;                       /* the value that on_start returns */
-    bool is_retired;                  /* on_start must return immediately from now on */
+    bool is_retired;                  /* true after leadership_retire(); on_start no longer blocks */
     char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
 };
 
@@ -40,8 +41,8 @@ void leadership_end(struct leadership *l);
 struct election_context *leadership_context(struct leadership *l);
 
 /*
- * Lets on_start return. With `keeps_lease`, the node remains the leader. Otherwise it resigns and campaigns
- * again after one renewal interval.
+ * Unblocks on_start, which waits for as long as the supervisor uses the lease. With `keeps_lease`, the node
+ * remains the leader. Otherwise it resigns and campaigns again after one renewal interval.
  */
 void leadership_release(struct leadership *l, bool keeps_lease);
 

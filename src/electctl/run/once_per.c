@@ -45,15 +45,18 @@ struct period once_per_period(time_t now, int64_t length_s)
     int64_t local = local_s(now);
     if (length_s <= HOUR_S) {
         /*
-         * Align to UTC plus only the sub-hour part of the UTC offset, so that a clock change by whole hours
-         * moves no boundary.
+         * Align short periods to UTC, shifted only by the zone's fraction of an hour (30 minutes in India). A
+         * daylight saving change by whole hours then moves no period boundary.
          */
         int64_t utc = now - MONDAY_S;
         time_t start = now - (utc + (local - utc + DAY_S) % HOUR_S) % length_s;
         return (struct period){start, start + length_s};
     }
     local -= local % length_s;
-    while (first_instant(local + length_s) <= now) { /* the clock was set back across a boundary */
+    /*
+     * If the clock was set back across a period boundary, stay in the later period, which has already begun.
+     */
+    while (first_instant(local + length_s) <= now) {
         local += length_s;
     }
     return (struct period){first_instant(local), first_instant(local + length_s)};

@@ -12,8 +12,10 @@ struct period {
 };
 
 /*
- * The period that contains `now`. Periods count from a Monday at midnight in the local time zone, because cron uses local
- * time. Periods of up to an hour have a fixed length, so a repeated hour has its own. Longer periods follow the wall clock
- * through daylight saving changes, so a day can have 23 or 25 hours.
+ * Returns the period of `length_s` seconds that contains `now`. Periods are aligned to a Monday at midnight
+ * in the local time zone, because cron uses local time.
+ *
+ * Periods of up to an hour always have the same length, so an hour that repeats at a daylight saving change
+ * gets periods of its own. Longer periods follow the wall clock, so a day can have 23 or 25 hours.
  */
 struct period once_per_period(time_t now, int64_t length_s);

@@ -12,11 +12,11 @@
 #define BACKOFF_MIN_MS INT64_C(1000)
 #define BACKOFF_MAX_MS INT64_C(600000)
 /*
- * Limits the wait before an invocation's first attempt. Otherwise invocations that cron starts every minute
- * would pile up.
+ * The maximum backoff before an invocation's first attempt, after an earlier invocation failed. With a longer
+ * one, invocations that cron starts every minute would pile up.
  */
 #define FIRST_MAX_MS   INT64_C(10000)
-#define TEXT_CUT_BYTES 40 /* a longer stored schedule may have been truncated */
+#define TEXT_CUT_BYTES 40 /* a stored schedule longer than this may have been truncated */
 
 static int64_t min(int64_t a, int64_t b)
 {
@@ -57,8 +57,8 @@ static time_t halfway(time_t a, time_t b)
 }
 
 /*
- * Returns the period of the scheduled time times[1]. It reaches halfway to the previous and the next
- * scheduled time.
+ * Returns the period around times[1], given three consecutive scheduled times. It extends from halfway after
+ * times[0] to halfway before times[2].
  */
 static struct plan_period scheduled_period(const time_t times[3])
 {
@@ -90,7 +90,7 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
                    const char *expression)
 {
     time_t now = invoked.us / SECOND_US;
-    time_t times[6]; /* three scheduled times up to now, and the next three */
+    time_t times[6]; /* the last three scheduled times, then the next three */
     for (int i = 0; i < 3; i++) {
         if (!cron_next(cron, i == 0 ? now : times[2 + i], &times[3 + i]) ||
             !cron_previous(cron, times[3 - i], &times[2 - i])) {
@@ -116,8 +116,9 @@ static bool contains(const struct plan_period *period, struct wall invoked)
 /* --- decisions --- */
 
 /*
- * Whether a recorded time is too far ahead to trust. A host whose clock is slightly ahead can be in a later
- * period, but a badly wrong clock must not block the job.
+ * Whether the recorded time `invoked` is too far in the future to trust. A host whose clock is slightly ahead
+ * may legitimately be in the next period. A record from a badly wrong clock must be ignored, or it would
+ * block the job.
  */
 static bool is_future(const struct job_plan *plan, struct wall invoked, struct wall now)
 {
@@ -143,8 +144,8 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
 }
 
 /*
- * Returns the wait before the next attempt. The end of an attempt whose host died is unknown, so its backoff
- * counts from its start.
+ * Returns how much of the exponential backoff after a failed attempt remains. The backoff counts from the end
+ * of the attempt, or from its start if its host died without recording an end.
  */
 static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
                                     bool has_run, struct wall now)
@@ -180,7 +181,8 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
         decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
     } else {
         /*
-         * Warn that the previous period was missed, unless --grace extends the due time beyond this period.
+         * The previous period had no success. Warn about that, unless a long --grace makes the job due only
+         * after the current period.
          */
         decision.missed = record->due.us != 0 && record->due.us < kill_at_us && !record->forgotten &&
                           !decision.future && !decision.mismatch;
@@ -206,13 +208,14 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
         record->success = (struct job_success){.host = ""};
     }
     /*
-     * Set the due time only for a new, changed or reset job. After that, only a success moves it, so that a
+     * The due time is when the job becomes overdue. Set it here only if the job is new or forgotten, its
+     * schedule has changed, or its record is from the future. Otherwise only a success moves it, so that a
      * job that keeps failing becomes overdue.
      */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
         /*
-         * The job's duration is not known yet. With --once-per, add the time by which this invocation came
-         * after the start of its period.
+         * The default grace time includes the job's duration, which is not known yet. With --once-per, use
+         * this invocation's offset into its period instead.
          */
         int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
         record->due = due_time(plan, &plan->current, late_ms);

@@ -12,8 +12,8 @@
 struct plan_period {
     time_t at; /* the scheduled time, or the start of a --once-per period */
     struct period span;
-    time_t expected;  /* the job is overdue one grace time after this */
-    int64_t grace_ms; /* default grace time, before adding the job's duration */
+    time_t expected;  /* when a success is expected; the job is overdue after this plus the grace time */
+    int64_t grace_ms; /* the default of --grace, to which the job's duration is added */
 };
 
 struct job_plan {
@@ -24,14 +24,16 @@ struct job_plan {
     int64_t length_ms; /* time from this period to the next */
     bool is_once_per;
     char text[JOB_SCHEDULE_BYTES];
-    /* The caller sets these two after plan_once_per() or plan_schedule(). */
+    /*
+     * The next two members come from options. The caller sets them after plan_once_per() or plan_schedule().
+     */
     int64_t grace_ms;      /* --grace; negative selects the default */
     uint32_t attempts_max; /* --attempts; 0 if there is no limit */
 };
 
 /*
- * Initialize a plan for an invocation at `invoked`, in the process's time zone. plan_schedule() returns false
- * if the expression has too few times near `invoked`.
+ * These two functions initialize a plan for an invocation at the time `invoked`, in the process's time zone.
+ * plan_schedule() returns false if it cannot find three scheduled times before and after `invoked`.
  */
 void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s);
 bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
@@ -40,7 +42,7 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
 enum plan_action {
     PLAN_RUN,
     PLAN_SKIP,       /* the job has already succeeded in this period */
-    PLAN_EXHAUSTED,  /* --attempts is used up */
+    PLAN_EXHAUSTED,  /* the limit of --attempts has been reached */
     PLAN_SUPERSEDED, /* the job has been started for a later period */
 };
 
@@ -49,9 +51,9 @@ struct plan_decision {
     uint32_t attempts;  /* attempts made so far in this period */
     int64_t backoff_ms; /* the remaining wait before the next attempt */
     /* Conditions that the caller reports as warnings. */
-    bool future;   /* the record comes from a clock that is ahead, and is ignored */
+    bool future;   /* the record has a time in the future, and is ignored */
     bool mismatch; /* the last attempt used another schedule or time zone */
-    bool doubled;  /* the job succeeded just before the start of this period */
+    bool doubled;  /* the job also succeeded shortly before this period, so it may run twice */
     bool missed;   /* the previous period had no success */
 };
 

@@ -17,8 +17,8 @@ struct process_tree {
 };
 
 /*
- * Sends SIGKILL to each process, or another signal to each process group. A signal of 0 sends nothing.
- * Returns the number of live processes.
+ * Signals the descendants that `tree` selects, and returns how many of them are alive. SIGKILL is sent to
+ * each process, and any other signal once to each process group. A signal of 0 only counts them.
  */
 unsigned process_tree_signal(struct process_tree tree, int signal);
 
@@ -30,10 +30,13 @@ unsigned process_tree_signal(struct process_tree tree, int signal);
 bool process_tree_boost(pid_t process);
 
 /*
- * Returns this thread to normal priority. Call it before exit(): an exit handler that spins while waiting for
- * a normal-priority helper, as LeakSanitizer's does, would otherwise starve that helper.
+ * Returns this thread from real-time to normal priority. Call it before exit(). Some exit handlers, such as
+ * LeakSanitizer's, spin while waiting for a helper thread, and would starve it at real-time priority.
  */
 void process_tree_end_boost(void);
 
-/* Whether the process is running the program `name`, or was when it exited and has not been reaped. */
+/*
+ * Whether the name of the process in /proc is `name`. Also works for a process that has exited but has not
+ * been reaped.
+ */
 bool process_has_name(pid_t pid, const char *name);

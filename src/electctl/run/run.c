@@ -34,7 +34,11 @@
 #define HEALTH_FAILURES_MAX 1000
 #define ATTEMPTS_MAX        1000000
 #define GRACE_MAX_US        (720 * CONFIG_HOUR_US)
-#define SCHEDULE_TERM_MS    INT64_C(120000) /* default term with --schedule; outlasts a database failover */
+/*
+ * The default term with --schedule, unless the schedule is very frequent. It is long enough for a running job
+ * to survive a database failover.
+ */
+#define SCHEDULE_TERM_MS INT64_C(120000)
 
 static const struct config_word signal_choices[] = {{"TERM", SIGTERM, false},
                                                     {"INT", SIGINT, false},
@@ -143,7 +147,10 @@ void run_send(int fd, enum run_message_type type, int value, const char *text)
 {
     struct run_message message = {.type = type, .value = value};
     (void)snprintf(message.text, sizeof message.text, "%s", text != NULL ? text : "");
-    /* The socket is full only if the receiver is suspended. Drop the message in that case. */
+    /*
+     * The socket's buffer fills up only if the receiver is suspended. In that case, drop the message instead
+     * of blocking.
+     */
     (void)send(fd, &message, sizeof message, MSG_DONTWAIT | MSG_NOSIGNAL);
 }
 
@@ -299,8 +306,8 @@ static void free_command(char **command)
 /* --- starting the processes --- */
 
 /*
- * Changes this process's name and command line, so that killing electctl by name hits only the frontend. The
- * supervisor then survives and stops the command gracefully.
+ * Changes the name and command line that ps shows for this process. `pkill electctl` then hits only the
+ * original process, and the supervisor survives to stop the command gracefully.
  */
 static void rename_process(const char *name)
 {
@@ -314,8 +321,9 @@ static void rename_process(const char *name)
 }
 
 /*
- * Blocks until the frontend and the supervisor have both exited, which closes the pipe `alive`. If the
- * command is still running then, kills its process group.
+ * The main function of a helper process that cleans up if electctl is killed. Blocks until the frontend and
+ * the supervisor have both exited, which closes the pipe `alive`. Then kills the command's process group, if
+ * it is still running.
  */
 static _Noreturn void run_witness(const struct run_state *run, int alive)
 {
@@ -334,8 +342,9 @@ static _Noreturn void run_witness(const struct run_state *run, int alive)
 }
 
 /*
- * Forks the witness. Only the frontend and the supervisor keep the pipe's write end open. A failed fork is
- * tolerated, because those two still enforce the deadline.
+ * Forks the helper process that kills the command if both the frontend and the supervisor die. Only those two
+ * keep the write end of the pipe `alive` open. A failed fork is tolerated, because they still enforce the
+ * deadline.
  */
 static void start_witness(struct run_state *run, const int alive[2])
 {
@@ -356,8 +365,9 @@ static int become_supervisor(struct run_state *run, int socket_fd)
 }
 
 /*
- * Ends this process with SIGINT. After Ctrl-C, a calling shell aborts its script only if it received SIGINT
- * too and its child died of that signal.
+ * Kills this process with SIGINT, so that Ctrl-C also aborts a calling shell script. A shell aborts only if
+ * it received SIGINT itself and its child died of that signal. If Ctrl-C reached only the command, this
+ * therefore signals the whole process group.
  */
 static void die_of_interrupt(const struct run_state *run)
 {

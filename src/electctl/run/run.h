@@ -8,8 +8,8 @@
  *
  * The frontend and the supervisor each enforce the lease deadline, so the command stops even if one of them
  * is killed or suspended. They share the deadline in memory (struct shared_state) and exchange messages over
- * a socket. If both are killed, the kernel kills the command, and a third process, the witness, kills its
- * group.
+ * a socket. If both are killed, the kernel kills the command, and a helper process ("leader-witness" in ps)
+ * kills the rest of its process group.
  *
  * command_run() owns struct run_state. Each process has its own copy and uses it on its main thread.
  */
@@ -26,11 +26,11 @@
 #include "electctl/run/plan.h"
 #include "election.h"
 
-#define RUN_CANDIDATE_BYTES 240 /* limit of --candidate; leaves space for RUN_DONE */
+#define RUN_CANDIDATE_BYTES 240 /* maximum length of --candidate; leaves space for the RUN_DONE suffix */
 
 /*
- * With --once, a leader whose command has succeeded hands the lease to its own name plus this suffix. Other
- * invocations that see such a leader skip the command.
+ * With --once, a leader whose command has succeeded hands the lease over to a placeholder: its own name plus
+ * this suffix. While the placeholder holds the lease, other invocations skip the command.
  */
 #define RUN_DONE "/done"
 
@@ -71,14 +71,15 @@ struct run_options {
 };
 
 /*
- * Memory that the frontend, the supervisor and the witness share. The supervisor writes it. `group` is the
- * command's process group, 0 if no command is running, or SPAWN_STARTING.
+ * Memory that all processes of `electctl run` share, so that each can kill the command on time. The
+ * supervisor writes it. `group` is the command's process group, 0 if no command is running, or
+ * SPAWN_STARTING.
  */
 struct shared_state {
     _Atomic int64_t kill_at_us; /* when the command must be killed, by clock_mono() */
     _Atomic int32_t group;
-    _Atomic bool interrupted; /* SIGINT ended the run */
-    _Atomic bool keyboard;    /* that SIGINT came from the terminal and reached only the command */
+    _Atomic bool interrupted; /* true if SIGINT ended the run */
+    _Atomic bool keyboard;    /* true if Ctrl-C sent SIGINT to the command but not to electctl */
 };
 
 struct run_state {
@@ -86,10 +87,14 @@ struct run_state {
     const char *election;
     const struct invocation *invocation;
     struct election_config config; /* selects the agents or the store */
-    bool is_job;                   /* --schedule or --once-per */
-    struct job_plan plan;          /* valid only if is_job */
-    struct mono period_end;        /* one period after the invocation; MONO_NEVER unless it is a job */
-    struct mono wait_end;          /* MONO_NEVER without --wait */
+    bool is_job;                   /* true with --schedule or --once-per */
+    struct job_plan plan;          /* the job's periods; valid only if is_job */
+    /*
+     * When a job stops waiting for the lease: one period length after it was invoked. MONO_NEVER unless
+     * is_job is set.
+     */
+    struct mono period_end;
+    struct mono wait_end; /* when --wait expires; MONO_NEVER without it */
     pid_t witness;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
@@ -104,7 +109,7 @@ struct run_state {
 enum run_message_type {
     /* From the supervisor to the frontend: */
     RUN_STATUS,    /* `text` is a status line for systemd */
-    RUN_ARM_TIMER, /* set the kill timer, then respond with the same `value` */
+    RUN_ARM_TIMER, /* set the timer that kills the command, then send RUN_TIMER_ARMED */
     RUN_STARTED,   /* the command is running */
     RUN_STOPPED,   /* the command was suspended by the signal `value` */
     RUN_ENDED,     /* all of the command's processes have exited */
@@ -136,8 +141,8 @@ int supervisor_run(struct run_state *run, int socket_fd);
 /* --- helpers in run.c --- */
 
 /*
- * When a message is logged. cron mails all output, so routine messages appear only on a terminal or with
- * --verbose.
+ * The conditions under which run_log() prints a message. cron mails any output to the user, so routine
+ * messages appear only on a terminal or with --verbose.
  */
 enum run_log_level {
     RUN_ALWAYS,

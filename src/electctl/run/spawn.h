@@ -17,11 +17,11 @@ struct spawn {
     char *const *argv; /* the program is looked up in PATH */
     char *const *env;
     const sigset_t *mask; /* the program's signal mask */
-    int nice;             /* the program's nice value, which a boosted parent would reset */
+    int nice;             /* the program's nice value; not inherited from a real-time parent */
     bool quiet;           /* redirect standard input and output to /dev/null */
-    /* Optional. Receives SPAWN_STARTING before the fork, and the new process group before the exec. */
+    /* Optional. Set to SPAWN_STARTING before the fork, and to the program's process group before the exec. */
     _Atomic int32_t *group;
-    /* Optional. The program is not executed after this time, by clock_mono(). */
+    /* Optional. A deadline by clock_mono(). If it has passed after the fork, the program is not executed. */
     const _Atomic int64_t *kill_at_us;
 };
 
@@ -34,8 +34,11 @@ struct spawn {
  */
 pid_t spawn_start(const struct spawn *spawn);
 
-/* Adds an idle process to a group. It dies of SIGINT, which reveals a Ctrl-C that the command handles itself. Returns 0 on
- * failure. The caller must have all signals blocked. */
+/*
+ * Starts an idle process in the process group `group`, to detect Ctrl-C. The command may catch SIGINT, but
+ * this process always dies of it, which the caller can observe. Returns the process ID, or 0 on failure. The
+ * caller must have all signals blocked.
+ */
 pid_t spawn_interrupt_probe(pid_t group);
 
 /* Returns 0 if `program` can be executed, otherwise SPAWN_NOT_FOUND or SPAWN_NOT_EXECUTABLE. */

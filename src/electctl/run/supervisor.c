@@ -26,13 +26,16 @@
 #include "electctl/run/spawn.h"
 #include "electctl/run/wait.h"
 
-/* Release the lease if the frontend does not respond within this time, as when it is suspended. */
+/*
+ * How long to wait for the frontend to confirm that it has set its kill timer. If it does not, for example
+ * because it is suspended, the supervisor releases the lease.
+ */
 #define ARM_TIMEOUT_MS      1000
-#define LEFTOVER_GRACE_MS   1000 /* time for the command's leftover processes to exit by themselves */
+#define LEFTOVER_GRACE_MS   1000 /* how long processes that outlive the command may take to exit */
 #define RESTART_INTERVAL_MS 1000 /* with --restart, the minimum time between starts */
 #define BACKOFF_MIN_MS      INT64_C(30000)
 #define BACKOFF_MAX_MS      INT64_C(3600000)
-#define STABLE_MS           600000 /* a run of this length resets the backoff */
+#define STABLE_MS           600000 /* a command that runs this long resets the backoff after failures */
 #define READMIT_MS          30000
 #define READMIT_POLL_MS     10
 
@@ -44,22 +47,22 @@ struct supervisor {
     struct run_state *run;
     struct leadership leadership;
     char leader[ELECTION_NAME_BYTES]; /* the last leader that was reported */
-    int socket_fd;                    /* to the frontend; -1 after the frontend has died */
+    int socket_fd;                    /* socket to the frontend; -1 after the frontend has died */
     int signal_fd;
     int timer_fd;
 
     enum stage stage;
     struct wait wait;
     struct run_attempt attempt;
-    int arm_sequence; /* identifies the last RUN_ARM_TIMER message */
+    int arm_sequence; /* sequence number of the last RUN_ARM_TIMER message */
     struct mono arm_sent_at;
     bool is_armed;
     struct mono started_at;
-    struct mono kill_at; /* when to send SIGKILL so that the lease is not outlived */
+    struct mono kill_at; /* when to send SIGKILL so that the command dies before the lease expires */
     struct mono stopping_since;
     /* While STOPPING: the end of --kill-after, or MONO_NEVER if no stop signal has been sent yet. */
     struct mono grace_end;
-    pid_t command;            /* 0 if the command is not running */
+    pid_t command;            /* the command's process ID, or 0 if it is not running */
     int code;                 /* the command's exit status, valid after it has exited */
     const char *abort_reason; /* why the supervisor stopped the command, or NULL */
     int exit_signal;          /* the signal that ends `electctl run`, or 0 */
@@ -68,15 +71,15 @@ struct supervisor {
     bool is_setsid;           /* the command was setsid(1), which forks the job and exits */
     bool is_detached;         /* setsid has exited, but the job that it forked is running */
     int64_t backoff_ms;
-    pid_t probe; /* process from spawn_interrupt_probe(), or 0 */
+    pid_t probe; /* idle process that detects Ctrl-C (spawn_interrupt_probe()), or 0 */
     struct health_check health;
     char variables[3][ELECTION_NAME_BYTES + 32]; /* storage for the ELECTION_* entries of `env` */
     char **env;                                  /* the command's environment */
 };
 
 /*
- * Moves the kill time to match the last renewal, and shares it with the frontend. Returns false if the
- * leadership has ended or it is time to send the stop signal.
+ * Recomputes when the command must be killed, from the current lease deadline, and shares that time with the
+ * frontend. Returns false if the leadership has ended or it is time to send the stop signal.
  */
 static bool refresh_deadline(struct supervisor *s, struct mono now)
 {
@@ -119,12 +122,12 @@ static void send_stop_signal(struct supervisor *s, struct mono now)
 {
     s->grace_end = mono_add_ms(now, s->run->deadlines.kill_after_ms);
     (void)signal_command(s, s->run->options->stop_signal);
-    (void)signal_command(s, SIGCONT); /* a suspended process cannot handle the signal */
+    (void)signal_command(s, SIGCONT); /* resume suspended processes so that they can handle the stop signal */
 }
 
 /*
- * Enters STOPPING. With a `reason`, sends the stop signal now. NULL means that the command exited by itself,
- * so its leftover processes get time to finish their output.
+ * Enters the STOPPING stage. If `reason` is not NULL, logs it and sends the stop signal now. NULL means that
+ * the command exited by itself. Any processes that it left behind then get time to finish their output.
  */
 static void begin_stopping(struct supervisor *s, struct mono now, const char *reason)
 {
@@ -163,7 +166,7 @@ static void start_command(struct supervisor *s, struct mono now, uint64_t token)
                           .group = &s->run->shared->group,
                           .kill_at_us = &s->run->shared->kill_at_us};
     pid_t pid = spawn_start(&spawn);
-    if (pid == -ETIME) { /* the fork was so slow that the lease ran out */
+    if (pid == -ETIME) { /* the fork was so slow that the lease is about to expire */
         leadership_release(&s->leadership, false);
         s->stage = WAITING;
         return;
@@ -205,7 +208,10 @@ static void on_signal(struct supervisor *s, int signal)
         /* Signal the whole process group, as a terminal would. */
         (void)kill(-group, signal == SIGTERM ? s->run->options->stop_signal : signal);
     } else {
-        /* Send other signals to the command only. It may handle them, but they could kill its children. */
+        /*
+         * Send any other signal, such as SIGHUP, only to the command's main process. Its children may have no
+         * handler for the signal and would die.
+         */
         (void)kill(s->command, signal);
     }
 }
@@ -242,8 +248,8 @@ static void receive_messages(struct supervisor *s)
 }
 
 /*
- * Handles the exit of the interrupt probe. If it died of a SIGINT that electctl did not send, the user
- * pressed Ctrl-C.
+ * Handles the exit of the probe, an idle process in the command's group that detects Ctrl-C. If it died of a
+ * SIGINT that electctl did not send, the user pressed Ctrl-C.
  */
 static void on_probe_exit(struct supervisor *s, int signal)
 {
@@ -261,7 +267,11 @@ static void on_command_exit(struct supervisor *s, bool exited, int status)
     s->code = exited ? status : 128 + status;
     if (s->probe != 0) {
         siginfo_t info = {.si_pid = 0};
-        (void)kill(s->probe, SIGKILL); /* if SIGINT came first, it remains the reported cause of death */
+        /*
+         * Stop the process that detects Ctrl-C. If SIGINT has already killed it, waitid() still reports
+         * SIGINT.
+         */
+        (void)kill(s->probe, SIGKILL);
         (void)waitid(P_PID, (id_t)s->probe, &info, WEXITED);
         on_probe_exit(s, info.si_status);
     }
@@ -274,7 +284,7 @@ static void on_children(struct supervisor *s)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
-        /* A child's name and session can be read only until it is reaped. */
+        /* WNOWAIT has left the child unreaped, because its name and session cannot be read afterward. */
         pid_t pid = info.si_pid;
         bool is_job = s->is_setsid && s->code == 0 && getsid(pid) == pid && pid != s->health.pid;
         if (pid == s->command) {
@@ -326,7 +336,10 @@ static bool step_waiting(struct supervisor *s, struct mono now, int *code)
     }
     int status = wait_check(&s->wait, now);
     if (status >= 0) {
-        /* If an earlier attempt failed, exit with its status instead of the reason for not retrying. */
+        /*
+         * If this process has already run the command and it failed, exit with the command's status. That is
+         * more useful than the status that explains why there was no retry.
+         */
         *code = status != 0 && s->code != 0 ? s->code : status;
         return true;
     }
@@ -365,8 +378,8 @@ static void step_running(struct supervisor *s, struct mono now)
 {
     bool leads = refresh_deadline(s, now);
     /*
-     * After the kill time, a dead command may have been killed by the frontend. That counts as a lost lease,
-     * not as the command's own exit.
+     * The frontend kills the command once kill_at has passed. If that may be why the command is dead, report
+     * a lost lease instead of treating it as the command's own exit.
      */
     bool killed = !mono_before(now, s->kill_at) && (s->is_detached || s->code == 128 + SIGKILL);
     if (s->command == 0 && !killed && !(s->is_detached && has_detached_work(s))) {
@@ -400,8 +413,8 @@ static enum job_result job_result(const struct supervisor *s)
 }
 
 /*
- * Determines and records the exit status of a run. After a failure, keeps this host from preempting a healthy
- * one for a while.
+ * Determines and records the exit status after the command has ended. If the command failed, this host stops
+ * preempting other hosts for an exponentially growing time.
  */
 static void finish_run(struct supervisor *s, struct mono now)
 {
@@ -434,7 +447,11 @@ static void step_stopping(struct supervisor *s, struct mono now)
         return;
     }
     if (signal_command(s, late ? SIGKILL : 0) == 0 && s->command == 0) {
-        on_children(s); /* A job under setsid may have exited during the scan. Collect its exit status. */
+        /*
+         * A job that setsid(1) forked may have exited while signal_command() was scanning /proc. Collect its
+         * exit status.
+         */
+        on_children(s);
         atomic_store(&s->run->shared->group, 0);
         run_send(s->socket_fd, RUN_ENDED, 0, NULL);
         s->stage = FINISHED;
@@ -472,7 +489,7 @@ static bool step_finished(struct supervisor *s, struct mono now, int *code)
         return true;
     }
     if (!leads || mono_sub(now, s->started_at) >= RESTART_INTERVAL_MS * INT64_C(1000)) {
-        leadership_release(&s->leadership, false); /* lets waiting hosts run before this one restarts */
+        leadership_release(&s->leadership, false); /* lets a waiting host take over before the restart */
         s->stage = WAITING;
     }
     return false;
@@ -515,7 +532,10 @@ static bool advance(struct supervisor *s, int *code)
 
 static struct mono next_wakeup(const struct supervisor *s, struct mono now)
 {
-    /* Wake up halfway to the kill time, to pass any renewal on to the frontend. */
+    /*
+     * Wake up halfway to the time of SIGKILL, to share any renewed deadline with the frontend before its
+     * timer fires.
+     */
     struct mono half = {now.us + (s->kill_at.us - now.us) / 2};
     struct mono stop_at = deadlines_stop_at(&s->run->deadlines, s->kill_at);
     switch (s->stage) {
@@ -550,7 +570,10 @@ static void wait_for_events(struct supervisor *s)
     }
     (void)!read(s->leadership.wakeup_fd, &ignored, sizeof ignored);
     if (fds[4].revents != 0 && !election_context_is_over(context)) {
-        /* The context's timer fired while a renewal was moving it. Sleep briefly instead of spinning. */
+        /*
+         * The context's descriptor is readable although the leadership continues: its timer fired while a
+         * renewal was moving the deadline. Sleep briefly instead of spinning.
+         */
         (void)poll(NULL, 0, 1);
     }
     on_children(s);
@@ -560,8 +583,8 @@ static void wait_for_events(struct supervisor *s)
 /* --- startup and shutdown --- */
 
 /*
- * Delays the exit while a restarted Redis node is rejoining the quorum. That takes seconds, so it would never
- * complete if only short jobs used the store.
+ * Delays the exit while this process is restoring a restarted Redis node to the quorum. Restoring takes
+ * several seconds. If only short jobs used the store and none of them waited, the node would never rejoin.
  */
 static void finish_readmission(struct supervisor *s)
 {

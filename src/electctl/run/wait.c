@@ -3,8 +3,8 @@
 #include "electctl/output.h"
 #include "electctl/target.h"
 
-#define CONNECT_MS   5000 /* every invocation has this long to reach the store, even with --wait 0 */
-#define OUTAGE_MS    3000 /* shorter outages are not reported */
+#define CONNECT_MS   5000 /* minimum time allowed for reaching the store, even with --wait 0 */
+#define OUTAGE_MS    3000 /* how long the store must be unavailable before that is logged */
 #define FAST_POLL_MS 50
 #define SLOW_POLL_MS 1000
 
@@ -98,7 +98,10 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
         leadership_release(wait->leadership, false);
         return WAIT_CONTINUE;
     }
-    /* An unrecorded attempt could exceed --attempts, so do not start. */
+    /*
+     * With --attempts, do not start unless the attempt was recorded. Other hosts would not count it, and
+     * could exceed the limit.
+     */
     if (err != EA_OK && run->plan.attempts_max > 0) {
         return on_record_error(wait, err, "cannot record the attempt", reason, now);
     }
@@ -109,8 +112,9 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
 }
 
 /*
- * Decides whether to start the job, now that this host holds the lease. The lease is kept during the backoff
- * after a failed attempt. Otherwise the waiting hosts would pass it around until the backoff ends.
+ * Decides whether to start the job, now that this host holds the lease. After a failed attempt, this host
+ * keeps the lease while it waits out the backoff. If it released the lease, each waiting host would win it in
+ * turn, only to find the same backoff.
  */
 static int check_job(struct wait *wait, struct election_context *context, struct mono now)
 {
@@ -220,9 +224,9 @@ static void report_status(struct wait *wait, const struct job_status *status, st
 }
 
 /*
- * Time spent in a hold-off does not count toward --wait. Afterward, the invocation again has CONNECT_MS for
- * its first campaign. That time starts at the first check after the hold-off, because the previous check may
- * be long ago.
+ * During a hold-off, postpones the end of --wait, so that the hold-off does not count toward it. Also
+ * restarts the CONNECT_MS allowance, to leave time for a campaign afterward. The first check after the
+ * hold-off does this once more, because the previous check may have been long ago.
  */
 static void discount_hold_off(struct wait *wait, const struct job_status *status, struct mono now)
 {
@@ -244,7 +248,7 @@ int wait_check(struct wait *wait, struct mono now)
     struct job_status status;
     job_status(wait->leadership->election, &status);
     discount_hold_off(wait, &status, now);
-    report_status(wait, &status, now); /* updates wait->blocked */
+    report_status(wait, &status, now); /* updates wait->blocked, so it must follow discount_hold_off() */
     struct mono soon = mono_add_ms(now, FAST_POLL_MS);
     wait->check_at = is_connecting(wait, now) || !mono_before(now, deadline(wait))
                          ? soon

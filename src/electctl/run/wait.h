@@ -10,18 +10,18 @@
 struct wait {
     struct leadership *leadership;
     struct run_attempt *attempt;
-    struct mono began;      /* start of the wait, or the end of the last hold-off */
+    struct mono began;      /* when the wait began, or when the last hold-off ended */
     struct mono wait_end;   /* when --wait expires */
     struct mono checked_at; /* time of the last wait_check() */
     struct mono check_at;   /* when to call wait_check() again */
     struct mono healthy_at; /* when the store last worked */
     struct mono retry_at;   /* end of the backoff after a failed attempt */
-    uint64_t read_token;    /* the lease under which the job's record was read */
-    bool contended;         /* this invocation has had to wait, or has already run */
+    uint64_t read_token;    /* token of the lease under which the job's record was last read */
+    bool contended;         /* true once another process has held the lease, or the command has run */
     bool outage;            /* an outage has been reported */
     bool record_failed;     /* a failure to read or write the job's record has been reported */
     bool store_reported;
-    enum election_block blocked; /* the blocking reason at the last check */
+    enum election_block blocked; /* why no leader could be elected at the last check */
 };
 
 /* Results of wait_check() other than an exit status. */
@@ -31,8 +31,8 @@ void wait_init(struct wait *wait, struct leadership *leadership, struct run_atte
                struct mono now);
 
 /*
- * Returns WAIT_CONTINUE, WAIT_START, or an exit status after logging its reason. May block for a few seconds
- * to access a job's record.
+ * Decides what to do next. Returns WAIT_CONTINUE to keep waiting, WAIT_START to start the command, or an exit
+ * status after logging the reason. May block for a few seconds to access a job's record.
  */
 int wait_check(struct wait *wait, struct mono now);
 

@@ -13,7 +13,7 @@
 
 #define SHOWN_BYTES 80
 
-/* The format of tzset(3), such as CET-1CEST,M3.5.0,M10.5.0/3. */
+/* A regular expression for a POSIX time zone rule (see tzset(3)), such as CET-1CEST,M3.5.0,M10.5.0/3. */
 #define RULE_NAME "([A-Za-z]{3,}|<[-+A-Za-z0-9]{3,}>)"
 #define RULE_TIME "[-+]?[0-9]+(:[0-9]+(:[0-9]+)?)?"
 #define RULE_DATE ",(J?[0-9]+|M[0-9]+\\.[1-5]\\.[0-6])(/" RULE_TIME ")?"
@@ -77,8 +77,8 @@ void zone_call(const char *name, void (*function)(void *arg), void *arg)
     char *replacement[] = {zone, directory, NULL};
     char **original = environ;
     /*
-     * Swap the whole environment temporarily. setenv() would move the variables, and rename_process() depends
-     * on their address.
+     * Temporarily replace the whole environment instead of calling setenv(). setenv() would move the
+     * variables, and rename_process() uses their original address to find the end of the command line.
      */
     if (name != NULL) {
         (void)snprintf(zone, sizeof zone, "TZ=%s", name);
