@@ -123,7 +123,7 @@ static void measure(struct plan *plan, struct load *load)
         die(&error);
     }
     printf("%" PRIu64 " %.6f %" PRId64 " %" PRId64 " %" PRId64 " %" PRIu64 " %" PRIu64 "\n", plan->delays.n,
-           seconds, histogram_at(&plan->delays, 500000), histogram_at(&plan->delays, 990000),
+           seconds, histogram_quantile(&plan->delays, 500000), histogram_quantile(&plan->delays, 990000),
            plan->delays.longest_us, plan->failed, plan->elected);
 }
 

@@ -114,9 +114,10 @@ struct election {
     struct loop_message inspect;
     struct loop_message retire;
     bool close_received;
-    struct mono announce_at; /* Earliest time for the next message that asks the leader to step down. */
+    struct mono
+        next_yield_request_at; /* Earliest time for the next message that asks the leader to step down. */
     /* The leader's token when this node last asked it to step down, or 0 if no request is outstanding. */
-    uint64_t announced_token;
+    uint64_t yield_request_token;
     uint64_t handed_over_token; /* token of the last lease that this node handed over */
 
     pthread_mutex_t lock; /* guards all of the following members */

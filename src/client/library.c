@@ -269,11 +269,11 @@ int election_fd(const struct election *e)
 
 static void arm_program_timer(struct election *e)
 {
-    struct mono successor = loop_next(e->loop);
+    struct mono next = loop_next(e->loop);
     struct itimerspec spec = {{0, 0}, {0, 0}};
-    if (successor.us != MONO_NEVER.us) {
+    if (next.us != MONO_NEVER.us) {
         spec.it_value =
-            (struct timespec){.tv_sec = successor.us / 1000000, .tv_nsec = successor.us % 1000000 * 1000 + 1};
+            (struct timespec){.tv_sec = next.us / 1000000, .tv_nsec = next.us % 1000000 * 1000 + 1};
     }
     (void)timerfd_settime(e->program_timer, TFD_TIMER_ABSTIME, &spec, NULL);
 }

@@ -5,7 +5,7 @@
  */
 #include "client/internal.h"
 
-#define ANNOUNCE_MS 1000
+#define YIELD_REQUEST_INTERVAL_MS 1000
 
 static void publish(struct election *e, struct peer_message message)
 {
@@ -37,7 +37,7 @@ void peers_receive(void *election, struct str text)
         return;
     }
     if (message.what == PEER_LEADER_PRIORITY) {
-        e->announce_at = loop_now(e->loop);
+        e->next_yield_request_at = loop_now(e->loop);
         return;
     }
     if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->handed_over_token &&
@@ -73,7 +73,7 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
  * node has a better priority. The message is also sent if the lease already has this node's name. The
  * previous leader then repeats its handover notification, so that this node can claim the lease.
  */
-static void announce(struct election *e, const struct failover_response *response)
+static void ask_leader_to_yield(struct election *e, const struct failover_response *response)
 {
     const struct failover *f = &e->failover;
     struct mono now = loop_now(e->loop);
@@ -87,9 +87,10 @@ static void announce(struct election *e, const struct failover_response *respons
                                    .priority = failover_priority(f, now),
                                    .alive_ms = failover_waited_ms(f, now)};
     (void)pthread_mutex_unlock(&e->lock);
-    if (needed && (response->token != e->announced_token || !mono_before(now, e->announce_at))) {
-        e->announced_token = response->token;
-        e->announce_at = mono_add_ms(now, ANNOUNCE_MS);
+    if (needed &&
+        (response->token != e->yield_request_token || !mono_before(now, e->next_yield_request_at))) {
+        e->yield_request_token = response->token;
+        e->next_yield_request_at = mono_add_ms(now, YIELD_REQUEST_INTERVAL_MS);
         publish(e, message);
     }
 }
@@ -103,16 +104,16 @@ void peers_report(struct election *e, enum failover_op op, const struct failover
         e->handed_over_token = response->token;
         offer_lease(e, str_of(e->handover_to));
     } else if ((op == FAILOVER_CAMPAIGN || op == FAILOVER_READ) && response->token != 0) {
-        announce(e, response);
+        ask_leader_to_yield(e, response);
     }
 }
 
 void peers_withdraw(struct election *e)
 {
-    if (e->announced_token != 0) {
+    if (e->yield_request_token != 0) {
         publish(e, (struct peer_message){.what = PEER_WITHDRAWN,
-                                         .token = e->announced_token,
+                                         .token = e->yield_request_token,
                                          .candidate = str_of(e->settings.node_id)});
-        e->announced_token = 0;
+        e->yield_request_token = 0;
     }
 }

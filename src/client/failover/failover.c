@@ -21,7 +21,7 @@
  * How long followers refrain from campaigning after a message about an operator's handover. The message is
  * repeated every second, so this tolerates one lost message.
  */
-#define RESERVED_MS INT64_C(2500)
+#define HANDOVER_PAUSE_MS INT64_C(2500)
 
 const struct sm_state failover_states[ELECTION_OVER + 1] = {
     [ELECTION_FOLLOWING] = {"following", SM_TO(ELECTION_STANDING) | SM_TO(ELECTION_OVER), false},
@@ -473,7 +473,7 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
          * An operator is handing the lease over to `name`. A follower refrains from campaigning for a while,
          * and the leader begins the handover.
          */
-        f->reserved_until = mono_add_ms(now, RESERVED_MS);
+        f->reserved_until = mono_add_ms(now, HANDOVER_PAUSE_MS);
         if (message->token == f->token) {
             failover_hand_over(f, name, now);
         }

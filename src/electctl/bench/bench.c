@@ -179,8 +179,8 @@ static void print_progress(struct bench *bench, int64_t began_ns, int64_t took_n
     double seconds = (double)took_ns / 1e9;
     (void)fprintf(stderr, "%4.0f s  %8.0f requests/s  p50 %s  p99 %s  %" PRIu64 " failed\n",
                   (double)(load_now() - began_ns) / 1e9, (double)bench->recent.n / seconds,
-                  output_duration(histogram_at(&bench->recent, 500000), p50),
-                  output_duration(histogram_at(&bench->recent, 990000), p99), bench->failed);
+                  output_duration(histogram_quantile(&bench->recent, 500000), p50),
+                  output_duration(histogram_quantile(&bench->recent, 990000), p99), bench->failed);
 }
 
 static const struct {
@@ -198,7 +198,7 @@ static void print_json(const struct bench *bench, double seconds)
     json_t *delays = json_object();
     for (size_t i = 0; i < ARRAY_LENGTH(percentiles); i++) {
         (void)json_object_set_new(delays, percentiles[i].name,
-                                  json_integer(histogram_at(&bench->all, percentiles[i].ppm)));
+                                  json_integer(histogram_quantile(&bench->all, percentiles[i].ppm)));
     }
     (void)json_object_set_new(value, "delay_us", delays);
     output_json_new(value);
@@ -215,7 +215,7 @@ static void print_result(const struct bench *bench, double seconds)
     for (size_t i = 0; i < ARRAY_LENGTH(percentiles); i++) {
         output_table_add(&table, STYLE_FAINT, percentiles[i].name);
         output_table_add(&table, STYLE_PLAIN,
-                         output_duration(histogram_at(&bench->all, percentiles[i].ppm), span));
+                         output_duration(histogram_quantile(&bench->all, percentiles[i].ppm), span));
     }
     if (bench->failed > 0) {
         output_table_add(&table, STYLE_FAINT, "failed");
@@ -239,7 +239,7 @@ static void print_bars(const struct histogram *all)
     uint64_t counts[64] = {0};
     for (unsigned i = 0; i < HISTOGRAM_BUCKETS; i++) {
         unsigned doubling = 0;
-        while (histogram_end(i) >> doubling > 0) { /* find the first power of two above this bucket */
+        while (histogram_bucket_max(i) >> doubling > 0) { /* find the first power of two above this bucket */
             doubling++;
         }
         counts[doubling] += all->counts[i];

@@ -3,27 +3,27 @@
 #include <stddef.h>
 
 /*
- * Values below 2 * HISTOGRAM_FINE have one bucket each. Above that, each power of two has HISTOGRAM_FINE
+ * Values below 2 * HISTOGRAM_SUB_BUCKETS have one bucket each. Above that, each power of two has HISTOGRAM_SUB_BUCKETS
  * buckets.
  */
 static size_t bucket_of(uint64_t us)
 {
     unsigned shift = 0;
-    if (us >= 2 * HISTOGRAM_FINE) {
-        /* After this shift, the value is between HISTOGRAM_FINE and 2 * HISTOGRAM_FINE - 1. */
+    if (us >= 2 * HISTOGRAM_SUB_BUCKETS) {
+        /* After this shift, the value is between HISTOGRAM_SUB_BUCKETS and 2 * HISTOGRAM_SUB_BUCKETS - 1. */
         shift = 56U - (unsigned)__builtin_clzll(us);
     }
-    size_t bucket = (size_t)shift * HISTOGRAM_FINE + (size_t)(us >> shift);
+    size_t bucket = (size_t)shift * HISTOGRAM_SUB_BUCKETS + (size_t)(us >> shift);
     return bucket < HISTOGRAM_BUCKETS ? bucket : HISTOGRAM_BUCKETS - 1;
 }
 
-int64_t histogram_end(size_t bucket)
+int64_t histogram_bucket_max(size_t bucket)
 {
-    if (bucket < 2 * HISTOGRAM_FINE) {
+    if (bucket < 2 * HISTOGRAM_SUB_BUCKETS) {
         return (int64_t)bucket;
     }
-    unsigned shift = (unsigned)(bucket / HISTOGRAM_FINE) - 1;
-    uint64_t within = bucket - (size_t)shift * HISTOGRAM_FINE;
+    unsigned shift = (unsigned)(bucket / HISTOGRAM_SUB_BUCKETS) - 1;
+    uint64_t within = bucket - (size_t)shift * HISTOGRAM_SUB_BUCKETS;
     return (int64_t)(((within + 1) << shift) - 1);
 }
 
@@ -50,7 +50,7 @@ void histogram_merge(struct histogram *histogram, const struct histogram *other)
     }
 }
 
-int64_t histogram_at(const struct histogram *histogram, unsigned ppm)
+int64_t histogram_quantile(const struct histogram *histogram, unsigned ppm)
 {
     __uint128_t all = (__uint128_t)histogram->n * ppm;
     uint64_t wanted = (uint64_t)((all + 999999) / 1000000);
@@ -58,7 +58,7 @@ int64_t histogram_at(const struct histogram *histogram, unsigned ppm)
     for (size_t i = 0; i < HISTOGRAM_BUCKETS; i++) {
         seen += histogram->counts[i];
         if (seen >= wanted && seen > 0) {
-            int64_t end = histogram_end(i);
+            int64_t end = histogram_bucket_max(i);
             return i + 1 < HISTOGRAM_BUCKETS && end < histogram->longest_us ? end : histogram->longest_us;
         }
     }

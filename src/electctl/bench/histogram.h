@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define HISTOGRAM_FINE    ((size_t)128) /* buckets per power of two */
-#define HISTOGRAM_BUCKETS (HISTOGRAM_FINE * 27)
+#define HISTOGRAM_SUB_BUCKETS ((size_t)128) /* buckets per power of two */
+#define HISTOGRAM_BUCKETS     (HISTOGRAM_SUB_BUCKETS * 27)
 
 /* A zeroed struct is an empty histogram. */
 struct histogram {
@@ -21,7 +21,7 @@ void histogram_add(struct histogram *histogram, int64_t us); /* a negative value
 void histogram_merge(struct histogram *histogram, const struct histogram *other);
 
 /* Returns the quantile `ppm`, in parts per million: 990000 is p99. Returns 0 if the histogram is empty. */
-int64_t histogram_at(const struct histogram *histogram, unsigned ppm);
+int64_t histogram_quantile(const struct histogram *histogram, unsigned ppm);
 
 /* Returns the largest value that falls into `bucket`. */
-int64_t histogram_end(size_t bucket);
+int64_t histogram_bucket_max(size_t bucket);

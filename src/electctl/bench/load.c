@@ -37,7 +37,7 @@ struct load {
     unsigned in_flight;
     unsigned n_finished; /* clients that have no more requests */
     bool draining;
-    uint64_t due; /* requests sent so far, when the rate is fixed */
+    uint64_t n_sent; /* requests sent so far, when the rate is fixed */
     int64_t began_ns;
     struct error *error; /* receives the error of the load_*() call in progress */
     enum err err;
@@ -334,14 +334,14 @@ static void wait_until(struct load *load, int64_t until_ns)
 static int64_t send_due(struct load *load, int64_t now_ns, int64_t until_ns)
 {
     int64_t rate = load->options.rate;
-    int64_t next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
+    int64_t next_ns = load->began_ns + (int64_t)((__int128_t)load->n_sent * SECOND_NS / rate);
     while (next_ns <= now_ns && load->idle != NULL) {
         struct load_client *client = load->idle;
         unsigned n_finished = load->n_finished;
         load->idle = client->next;
         send_next(load, client, next_ns);
-        load->due += load->n_finished == n_finished;
-        next_ns = load->began_ns + (int64_t)((__int128_t)load->due * SECOND_NS / rate);
+        load->n_sent += load->n_finished == n_finished;
+        next_ns = load->began_ns + (int64_t)((__int128_t)load->n_sent * SECOND_NS / rate);
     }
     return load->idle != NULL && next_ns < until_ns ? next_ns : until_ns;
 }

@@ -44,7 +44,7 @@ static void check_overlap(const struct safety_check *checker, const char *candid
 }
 
 void safety_check_grant(struct safety_check *checker, const char *candidate_name, uint64_t token,
-                        uint64_t known, struct mono until, struct mono now, int64_t *gap_us,
+                        uint64_t highest_at_send, struct mono until, struct mono now, int64_t *gap_us,
                         struct buf *report)
 {
     struct granted_lease *lease = find_lease(checker, token);
@@ -53,11 +53,11 @@ void safety_check_grant(struct safety_check *checker, const char *candidate_name
     if (token == 0) {
         buf_format(report, "%s was elected without a fencing token\n", candidate_name);
     }
-    if (is_new && token < known) {
+    if (is_new && token < highest_at_send) {
         buf_format(report,
                    "fencing token decreased: %s campaigned after %" PRIu64
                    " was issued, and received %" PRIu64 "\n",
-                   candidate_name, known, token);
+                   candidate_name, highest_at_send, token);
     }
     if (!is_new && strcmp(lease->candidate_name, candidate_name) != 0) {
         buf_format(report, "token %" PRIu64 " was given to %s and to %s\n", token, lease->candidate_name,

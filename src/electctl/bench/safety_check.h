@@ -37,12 +37,12 @@ static inline uint64_t safety_check_highest_token(const struct safety_check *che
 }
 
 /*
- * Records that a candidate was granted the lease `token` at `now`, with the deadline `until`. `known` comes
+ * Records that a candidate was granted the lease `token` at `now`, with the deadline `until`. `highest_at_send` comes
  * from safety_check_highest_token(). Appends one line to `report` per violation. *gap_us receives the time
  * without a leader before this lease, or -1 for a renewal or the first lease.
  */
 void safety_check_grant(struct safety_check *checker, const char *candidate_name, uint64_t token,
-                        uint64_t known, struct mono until, struct mono now, int64_t *gap_us,
+                        uint64_t highest_at_send, struct mono until, struct mono now, int64_t *gap_us,
                         struct buf *report);
 
 /* Records that the holder of `token` stopped acting as the leader at `now`. */

@@ -103,8 +103,8 @@ static void print_json(const struct simulation *simulation)
         "{s:I,s:I,s:I,s:I,s:o,s:{s:I,s:I,s:I}}", "violations", (json_int_t)simulation->violations, "tenures",
         (json_int_t)count_leases(simulation), "requests", (json_int_t)simulation->n_requests, "unanswered",
         (json_int_t)simulation->n_failed, "injected", faults, "without_leader_us", "p50",
-        histogram_at(&simulation->gaps, 500000), "p99", histogram_at(&simulation->gaps, 990000), "longest",
-        histogram_at(&simulation->gaps, 1000000)));
+        histogram_quantile(&simulation->gaps, 500000), "p99", histogram_quantile(&simulation->gaps, 990000),
+        "longest", histogram_quantile(&simulation->gaps, 1000000)));
 }
 
 static void add_faults(const struct simulation *simulation, struct buf *out)
@@ -132,9 +132,9 @@ static void print_summary(const struct simulation *simulation)
     output_table_format(&table, STYLE_PLAIN, "%" PRIu64, count_leases(simulation));
     output_table_add(&table, STYLE_FAINT, "without a leader");
     output_table_format(&table, STYLE_PLAIN, "p50 %s, p99 %s, longest %s",
-                        output_duration(histogram_at(&simulation->gaps, 500000), p50),
-                        output_duration(histogram_at(&simulation->gaps, 990000), p99),
-                        output_duration(histogram_at(&simulation->gaps, 1000000), longest));
+                        output_duration(histogram_quantile(&simulation->gaps, 500000), p50),
+                        output_duration(histogram_quantile(&simulation->gaps, 990000), p99),
+                        output_duration(histogram_quantile(&simulation->gaps, 1000000), longest));
     output_table_add(&table, STYLE_FAINT, "verdict");
     if (simulation->violations == 0) {
         output_table_add(&table, STYLE_GOOD, "no split brain; fencing tokens always increased");

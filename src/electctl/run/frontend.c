@@ -216,7 +216,7 @@ static void on_message(struct frontend *f, const struct run_message *message)
 static unsigned signal_command(const struct frontend *f, int signal)
 {
     struct process_tree tree = {.group = atomic_load(&f->run->shared->group),
-                                .excluded = {f->supervisor, f->run->witness}};
+                                .excluded = {f->supervisor, f->run->cleanup_pid}};
     return process_tree_signal(tree, signal);
 }
 

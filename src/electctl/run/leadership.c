@@ -111,8 +111,8 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
      * With --priority, yield to preferred candidates. A job that runs only once never yields, because the
      * successor would have to repeat its work.
      */
-    bool yields = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
-    config.strategy = yields ? ELECTION_PRIORITY : ELECTION_RACE;
+    bool can_be_preempted = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
+    config.strategy = can_be_preempted ? ELECTION_PRIORITY : ELECTION_RACE;
     config.fail_back_delay_ms = options->fail_back_delay_us / 1000;
     config.min_tenure_ms = options->min_tenure_us / 1000;
     config.node_priority = has_short_wait ? PRIORITY_MAX : (int32_t)options->priority;

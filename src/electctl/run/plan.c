@@ -15,8 +15,8 @@
  * The maximum backoff before an invocation's first attempt, after an earlier invocation failed. With a longer
  * one, invocations that cron starts every minute would pile up.
  */
-#define FIRST_MAX_MS   INT64_C(10000)
-#define TEXT_CUT_BYTES 40 /* a stored schedule longer than this may have been truncated */
+#define FIRST_BACKOFF_MAX_MS INT64_C(10000)
+#define TEXT_CUT_BYTES       40 /* a stored schedule longer than this may have been truncated */
 
 static int64_t min(int64_t a, int64_t b)
 {
@@ -150,7 +150,7 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
 static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
                                     bool has_run, struct wall now)
 {
-    int64_t longest_ms = min(plan->length_ms / 4, has_run ? BACKOFF_MAX_MS : FIRST_MAX_MS);
+    int64_t longest_ms = min(plan->length_ms / 4, has_run ? BACKOFF_MAX_MS : FIRST_BACKOFF_MAX_MS);
     int64_t backoff_ms = min(BACKOFF_MIN_MS << min(attempt->number - 1, 20), longest_ms);
     int64_t left_ms = (attempt->started.us - now.us) / 1000 + attempt->duration_ms + backoff_ms;
     return left_ms < 0 ? 0 : min(left_ms, backoff_ms);
@@ -162,7 +162,7 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
     const struct job_attempt *attempt = &record->attempt;
     struct wall succeeded = record->success.invoked;
     int64_t start_us = plan->current.span.start * SECOND_US;
-    int64_t kill_at_us = plan->current.span.end * SECOND_US;
+    int64_t end_us = plan->current.span.end * SECOND_US;
     bool future_success = is_future(plan, succeeded, now);
     bool future_attempt = is_future(plan, attempt->invoked, now);
     struct plan_decision decision = {.action = PLAN_RUN,
@@ -170,7 +170,7 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
                                      .mismatch = is_mismatch(plan, record)};
     if (succeeded.us >= start_us && !future_success) {
         decision.action = PLAN_SKIP;
-    } else if (attempt->invoked.us >= kill_at_us && !future_attempt) {
+    } else if (attempt->invoked.us >= end_us && !future_attempt) {
         decision.action = PLAN_SUPERSEDED;
     } else if (contains(&plan->current, attempt->invoked) && attempt->number > 0) {
         decision.attempts = attempt->number;
@@ -184,7 +184,7 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
          * The previous period had no success. Warn about that, unless a long --grace makes the job due only
          * after the current period.
          */
-        decision.missed = record->due.us != 0 && record->due.us < kill_at_us && !record->forgotten &&
+        decision.missed = record->due.us != 0 && record->due.us < end_us && !record->forgotten &&
                           !decision.future && !decision.mismatch;
     }
     return decision;

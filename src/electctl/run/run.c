@@ -325,7 +325,7 @@ static void rename_process(const char *name)
  * the supervisor have both exited, which closes the pipe `alive`. Then kills the command's process group, if
  * it is still running.
  */
-static _Noreturn void run_witness(const struct run_state *run, int alive)
+static _Noreturn void run_cleanup_process(const struct run_state *run, int alive)
 {
     char none;
     (void)setsid();
@@ -346,12 +346,12 @@ static _Noreturn void run_witness(const struct run_state *run, int alive)
  * keep the write end of the pipe `alive` open. A failed fork is tolerated, because they still enforce the
  * deadline.
  */
-static void start_witness(struct run_state *run, const int alive[2])
+static void start_cleanup_process(struct run_state *run, const int alive[2])
 {
-    run->witness = fork();
-    if (run->witness == 0) {
+    run->cleanup_pid = fork();
+    if (run->cleanup_pid == 0) {
         (void)close(alive[1]);
-        run_witness(run, alive[0]);
+        run_cleanup_process(run, alive[0]);
     }
     (void)close(alive[0]);
 }
@@ -374,7 +374,7 @@ static void die_of_interrupt(const struct run_state *run)
     sigset_t interrupt;
     (void)sigemptyset(&interrupt);
     (void)sigaddset(&interrupt, SIGINT);
-    (void)kill(atomic_load(&run->shared->keyboard) ? 0 : getpid(), SIGINT);
+    (void)kill(atomic_load(&run->shared->interrupted_by_ctrl_c) ? 0 : getpid(), SIGINT);
     (void)sigprocmask(SIG_UNBLOCK, &interrupt, NULL);
 }
 
@@ -392,7 +392,7 @@ static int run_processes(struct run_state *run)
         run_log(run, RUN_ALWAYS, "cannot create a socket: %s", strerror(errno));
         return err_exit(EA_IO);
     }
-    start_witness(run, alive);
+    start_cleanup_process(run, alive);
     pid_t supervisor = fork();
     if (supervisor < 0) {
         run_log(run, RUN_ALWAYS, "cannot create a process: %s", strerror(errno));

@@ -78,8 +78,8 @@ struct run_options {
 struct shared_state {
     _Atomic int64_t kill_at_us; /* when the command must be killed, by clock_mono() */
     _Atomic int32_t group;
-    _Atomic bool interrupted; /* true if SIGINT ended the run */
-    _Atomic bool keyboard;    /* true if Ctrl-C sent SIGINT to the command but not to electctl */
+    _Atomic bool interrupted;           /* true if SIGINT ended the run */
+    _Atomic bool interrupted_by_ctrl_c; /* true if Ctrl-C sent SIGINT to the command but not to electctl */
 };
 
 struct run_state {
@@ -95,7 +95,7 @@ struct run_state {
      */
     struct mono period_end;
     struct mono wait_end; /* when --wait expires; MONO_NEVER without it */
-    pid_t witness;
+    pid_t cleanup_pid;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
     struct deadlines deadlines;

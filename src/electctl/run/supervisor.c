@@ -257,7 +257,7 @@ static void on_probe_exit(struct supervisor *s, int signal)
     s->probe = 0;
     if (signal == SIGINT && !sent) {
         s->exit_signal = SIGINT;
-        atomic_store(&s->run->shared->keyboard, true);
+        atomic_store(&s->run->shared->interrupted_by_ctrl_c, true);
     }
 }
 
