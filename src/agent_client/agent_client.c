@@ -7,7 +7,10 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-/* An event stream that is silent for this long is broken. The agent sends a keepalive every 15 s. */
+/*
+ * How long an event stream may be silent before it is considered broken. The agent sends a keepalive every 15
+ * s.
+ */
 #define SILENCE_MS        35000
 #define SHORT_TIMEOUT_US  INT64_C(3000000)
 #define REOPEN_DELAY_US   INT64_C(500000)
@@ -22,12 +25,13 @@ struct agent_client {
     enum agent_client_state state;
     enum err failure; /* The error of the last call, or EA_OK. */
     char reason[REASON_BYTES];
-    struct election_heartbeat heartbeat; /* The last heartbeat sent. Its strings are no longer valid. */
+    /* The last heartbeat sent, kept for its callbacks. Do not use its strings. */
+    struct election_heartbeat heartbeat;
     struct http_request heartbeat_request;
-    bool warned_no_heartbeats; /* The warning about an agent without heartbeat support has been logged. */
+    bool warned_no_heartbeats; /* True once we have logged that the agent does not support heartbeats. */
 };
 
-/* --- health: only changes are logged, not every failed attempt --- */
+/* --- health state --- */
 
 static void set_state(struct agent_client *client, enum agent_client_state state, enum err failure,
                       const char *reason)
@@ -255,7 +259,7 @@ static bool retry_or_report(struct agent_call *call, enum err err, const char *m
     }
     struct agent_watch *watch = client->watch;
     if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
-        /* The watch uses the agent that just failed. Move it to the next one. */
+        /* The event stream is connected to the agent that just failed, so reopen it at the next agent. */
         reopen_watch_after(watch, REOPEN_DELAY_US);
     }
     /*

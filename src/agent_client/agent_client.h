@@ -21,7 +21,10 @@ struct agent_client;
 
 struct agent_client_options {
     struct http_client_options http; /* If `http.port` is 0, AGENT_DEFAULT_PORT is used. */
-    /* Optional. Called when agent_client_state() or the kind of error changes. */
+    /*
+     * Optional. Called when the result of agent_client_state() changes, or a call fails with a different
+     * error code than the one before.
+     */
     void (*changed)(void *user);
     void *user;
 };
@@ -85,27 +88,27 @@ struct agent_call {
 void agent_client_send(struct agent_client *client, struct agent_call *call);
 
 /*
- * Cancels the call if it is in progress, and records in the call whether the agent may have received the
- * request.
+ * Cancels the call if it is in progress, without calling `done`. Sets call->unsure if the agent may have
+ * received the request.
  */
 void agent_call_cancel(struct agent_call *call);
 
 /*
- * Sends a candidate's heartbeat to the current agent, like store_heartbeat(). Cancels the previous heartbeat
- * if that is still pending.
+ * Reports to the current agent that a candidate is alive, like store_heartbeat(). Cancels the previous
+ * heartbeat if it is still pending.
  */
 void agent_client_heartbeat(struct agent_client *client, const struct election_heartbeat *heartbeat);
 
 /*
- * Sends a GET for information only. Its outcome does not affect agent_client_state(). The caller sets the request's `done` and `user`,
- * and can cancel it with http_cancel().
+ * Sends a GET request for `path` to the current agent. A failure does not affect agent_client_state(). The
+ * caller sets the request's `done` and `user`, and can cancel it with http_cancel().
  */
 void agent_client_inspect(struct agent_client *client, struct http_request *request, struct str path);
 
 /* --- watching an election --- */
 
 /*
- * A subscription to an election's events at the current agent. It reconnects automatically if the stream
+ * Receives an election's events from the current agent, and reconnects automatically if the event stream
  * breaks. A client has at most one watch. The caller allocates it and must keep it valid until
  * agent_watch_stop().
  */
@@ -118,12 +121,21 @@ struct agent_watch {
      */
     void (*state)(struct agent_watch *watch, struct str leader, uint64_t token, struct str metadata);
     void (*event)(struct agent_watch *watch, const struct election_event *event);
-    /* Optional. The stream was lost. Changes go unreported until the next `state` call. */
+    /*
+     * Optional. Called when the event stream is lost. Leader changes go unreported until the next `state`
+     * call.
+     */
     void (*deaf)(struct agent_watch *watch);
-    /* Optional. Receives each event's JSON in place of `state` and `event`. A broken stream then resumes after the last
-     * event, and `election` may be empty to watch a whole kind. */
+    /*
+     * Optional. If set, it receives each event as JSON, and `state` and `event` are not called. In this mode,
+     * a reconnect resumes after the last event received, and `election` may be empty to watch all elections
+     * of the kind.
+     */
     void (*raw)(struct agent_watch *watch, struct str json);
-    /* Optional. The stream ended or was rejected, and will be reopened. */
+    /*
+     * Optional. Called with the failed request when the agent rejects or ends the event stream, or the
+     * connection fails. The stream is reopened afterward.
+     */
     void (*broken)(struct agent_watch *watch, const struct http_request *http);
     void *user;
 

@@ -81,7 +81,7 @@ enum err agent_response_result(const struct agent_response *response, int status
         if (status == 200 || response->code != EA_OK) {
             return status == 200 ? EA_OK : response->code;
         }
-        /* Older agents send no code. */
+        /* Older agents send no error code in the body, so infer the error from the HTTP status. */
         if (status == 404 || status == 409) {
             return status == 404 ? EA_NOT_FOUND : EA_HELD;
         }

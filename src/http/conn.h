@@ -27,14 +27,14 @@ struct http_conn_ops {
     /* conn->timer has fired. */
     void (*timeout)(struct http_conn *conn);
     /*
-     * Starts a graceful close, because the server is shutting down or the connection has reached its maximum
-     * age. The connection should finish its current requests and call their on_drain. May be called once for
-     * each cause.
+     * Starts a graceful close: the connection should call on_drain for its current requests and let them
+     * finish. It can be called twice, once when the connection reaches its maximum age and once when the
+     * server shuts down.
      */
     void (*drain)(struct http_conn *conn);
     /*
-     * Returns true if a request that arrived before `since` is still unfinished. Long-lived exchanges do not
-     * count.
+     * Returns true if a request that arrived before `since` is still unfinished. Long-lived requests, such as
+     * event streams, are ignored.
      */
     bool (*overdue)(const struct http_conn *conn, struct mono since);
     /*
@@ -49,25 +49,28 @@ struct http_conn {
     struct stream *stream;   /* NULL after the stream has closed. */
     struct list server_link; /* The link in the server's list of connections. */
     struct loop_timer timer; /* For the protocol's own timeouts. Calls ops->timeout. */
-    /* Ends the probation, the maximum age or the grace period. Used by server.c. */
+    /*
+     * Limits the connection's lifetime. server.c uses it for the maximum age, for the grace period that
+     * follows, and to close a connection that exceeds a connection limit.
+     */
     struct loop_timer age_timer;
     uint64_t peer; /* A hash of the client's IP address. */
     struct http_caller caller;
-    struct mono drained_at; /* When the current grace period started. */
-    size_t stalled_bytes;   /* The output backlog at the last stall check. */
-    uint8_t stalled_checks; /* The number of consecutive stall checks in which the backlog did not fall. */
+    struct mono drained_at; /* When the current grace period for finishing requests started. */
+    size_t stalled_bytes;   /* The amount of unsent output when server.c last checked for progress. */
+    uint8_t stalled_checks; /* The number of consecutive checks in which unsent output did not shrink. */
     uint8_t version;        /* 1 for HTTP/1.1, 2 for HTTP/2. */
     bool draining;          /* Set by server.c before it first calls ops->drain. */
     /*
-     * The connection exceeded a connection limit when it was accepted. It is closed after a few seconds
-     * unless the handler admits it.
+     * True if the connection exceeded a connection limit when it was accepted. It is closed after a few
+     * seconds unless the request handler clears the exceeded limit in `caller`.
      */
     bool on_probation;
 };
 
 /*
- * Allocate a connection for one HTTP version. server.c then adds it to its list and passes the bytes read so
- * far to ops->data.
+ * These functions allocate an HTTP/1.1 or HTTP/2 connection. server.c then registers it and passes the bytes
+ * read so far to ops->data.
  */
 struct http_conn *http1_conn_new(struct http_server *server, struct stream *stream);
 struct http_conn *http2_conn_new(struct http_server *server, struct stream *stream);
@@ -82,13 +85,14 @@ void http2_shared_free(struct http2_shared *shared);
 struct http2_shared *http_server_http2(struct http_server *server);
 
 /*
- * After the loop has stalled (loop_was_stalled()), a queued write request may come from a client that has
- * since given up. If that client has closed its sending side, the server sends it a few bytes and waits this
- * long. A client that is really gone responds with a reset, and its request is not executed.
+ * How long to wait for a TCP reset when testing whether a client is still there. After a pause of the process
+ * (loop_was_stalled()), a request that changes state may come from a client that has given up. If the client
+ * has closed its sending side, the server sends it a few bytes. A client that is gone responds with a reset,
+ * and its request is not executed.
  */
 #define HTTP_PROBE_US 200000
 
-/* During shutdown, an idle connection stays open for this long, in case a request is already in transit. */
+/* How long an idle connection stays open during shutdown, in case a request is already in transit. */
 #define HTTP_DRAIN_IDLE_US 1000000
 
 /* The size of an HTTP/1.1 exchange, for the server's slab. */
@@ -113,8 +117,8 @@ struct str http_server_date(struct http_server *server);
 /* Counts a request or connection that was rejected for violating the protocol or a limit. */
 void http_server_count_rejection(struct http_server *server);
 /*
- * Counts the exchanges that are held, which a drain must wait for. `change` is 1 for an exchange's first hold
- * and -1 for the release of its last.
+ * Updates the number of exchanges kept alive by exchange_hold(). Shutdown waits until it is 0. `change` is 1
+ * when an exchange gets its first hold, and -1 when its last hold is released.
  */
 void http_server_held(struct http_server *server, int change);
 
@@ -125,8 +129,8 @@ void http_server_held(struct http_server *server, int change);
 bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n);
 
 /*
- * Marks an unfinished exchange as gone and calls its on_gone. Then frees it through ops->released unless it
- * is held, so the caller must drop its own pointers first.
+ * Reports to the handler, through on_gone, that the client of an unfinished exchange has disconnected. Unless
+ * the exchange is held, it is freed, so the caller must clear its own pointers to it first.
  */
 void http_exchange_gone(struct exchange *ex);
 

@@ -29,7 +29,8 @@ enum http_method http_method_find(struct str name)
 enum http_header http_header_find(struct str name)
 {
     /*
-     * A bitmap of the lengths of the known names. It rejects most other headers without a string comparison.
+     * Bit N is set if a known header name has length N. This rejects most unknown headers without a string
+     * comparison.
      */
 #define H(id, text) | (UINT32_C(1) << (sizeof(text) - 1))
     static const uint32_t lengths = 0
@@ -168,7 +169,9 @@ void http_exchange_gone(struct exchange *ex)
 {
     assert(!is_done(ex));
     ex->gone = true;
-    /* Hold the exchange during the callback, because the handler may release its own holds there. */
+    /*
+     * Take a reference, so that the exchange survives if the callback releases the handler's own references.
+     */
     exchange_hold(ex);
     if (ex->on_gone != NULL) {
         ex->on_gone(ex);

@@ -4,7 +4,7 @@
  *
  * The server allocates each exchange. Memory that belongs to the request, such as its body and the decoded
  * message, comes from the exchange's arena. The exchange is freed when the response is finished or the client
- * is gone, and all holds have been released. A handler that waits for a store calls exchange_hold(). It can
+ * is gone. A handler that waits for a store delays this by taking a reference with exchange_hold(). It can
  * then respond safely even if the client is gone.
  *
  * Use an exchange only on its loop's thread.
@@ -61,9 +61,10 @@ struct http_field {
 };
 
 /*
- * The operations that each HTTP version implements. exchange.c never calls an output operation after the
- * exchange is finished or gone, and it sets `started` and `finished` before the call. In `finish`, `started`
- * shows whether `start` was called. An operation may free the exchange unless it is held.
+ * The operations that HTTP/1.1 and HTTP/2 each implement. exchange.c updates ex->started and ex->finished
+ * before calling one, and writes no output after the response is complete or the client is gone. `finish` may
+ * be called without `start`, in which case ex->started is false. An operation may free the exchange unless
+ * exchange_hold() keeps it alive.
  */
 struct exchange_ops {
     void (*start)(struct exchange *ex, int status, const struct http_field *fields, size_t n);
@@ -71,21 +72,21 @@ struct exchange_ops {
                    struct str body);
     size_t (*write)(struct exchange *ex, struct str bytes);
     void (*finish)(struct exchange *ex, const struct http_field *trailers, size_t n);
-    void (*consumed)(struct exchange *ex, size_t n);   /* Needed only for HTTP_STREAM. */
+    void (*consumed)(struct exchange *ex, size_t n);   /* Needed only if request bodies can be streamed. */
     void (*patience)(struct exchange *ex, int64_t ms); /* Optional. */
     /* Optional. Frees the request's memory for exchange_discard_request(). */
     void (*forget)(struct exchange *ex);
     /*
-     * Called when the last hold on a finished or gone exchange is released. Frees the exchange, unless the
-     * connection still needs it to read the rest of the request. If an exchange is never held, the connection
-     * frees it without this call.
+     * Called when exchange_release() drops the last reference to an exchange whose response is complete or
+     * whose client is gone. Frees the exchange, unless the connection still needs it to read the rest of the
+     * request. If exchange_hold() was never called, the connection frees the exchange without this call.
      */
     void (*released)(struct exchange *ex);
 };
 
 /*
- * Identifies the client of a connection, for connection limits. The server's user fills it in and may update
- * it when a request is authenticated.
+ * Identifies the client of a connection, for connection limits. The code that accepts the connection fills it
+ * in, and may update it when a request is authenticated.
  */
 struct http_caller {
     uint64_t who; /* A hash of the client's IP address, or of its identity once that is known. */
@@ -94,7 +95,7 @@ struct http_caller {
      * after its first response.
      */
     const char *over;
-    uint8_t counted; /* Records how the server's user counted this connection. Opaque to http/. */
+    uint8_t counted; /* Which limits the connection is counted against. Only src/api interprets this value. */
 };
 
 struct exchange {
@@ -124,7 +125,7 @@ struct exchange {
     /* When the most recent part of the request was read. Lease durations are counted from this time. */
     struct mono arrived;
 
-    /* Owned by the connection. Use it only in on_head and on_request. */
+    /* The connection's client. Valid only in on_head and on_request. */
     struct http_caller *guest;
     const struct stream *stream; /* Valid until the exchange is finished or gone. */
 
@@ -134,8 +135,8 @@ struct exchange {
     struct str caller;
     bool no_date; /* Omit the Date header from the response, as gRPC does. */
     /*
-     * The exchange may stay open indefinitely, like an event stream. The connection's maximum age does not
-     * abort it, and a half-close counts as a disconnect.
+     * True if the response may stay open indefinitely, like an event stream. It is not aborted when the
+     * connection reaches its maximum age. If the client closes its sending side, that counts as a disconnect.
      */
     bool lasts;
     /*
@@ -146,14 +147,14 @@ struct exchange {
     /* Called when the output backlog has fallen after exceeding EXCHANGE_HIGH_BYTES. */
     void (*on_writable)(struct exchange *ex);
     /*
-     * Optional. The connection is closing gracefully, because of its age or a shutdown. An open-ended
-     * response should finish now so that the client reconnects. Responses still running after the grace
-     * period are aborted.
+     * Optional. Called when the connection starts to close gracefully, because of its age or a shutdown. An
+     * open-ended response should finish now so that the client reconnects. Responses still running after the
+     * grace period are aborted.
      */
     void (*on_drain)(struct exchange *ex);
     /*
-     * The client has disconnected or reset the stream. Called at most once, and never after the response is
-     * finished. Later calls that write a response do nothing.
+     * Called when the client disconnects or resets the stream: at most once, and never after the response is
+     * finished. Later attempts to write a response do nothing.
      */
     void (*on_gone)(struct exchange *ex);
 
@@ -163,7 +164,8 @@ struct exchange {
     bool finished; /* The response is complete. */
     /* The client can no longer receive the response. */
     bool gone;
-    bool left; /* The exchange is gone because the client closed it, not because of a timeout or an error. */
+    /* True if `gone` was set because the client closed the request, and not by a timeout or an error. */
+    bool left;
 };
 
 enum http_intake {
@@ -195,9 +197,9 @@ void exchange_respond(struct exchange *ex, int status, const struct http_field *
 /* Starts a streamed response. Continue with exchange_write() and end with exchange_finish(). */
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n);
 /*
- * exchange_write() copies all bytes and returns the size of the output backlog. When that exceeds
- * EXCHANGE_HIGH_BYTES, a producer of unbounded output must stop until on_writable. Nothing else limits the
- * backlog.
+ * The amount of unsent output above which a producer of unbounded output must stop until on_writable is
+ * called. Nothing else limits that amount. exchange_write() always copies all bytes, and returns the amount
+ * unsent.
  */
 #define EXCHANGE_HIGH_BYTES ((size_t)64 * 1024)
 size_t exchange_write(struct exchange *ex, struct str bytes);
@@ -217,21 +219,21 @@ void exchange_set_ack_timeout(struct exchange *ex, int64_t ms);
 void exchange_consumed(struct exchange *ex, size_t n);
 
 /*
- * Take and release a hold. A hold keeps the exchange and its arena allocated after the response is finished
- * or the client is gone.
+ * These functions take and release a reference, called a hold. It keeps the exchange and its arena allocated
+ * after the response is finished or the client is gone.
  */
 void exchange_hold(struct exchange *ex);
 void exchange_release(struct exchange *ex);
 
 /*
- * Frees the request's memory before a long-lived response. This invalidates the request's strings and all
- * arena allocations except `caller`. Later arena allocations reserve no spare space. Must be called before
- * the response starts.
+ * Frees the request's memory, so that a long-lived response uses little. This invalidates the request's
+ * strings and all arena allocations except `caller`. Afterward, the arena grows only by the exact sizes
+ * requested. Must be called before the response starts.
  */
 void exchange_discard_request(struct exchange *ex);
 
 /*
- * Copies `path`, `query`, `host`, `header` and `body` into the arena, unless they are already stable. A
- * handler must call this before returning if it has not responded yet.
+ * Copies `path`, `query`, `host`, `header` and `body` into the arena if they still point into the shared read
+ * buffer. A handler must call this before returning if it has not responded yet.
  */
 void exchange_keep(struct exchange *ex);

@@ -49,13 +49,13 @@ int http_fault_status(enum http_fault fault);
 const char *http_fault_code(int status);
 
 /*
- * http_fault_text() writes the error message, including any exceeded limit, and returns its length. The text
- * is ASCII and needs no JSON escaping.
+ * The buffer size for http_fault_text(), which writes the error message and returns its length. The message
+ * includes any exceeded limit. It is ASCII and needs no JSON escaping.
  */
 #define HTTP_FAULT_TEXT_BYTES 160
 size_t http_fault_text(enum http_fault fault, const struct http_limits *limits,
                        char out[HTTP_FAULT_TEXT_BYTES]);
 
-/* http_fault_body() returns the JSON body of the error response, which has this content type. */
+/* The content type of the error body that http_fault_body() returns. */
 #define HTTP_FAULT_TYPE STR("application/json; charset=utf-8")
 struct str http_fault_body(enum http_fault fault, const struct http_limits *limits, struct arena *arena);

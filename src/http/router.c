@@ -124,8 +124,8 @@ void router_add(struct router *router, enum http_method method, const char *text
 }
 
 /*
- * Splits the path after its leading '/', and decodes the segments. Returns their number, ROUTE_SEGMENTS_MAX +
- * 1 if there are too many, or SIZE_MAX for a malformed escape.
+ * Splits the path after its leading '/', and decodes the segments. Returns the number of segments. The result
+ * exceeds ROUTE_SEGMENTS_MAX if there are too many, and is SIZE_MAX for a malformed percent escape.
  */
 static size_t split(struct str path, struct arena *arena, struct str segments[ROUTE_SEGMENTS_MAX])
 {

@@ -22,7 +22,10 @@ struct route_match {
     /* The decoded parameters, in pattern order. They point into the arena or the path. */
     struct str params[ROUTE_PARAMS_MAX];
     size_t n_params;
-    /* The value for the Allow header, set on EA_BAD_METHOD and for OPTIONS. Owned by the router. */
+    /*
+     * The value of the Allow header. Set for OPTIONS requests, and when router_match() returns EA_BAD_METHOD.
+     * Owned by the router.
+     */
     const char *allow;
 };
 

@@ -24,8 +24,8 @@ static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define PREFACE_BYTES (sizeof preface - 1)
 
 /*
- * A connection is stalled if its output backlog has not fallen in this many consecutive checks. The checks
- * run every write_stall_us / STALL_CHECKS.
+ * The number of consecutive checks without progress after which a connection's output counts as stalled, and
+ * the connection is aborted. The checks run every write_stall_us / STALL_CHECKS.
  */
 #define STALL_CHECKS 4
 
@@ -33,8 +33,9 @@ static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define GRACE_MIN_US SECOND_US
 
 /*
- * A connection that exceeds a connection limit is on probation. It must send its first byte within the first
- * time, and is aborted after the second unless the handler has admitted it.
+ * The time limits for a connection that exceeds a connection limit ("on probation"). It must send its first
+ * byte within PROBATION_FIRST_BYTE_US. It is aborted after PROBATION_US, unless the request handler has
+ * admitted it by then.
  */
 #define PROBATION_FIRST_BYTE_US (SECOND_US * 3 / 10)
 #define PROBATION_US            (5 * SECOND_US)
@@ -87,7 +88,8 @@ struct http_server {
     struct list sniffs;
     struct slab exchanges; /* For HTTP/1.1 only. */
     struct http2_shared *http2;
-    size_t held; /* The number of held exchanges. They can outlive their connections. */
+    /* The number of exchanges kept alive by exchange_hold(). They can outlive their connections. */
+    size_t held;
     struct loop_timer stall_timer;
     struct loop_task stall_check;
     int64_t date_second;
@@ -107,7 +109,7 @@ static void add_to_counter(_Atomic uint64_t *counter, uint64_t change)
     atomic_store_explicit(counter, now + change, memory_order_relaxed);
 }
 
-/* Completes a drain once no connection or held exchange refers to the server. */
+/* Schedules the end of a graceful shutdown once no connection or exchange refers to the server. */
 static void check_drained(struct http_server *server)
 {
     if (server->draining && list_is_empty(&server->conns) && list_is_empty(&server->sniffs) &&
@@ -134,7 +136,7 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     (void)loop;
     struct http_conn *conn = CONTAINER_OF(timer, struct http_conn, age_timer);
     if (conn->on_probation && conn->caller.over == NULL) {
-        /* The handler has admitted the connection, so the normal maximum age applies. */
+        /* The connection no longer exceeds a connection limit, so it may live to the normal maximum age. */
         conn->on_probation = false;
         age_start(conn);
     } else if (conn->on_probation) {
@@ -146,13 +148,15 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     } else if (conn->ops->overdue(conn, conn->drained_at)) {
         stream_abort(conn->stream);
     } else {
-        grace_start(conn); /* No request has outlasted the grace period, so extend it instead of aborting. */
+        /* No request has been running for the whole grace period, so start another period. */
+        grace_start(conn);
     }
 }
 
 /*
- * Starts the timer for the probation or the maximum age. The age has ± 10% jitter, so that clients that
- * connected together do not reconnect together.
+ * Starts the timer that limits the connection's lifetime: PROBATION_US if it exceeds a connection limit,
+ * otherwise the maximum age. The age has ± 10% jitter, so that clients that connected together do not
+ * reconnect together.
  */
 static void age_start(struct http_conn *conn)
 {
@@ -176,8 +180,8 @@ static void stall_start(struct http_server *server)
 
 /*
  * Aborts connections whose client has stopped reading. One periodic scan is cheaper than restarting a timer
- * for every response. Producers stop at EXCHANGE_HIGH_BYTES, so a backlog that never falls means that the
- * client reads almost nothing.
+ * for every response. Handlers stop writing at EXCHANGE_HIGH_BYTES of unsent output, so that amount shrinks
+ * from time to time unless the client reads almost nothing.
  */
 static void stall_check(struct loop *loop, struct loop_task *task)
 {
@@ -199,8 +203,8 @@ static void stall_check(struct loop *loop, struct loop_task *task)
 }
 
 /*
- * Runs the check after this iteration's output has been written. Before that, a healthy but busy connection
- * always has a backlog.
+ * Schedules stall_check() for after this iteration's output has been written. If it ran earlier, it would
+ * always find unsent output on a busy connection, even a healthy one.
  */
 static void stall_fire(struct loop *loop, struct loop_timer *timer)
 {
@@ -363,7 +367,10 @@ static void sniff_data(struct stream *stream, const uint8_t *bytes, size_t n)
     if (version != 0) {
         struct http_conn *conn = sniff_finish(sniff, version, read_before);
         conn->ops->data(conn, bytes, n);
-        /* HTTP/1.1 needs no call: it closes after the response if the server is draining. */
+        /*
+         * During shutdown, a new HTTP/2 connection must start closing now. An HTTP/1.1 connection closes by
+         * itself after its first response.
+         */
         if (conn->server->draining && version == 2) {
             conn->draining = true;
             conn->ops->drain(conn);
@@ -428,8 +435,8 @@ void http_server_accept_guest(struct http_server *server, struct stream *stream,
     list_insert(&server->sniffs, &sniff->server_link);
     add_to_counter(&server->counts.undecided, 1);
     /*
-     * Browsers and load balancers connect in advance, so a silent connection gets the idle timeout. TLS has
-     * its own handshake timeout.
+     * Browsers and load balancers connect before they have a request, so allow the full idle timeout for the
+     * first byte, unless the connection exceeds a limit. TLS has its own handshake timeout.
      */
     sniff_set_timeout(sniff, caller->over != NULL ? PROBATION_FIRST_BYTE_US : server->limits.idle1_us);
     stream_start(stream, &sniff_handler, sniff);

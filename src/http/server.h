@@ -12,35 +12,44 @@
 
 /* Limits and timeouts. A timeout of 0 is disabled. http_limits_default has the default values. */
 struct http_limits {
-    size_t request_line_bytes; /* A longer request line gets status 414. */
-    size_t header_bytes;       /* The total size of the headers. More gets status 431. */
-    size_t header_count;       /* More headers get status 431. */
-    size_t body_bytes;         /* A larger body gets status 413. */
+    size_t request_line_bytes; /* The maximum length of the request line. A longer one gets 414. */
+    size_t header_bytes;       /* The maximum total size of the headers. Larger ones get 431. */
+    size_t header_count;       /* The maximum number of headers. More get 431. */
+    size_t body_bytes;         /* The maximum size of the body. A larger one gets 413. */
     /*
-     * The time from the first byte of a request to the end of its headers. A slower request gets status 408.
-     * Also limits the time to detect the HTTP version.
+     * The time limit from the first byte of a request to the end of its headers. A slower request gets status
+     * 408. The same limit applies to detecting the HTTP version.
      */
     int64_t header_us;
     int64_t body_us; /* The time to receive a request body. A slower request gets status 408. */
-    /* An HTTP/2 connection without streams gets a GOAWAY after this time (grpc.max_connection_idle). */
+    /*
+     * How long an HTTP/2 connection may have no streams before it gets a GOAWAY (grpc.max_connection_idle).
+     */
     int64_t idle_us;
     /*
-     * An idle HTTP/1.1 connection is closed after this time. It should exceed the typical 60 s of load
-     * balancers, so that the balancer closes first.
+     * How long an HTTP/1.1 connection may be idle before it is closed. It should exceed the typical 60 s of
+     * load balancers, so that the balancer closes first.
      */
     int64_t idle1_us;
-    int64_t age_us; /* A connection starts to drain at this age, ± 10% (grpc.max_connection_age). */
-    /* How long requests may continue after that before the connection is aborted. At least 1 s is allowed. */
-    int64_t age_grace_us;
-    int64_t ping_idle_us; /* The server sends an HTTP/2 PING after this much silence. */
+    /* The age, ± 10%, at which a connection starts to close gracefully (grpc.max_connection_age). */
+    int64_t age_us;
     /*
-     * The connection is closed if that PING gets no reply in this time. The default is long because some
-     * clients service idle connections only every few seconds.
+     * How long requests may continue on a connection that has reached `age_us` before it is aborted. At least
+     * 1 s is allowed.
+     */
+    int64_t age_grace_us;
+    int64_t ping_idle_us; /* How long an HTTP/2 connection may be silent before the server sends a PING. */
+    /*
+     * How long the server waits for a reply to its PING before closing the connection. The default is long
+     * because some clients read idle connections only every few seconds.
      */
     int64_t ping_timeout_us;
-    /* The minimum interval between a client's PINGs. The third violation gets ENHANCE_YOUR_CALM. */
+    /*
+     * The minimum interval between a client's PINGs. The third early PING closes the connection with
+     * ENHANCE_YOUR_CALM.
+     */
     int64_t ping_min_us;
-    /* A connection is aborted if the client accepts no pending output for this long. */
+    /* How long a client may accept none of its pending output before the connection is aborted. */
     int64_t write_stall_us;
     uint32_t streams; /* The maximum number of concurrent HTTP/2 streams per connection. */
 };

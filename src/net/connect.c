@@ -54,11 +54,13 @@ struct connect {
     struct lookup *lookup;     /* The DNS lookup in progress, or NULL. */
     struct addrinfo *resolved; /* The result of the lookup, or NULL. */
     struct addrinfo *next;     /* The next address to try. */
-    struct addrinfo literal;   /* Used instead of a lookup if the host is an IP address or a path. */
+    /* The only address to try if the host is an IP address or a Unix socket path, which needs no lookup. */
+    struct addrinfo literal;
     struct sockaddr_storage literal_address;
 
-    uv_poll_t poll; /* Polls the lookup first, and then the socket of each attempt. */
-    bool poll_open; /* `poll` is initialized, and libuv has not finished closing it. */
+    /* Watches the DNS lookup's descriptor first, and then the socket of each connection attempt. */
+    uv_poll_t poll;
+    bool poll_open; /* True from the initialization of `poll` until libuv has finished closing it. */
     int fd;         /* The socket of the current attempt, or -1. */
     struct loop_timer timer;
     struct loop_task start_task; /* Defers the start, so that connect_open() never calls `done`. */

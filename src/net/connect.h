@@ -19,7 +19,7 @@ struct connect_options {
     struct str server_name;  /* The name that the server's certificate must contain. Defaults to `host`. */
     struct mono deadline;
     /*
-     * A time limit for connecting that starts after the DNS lookup, so that a slow name server is not
+     * How long connecting may take, counted from the end of the DNS lookup so that a slow name server is not
      * mistaken for an unreachable host. If 0, only `deadline` applies.
      */
     int64_t connect_ms;

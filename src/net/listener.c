@@ -26,7 +26,10 @@
 
 #define BACKLOG 4096 /* The kernel caps this at net.core.somaxconn. */
 
-/* Limits accept() calls per loop iteration, so that a burst of connections does not delay requests. */
+/*
+ * The maximum number of accept() calls per loop iteration, so that a burst of connections does not delay
+ * requests.
+ */
 #define ACCEPTS_PER_ITERATION 64
 
 /*
@@ -47,13 +50,14 @@ struct listener {
     void *user;
     int fd;
     bool closing;
-    bool inherited; /* Another process keeps the socket open, so queued connections survive our exit. */
+    /* True if the socket came from a parent process, which keeps it and its queue open after we exit. */
+    bool inherited;
     struct loop_timer pause;
     struct mono next_shortage_log;
     struct sockaddr_storage address;
     socklen_t address_bytes;
     char text[160];        /* The address, formatted for messages. */
-    struct stat file_stat; /* Identifies the Unix socket file that this listener created. */
+    struct stat file_stat; /* The device and inode of the Unix socket file, if this listener created it. */
     bool owns_file;        /* This listener created the Unix socket file, and removes it on close. */
 };
 
@@ -169,7 +173,8 @@ static enum err listen_error(const struct listener *l, int errnum, struct error 
 }
 
 /*
- * The kernel closes a connection whose peer has not acknowledged sent data for this long (TCP_USER_TIMEOUT).
+ * How long a peer may leave sent data unacknowledged before the kernel closes the connection
+ * (TCP_USER_TIMEOUT).
  */
 #define ACK_TIMEOUT_MS 20000
 
@@ -179,7 +184,7 @@ static void set_flag(int fd, int level, int option, int value)
     (void)setsockopt(fd, level, option, &value, sizeof value);
 }
 
-/* Sets options on the listening socket that accepted sockets inherit. */
+/* Sets TCP options on the listening socket. Accepted sockets inherit them. */
 static void set_tcp_flags(int fd)
 {
     set_flag(fd, IPPROTO_TCP, TCP_NODELAY, 1);
@@ -385,8 +390,9 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     loop_enter(l->loop);
     struct mono end = loop_time_budget(l->loop);
     /*
-     * While closed connections are waiting for cleanup, accept only one per iteration. Otherwise clients that
-     * reconnect in a tight loop would open connections faster than they are closed.
+     * Closing a connection is a deferred task. While such tasks are waiting, accept only one connection per
+     * iteration. Otherwise clients that reconnect in a tight loop would open connections faster than we close
+     * them.
      */
     unsigned max_accepts = loop_has_deferred_tasks(l->loop) ? 1 : ACCEPTS_PER_ITERATION;
     for (unsigned i = 0;
@@ -401,7 +407,10 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         } else if (errno == EAGAIN) {
             return;
         }
-        /* Any other error affects only that connection; see "Error handling" in accept(2). */
+        /*
+         * Continue after any other error, because it affects only one connection; see "Error handling" in
+         * accept(2).
+         */
     }
 }
 

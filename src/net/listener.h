@@ -17,15 +17,16 @@ struct listener_options {
     struct str address; /* "::" (dual stack), "0.0.0.0", "127.0.0.1" or "localhost", "::1", or "unix:/path" */
     uint16_t port;      /* If 0, the kernel chooses a port; see listener_port(). Unused for a Unix socket. */
     /*
-     * A listening socket that this process inherited, or 0. The listener uses a duplicate of it and ignores
-     * `address` and `port`. Connections stay in the kernel's queue until listener_begin().
+     * The descriptor of a listening socket that this process inherited, or 0 to open a new socket. An
+     * inherited socket is duplicated, and `address` and `port` are ignored. Its connections stay in the
+     * kernel's queue until listener_begin().
      */
     int passed;
     struct identity *tls; /* NULL for plaintext. Must outlive the listener. */
     /*
-     * Another loop's listener, whose address is used instead of `address` and `port`. It must stay open until
-     * listener_open() returns. Pass NULL for the first listener on an address: opening then fails if any
-     * other socket uses the address, even with SO_REUSEPORT.
+     * A listener of another loop with which to share an address, instead of using `address` and `port`. It
+     * must stay open until listener_open() returns. NULL for the first listener on an address, which fails to
+     * open if any other socket uses that address, even with SO_REUSEPORT.
      */
     const struct listener *sibling;
     /*
@@ -54,8 +55,8 @@ void listener_begin(struct listener *listener);
 uint16_t listener_port(const struct listener *listener); /* Returns 0 for a Unix socket. */
 
 /*
- * listener_host() writes the IP address that the socket is bound to, or "unix". For an inherited socket, this
- * can differ from the address in the options.
+ * The buffer size for listener_host(), which writes the IP address that the socket is bound to, or "unix".
+ * For an inherited socket, the result can differ from the address in the options.
  */
 #define LISTENER_HOST_BYTES 46
 void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES]);
@@ -64,8 +65,9 @@ void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES
 bool listener_is_local(const struct listener *listener);
 
 /*
- * Accepts all queued connections. Call this before listener_close(), because the kernel resets connections
- * that are still queued when the socket closes.
+ * Accepts all connections in the kernel's queue. Call this before listener_close(), because the kernel resets
+ * queued connections when the socket closes. Does nothing for an inherited socket, which stays open in
+ * another process.
  */
 void listener_take_last(struct listener *listener);
 

@@ -21,21 +21,21 @@
 #include "net/read_fairness.h"
 
 /*
- * At most this many timers fire before sockets are polled again, so that a burst of expirations does not
- * delay responses.
+ * The maximum number of timers that fire before sockets are polled again, so that a burst of expirations does
+ * not delay responses.
  */
 #define TIMERS_PER_ITERATION 256
 /*
- * Timers also stop firing once they have queued this many tasks, because a task such as writing a response
- * costs more than the timer itself.
+ * The number of tasks that timers may queue in one iteration before the remaining timers must wait. Tasks are
+ * limited separately because one, such as writing a response, costs more than firing a timer.
  */
 #define TIMER_TASKS_MAX 4
 
 #define CHUNK_TRIM_MS 1000
 
 /*
- * How long loop_was_stalled() stays true after a stall. Input that queued up during the stall is read within
- * this time.
+ * How long loop_was_stalled() keeps returning true after polling resumes. This is enough time to read the
+ * input that accumulated in the meantime.
  */
 #define CATCH_UP_MS 50
 
@@ -52,18 +52,20 @@ struct loop {
     const struct clock *clock;
     struct mono now;
     struct wall wall;
-    bool now_known; /* `now` has been read in this iteration. */
+    bool now_known; /* True once the clock has been read into `now` in this iteration. */
     bool wall_known;
     uint64_t uv_began_ms;    /* uv_now() at the start of this iteration. */
     struct mono last_poll;   /* When sockets were last polled. */
     struct mono stall_ended; /* When polling last resumed after a gap of LOOP_STALL_MS or more. */
-    bool poll_pending;       /* The next iteration starts with a poll. */
+    bool poll_pending;       /* True if libuv polls the sockets before the next iteration begins. */
 
     struct wheel wheel;
     struct mono sleep_until; /* When the `sleep` timer fires, or MONO_NEVER if it is not running. */
 
-    struct mono expected; /* The time by which the next iteration should start. */
-    int64_t late_us;      /* A detected delay that has not been reported to the watchers yet. */
+    /* When the next iteration should start at the latest. Used to detect pauses of the process. */
+    struct mono expected;
+    /* How late this iteration started, if that must still be reported to `watchers`. Otherwise 0. */
+    int64_t late_us;
     struct loop_late *watchers;
 
     struct tasks tasks;
@@ -130,7 +132,10 @@ void loop_enter(struct loop *loop)
 struct mono loop_now(const struct loop *loop)
 {
     if (!loop->now_known) {
-        /* The calling callback skipped loop_enter(). Casting away const only updates the cached time. */
+        /*
+         * The caller did not call loop_enter(), so read the clock now. Casting away const is safe, because
+         * only the cached time changes.
+         */
         begin_iteration((struct loop *)loop);
     }
     return loop->now;
@@ -155,15 +160,16 @@ struct wall loop_wall(const struct loop *loop)
 
 struct mono loop_refresh(struct loop *loop)
 {
-    (void)loop_now(loop); /* Start the iteration first, because that is where delays are measured. */
+    (void)loop_now(loop); /* Begin the iteration if necessary, so that a late start is still detected. */
     loop->now = clock_mono(loop->clock);
     loop->wall_known = false;
     return loop->now;
 }
 
 /*
- * The minimum budget for background work per iteration. The budget grows to a quarter of the iteration so
- * far, so that background work still makes progress under load.
+ * The minimum time that one batch of background work, such as accepting connections, may take in an
+ * iteration. In a long iteration, the budget is a quarter of the time elapsed so far, so that this work still
+ * progresses under load.
  */
 #define TIME_BUDGET_US 50
 
@@ -201,8 +207,8 @@ void loop_timer_stop(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Fires due timers until the time budget is spent, which limits timers that do slow work directly, or until
- * they have queued TIMER_TASKS_MAX tasks.
+ * Fires the timers that are due. To keep the iteration short, it stops early when the time budget is spent or
+ * the timers have queued TIMER_TASKS_MAX tasks.
  */
 static void fire_timers(struct loop *loop)
 {
@@ -299,7 +305,8 @@ static void on_check(uv_check_t *handle)
     uint64_t activity = loop->activity;
 
     loop_enter(loop);
-    loop->activity = activity; /* An empty iteration does not count as work for loop_step(). */
+    /* Undo the increment by loop_enter(), so that loop_step() can report an idle iteration. */
+    loop->activity = activity;
     tasks_run_starts(&loop->tasks, loop);
     fire_timers(loop);
     tasks_run_stages(&loop->tasks, loop);
@@ -351,7 +358,10 @@ void loop_post(struct loop *loop, struct loop_message *message)
         message->next = newest;
     } while (!atomic_compare_exchange_weak_explicit(&loop->posted, &newest, message, memory_order_release,
                                                     memory_order_relaxed));
-    /* Only the thread that finds the list empty wakes the loop. That wakeup delivers later messages too. */
+    /*
+     * If the list was not empty, an earlier message has already requested a wakeup, which delivers this one
+     * too.
+     */
     if (newest == NULL) {
         (void)uv_async_send(&loop->wake);
     }
@@ -364,7 +374,7 @@ static void on_wake(uv_async_t *handle)
     struct loop_message *oldest = NULL;
 
     if (loop->freeing) {
-        return; /* The recipients may already be freed, along with the messages embedded in them. */
+        return; /* Drop the messages. They may be embedded in recipients that are already freed. */
     }
     while (newest != NULL) {
         struct loop_message *next = newest->next;

@@ -63,16 +63,18 @@ struct mono loop_now(const struct loop *loop); /* Returns the time cached at the
 struct wall loop_wall(const struct loop *loop);
 
 /*
- * loop_was_stalled() returns true shortly after the loop went LOOP_STALL_MS or longer without polling,
- * because it was idle or the process was paused. Input read now may then be old. The result stays true for
- * several iterations, because a connection is accepted in one iteration and read in a later one.
+ * loop_was_stalled() returns true if the loop recently went at least LOOP_STALL_MS without polling its
+ * sockets, because it was idle or the process was paused. Input that is read now may have been waiting for
+ * that long. The result stays true for several iterations, because a connection is accepted in one iteration
+ * and read in a later one.
  */
 #define LOOP_STALL_MS 100
 bool loop_was_stalled(const struct loop *loop);
 
 /*
- * Starts the iteration if it has not started yet: reads the clock and calls the loop_on_late() watchers.
- * Callbacks of libuv handles outside net/, such as signals and libcurl's sockets, must call this first.
+ * Begins the loop iteration if this is its first callback: reads the clock and calls the loop_on_late()
+ * watchers. Every libuv callback outside net/, such as those for signals and libcurl's sockets, must call
+ * this function first.
  */
 void loop_enter(struct loop *loop);
 
@@ -97,14 +99,14 @@ struct loop_timer {
     void (*fire)(struct loop *loop, struct loop_timer *timer);
 };
 
-/* Also reschedules a running timer. */
+/* Schedules the timer to fire at `at`. If it is already running, it is rescheduled. */
 void loop_timer_start(struct loop *loop, struct loop_timer *timer, struct mono at);
 /* Does nothing if the timer is not running. */
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
 
 /*
- * Returns true if more timers were due than this iteration could fire. A store can then delay its flush
- * briefly to batch the requests that those timers will make.
+ * Returns true if more timers were due than this iteration could fire. A store uses this to delay sending its
+ * batch briefly, so that the batch includes the requests that the remaining timers will make.
  */
 bool loop_has_due_timers(const struct loop *loop);
 
@@ -160,8 +162,8 @@ void loop_post(struct loop *loop, struct loop_message *message);
 /* --- shared buffers --- */
 
 /*
- * All sockets of a loop read into one buffer of this size. Its contents are valid only until the current
- * callback returns.
+ * The size of the one buffer that all sockets of a loop read into. The buffer's contents are valid only until
+ * the current callback returns.
  */
 #define LOOP_READ_BYTES ((size_t)64 * 1024)
 uint8_t *loop_read_buffer(struct loop *loop);
@@ -176,12 +178,12 @@ void loop_chunk_return(struct loop *loop, void *chunk);
 /* --- detecting pauses --- */
 
 /*
- * A struct loop_late watcher is called when an iteration starts more than LOOP_LATE_MS late, for example
- * after the process was suspended or its virtual machine was migrated. The call comes before any input of
- * that iteration is read.
+ * How late an iteration must start for the loop to call the watchers registered with loop_on_late(). Such a
+ * delay occurs when the process is suspended or its virtual machine is migrated. The watchers are called
+ * before any input of that iteration is read.
  *
  * Under loop_run(), a loop with watchers wakes at least every LOOP_LATE_MS / 2, so an idle loop detects
- * pauses too. Under loop_step(), only a late timer reveals a pause. The caller allocates the watcher, which
+ * pauses too. Under loop_step(), only a late timer reveals a pause. The caller allocates each watcher, which
  * stays registered until the loop is freed.
  */
 #define LOOP_LATE_MS 1000

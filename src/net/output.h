@@ -23,12 +23,13 @@ struct chunk {
  */
 struct chunk_pool {
     struct chunk *idle;
-    size_t n;      /* The number of idle chunks. */
-    size_t lent;   /* The number of chunks in use. */
-    size_t unused; /* The lowest `n` since the last trim. That many chunks were not needed. */
+    size_t n;    /* The number of idle chunks. */
+    size_t lent; /* The number of chunks in use. */
+    /* The minimum of `n` since the last trim, which is the number of chunks that stayed idle throughout. */
+    size_t unused;
 };
 
-/* Trimming leaves CHUNK_POOL_KEEP idle chunks. The pool never holds more than CHUNK_POOL_MAX. */
+/* The number of idle chunks that chunk_pool_trim() always keeps, and the maximum number of idle chunks. */
 #define CHUNK_POOL_KEEP ((size_t)8)
 #define CHUNK_POOL_MAX  ((size_t)256)
 
@@ -39,7 +40,7 @@ void chunk_pool_put(struct chunk_pool *pool, struct chunk *chunk);
 bool chunk_pool_trim(struct chunk_pool *pool);
 void chunk_pool_fini(struct chunk_pool *pool);
 
-/* A zeroed struct is an empty queue. */
+/* A queue of bytes, stored in a list of chunks. A zeroed struct is an empty queue. */
 struct output {
     struct chunk *head;
     struct chunk *tail;

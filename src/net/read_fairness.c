@@ -1,14 +1,18 @@
 #include "net/read_fairness.h"
 
 /*
- * The target duration of an iteration that reads a busy connection. A longer iteration halves the read size,
- * and a shorter one increases it by STEP_BYTES.
+ * How long a loop iteration should take when it reads a busy connection (one whose client sends faster than
+ * we read). A longer iteration halves the read size for such connections, and a shorter one increases it by
+ * STEP_BYTES.
  */
 #define ITERATION_TARGET_US 100
 #define SHARE_MIN_BYTES     ((size_t)512)
 #define STEP_BYTES          ((size_t)128)
 
-/* If no ordinary client was read for this long, use the full read size, which is more efficient. */
+/*
+ * How long only busy connections must have been read before they get the full read size again. Small reads
+ * are less efficient, and help only when other connections are waiting.
+ */
 #define ALONE_US 100000
 
 void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now)

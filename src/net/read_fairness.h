@@ -2,8 +2,9 @@
  * Keeps busy connections from delaying all others. A connection is busy if its client sends faster than the
  * agent reads.
  *
- * Each loop iteration reads only one busy connection, in round-robin order, so ordinary clients wait for at
- * most one of them. While ordinary clients are active, the size of that read adapts to keep iterations short.
+ * Each loop iteration reads only one busy connection, in round-robin order, so the other connections wait for
+ * at most one such read. While those other connections have traffic, the size of that read adapts to keep
+ * iterations short.
  *
  * Each loop embeds one struct read_fairness, used only on its thread.
  */
@@ -15,26 +16,27 @@
 #include "base/clock.h"
 
 /*
- * The read size for client connections, enough for a few dozen requests. Also the initial and maximum
- * `share`.
+ * The number of bytes to read from a client connection at once, enough for a few dozen requests. The read
+ * size for busy connections starts at this value and never exceeds it.
  */
 #define READ_FAIRNESS_SHARE_BYTES ((size_t)4 * 1024)
 
 struct read_fairness {
     unsigned seen;        /* The number of readable busy connections so far in this iteration. */
-    unsigned seen_before; /* The same count for the previous iteration. */
-    unsigned next;     /* The position, in polling order, of the busy connection to read in this iteration. */
-    bool served;       /* A busy connection was read in this iteration. */
-    size_t share;      /* The number of bytes to read from a busy connection. */
-    struct mono began; /* When this iteration started. */
+    unsigned seen_before; /* The number of readable busy connections in the previous iteration. */
+    /* Which readable busy connection is read in this iteration, counting from 0 in polling order. */
+    unsigned next;
+    bool served;                  /* A busy connection was read in this iteration. */
+    size_t share;                 /* The number of bytes to read from a busy connection. */
+    struct mono began;            /* When this iteration started. */
     struct mono last_normal_read; /* When a connection that is not busy was last read. */
 };
 
 void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now);
 
 /*
- * Adjusts `share` to the duration of the iteration. Call it at the end of an iteration that read a busy
- * connection.
+ * Adjusts the read size for busy connections, based on how long the iteration took. Call it at the end of an
+ * iteration that read a busy connection.
  */
 void read_fairness_end_iteration(struct read_fairness *fairness, struct mono now);
 

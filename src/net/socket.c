@@ -25,15 +25,15 @@
 #include "net/stream_ops.h"
 
 /*
- * Limits the system calls and bytes that one connection writes per iteration, so that it cannot starve the
- * others.
+ * The maximum number of write calls for one connection per loop iteration, and of buffers per call. They keep
+ * one connection from starving the others.
  */
 #define WRITES_PER_ITERATION 4
 #define CHUNKS_PER_WRITE     16U
 
 /*
- * A read that fills its buffer marks the connection as busy (read_fairness.h). It stays busy until this many
- * consecutive reads have not filled the buffer.
+ * The number of consecutive short reads after which a connection no longer counts as busy. A connection
+ * becomes busy when a read fills the buffer, and its reads are then throttled (read_fairness.h).
  */
 #define BUSY_READS 8
 
@@ -51,15 +51,16 @@ struct socket_stream {
     uint8_t reason; /* The enum err to pass to on_closed. */
     uint8_t events; /* The events that libuv currently polls for. */
     bool paused;
-    bool peer_ended;   /* The peer has sent its FIN. */
-    bool blocked;      /* The socket's send buffer is full. */
-    bool above_high;   /* The backlog exceeded STREAM_HIGH_BYTES, so on_drain must be called when it falls. */
-    bool flush_wanted; /* on_flush must be called in this iteration. */
+    bool peer_ended;     /* The peer has sent its FIN. */
+    bool blocked;        /* The socket's send buffer is full. */
+    bool above_high;     /* The backlog exceeded STREAM_HIGH_BYTES, and on_drain has not been called since. */
+    bool flush_wanted;   /* on_flush must be called in this iteration. */
     bool close_deferred; /* `task` was queued by defer_close(). */
     bool send_reset;     /* Close with RST instead of FIN. */
     bool poll_closed;    /* libuv's close callback has run. */
-    bool is_fair;        /* Reads are limited by read_fairness.h. */
-    uint8_t busy_reads;  /* Nonzero while the connection is busy; see BUSY_READS. */
+    bool is_fair; /* True for client connections, whose reads are throttled as read_fairness.h describes. */
+    /* The number of short reads still needed before the connection stops counting as busy. */
+    uint8_t busy_reads;
 };
 
 static struct socket_stream *socket_of(const struct stream *stream)
@@ -117,7 +118,7 @@ static void on_poll_closed(uv_handle_t *handle)
  */
 static void defer_close(struct socket_stream *sock)
 {
-    if (!sock->task.queued) { /* If the task is already queued, run_task() calls this function again. */
+    if (!sock->task.queued) { /* Otherwise the queued task runs first, and calls this function again. */
         sock->close_deferred = true;
         loop_defer(sock->stream.loop, &sock->task);
     }
@@ -202,7 +203,7 @@ static void shut_down_or_close(struct socket_stream *sock)
         loop_timer_start(sock->stream.loop, &sock->timer,
                          mono_add_ms(loop_now(sock->stream.loop), STREAM_LINGER_MS));
     } else {
-        /* This queues the task again, which then closes the socket. */
+        /* enter_dead() schedules a task that closes the socket. */
         enter_dead(sock, (enum err)sock->reason, false);
     }
 }
@@ -354,14 +355,17 @@ static size_t read_limit(const struct socket_stream *sock)
         return LOOP_READ_BYTES;
     }
     /*
-     * Busy connections stay limited after a stall. Reading all of them in full would take long enough to
-     * count as another stall.
+     * A client that sends faster than we read stays throttled even after a pause of the loop. Reading all
+     * such clients in full would take long enough to count as another pause.
      */
     if (sock->busy_reads > 0) {
         return fairness->share;
     }
     if (loop_was_stalled(sock->stream.loop)) {
-        /* Read everything, so that a queued request and its cancellation are seen together. */
+        /*
+         * The loop was paused, so a client may have sent a request and then canceled it. Use a large read to
+         * see both together.
+         */
         return LOOP_READ_BYTES;
     }
     fairness->last_normal_read = loop_now(sock->stream.loop);
@@ -390,7 +394,8 @@ static bool read_some(struct socket_stream *sock)
         handle_eof(sock);
     } else if (errno != EAGAIN && errno != EINTR) {
         /*
-         * In LINGERING, all output has been written, so an error from the peer no longer counts as a failure.
+         * A LINGERING stream has already written all its output, so it keeps its original close reason
+         * instead of reporting this error.
          */
         enter_dead(sock, state(sock) == STREAM_LINGERING ? (enum err)sock->reason : close_reason_of(errno),
                    false);
@@ -420,8 +425,8 @@ static void on_broken(struct socket_stream *sock)
 }
 
 /*
- * Applies read fairness. If this returns false, libuv reports the socket as readable again in the next
- * iteration.
+ * Returns false if this is a busy connection that must wait for its turn (read_fairness.h). No input is lost:
+ * libuv reports the socket as readable again in the next iteration.
  */
 static bool may_read_now(const struct socket_stream *sock)
 {
@@ -450,8 +455,8 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     if (events & UV_READABLE) {
         if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
             /*
-             * Stop polling only now that input has arrived. Most pauses end before that, which saves two
-             * system calls.
+             * We do not want input now, so stop polling for it. socket_pause() leaves this step to us because
+             * most pauses end before any input arrives, which saves two system calls.
              */
             update_poll(sock);
         } else if (may_read_now(sock)) {
@@ -525,7 +530,8 @@ void socket_stream_discard(struct stream *stream)
     struct socket_stream *sock = socket_of(stream);
 
     sm_move(&sock->sm, STREAM_DEAD);
-    close_socket(sock); /* Not deferred: connections over the limit must not accumulate. */
+    /* Close immediately instead of in a deferred task, so that rejected connections cannot accumulate. */
+    close_socket(sock);
 }
 
 /* --- queries and options --- */
@@ -559,7 +565,10 @@ static void socket_set_ack_timeout(struct stream *stream, int64_t ms)
 {
     struct socket_stream *sock = socket_of(stream);
     unsigned timeout = (unsigned)ms;
-    /* The call fails harmlessly on Unix sockets, whose peers cannot disappear unnoticed. */
+    /*
+     * Errors are ignored. The option does not exist for Unix sockets, which do not need it because their
+     * peers cannot disappear unnoticed.
+     */
     if (sock->fd >= 0) {
         (void)setsockopt(sock->fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout, sizeof timeout);
     }

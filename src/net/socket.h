@@ -12,7 +12,10 @@
  */
 enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error) EA_MUST_CHECK;
 
-/* Marks the stream as a client connection, whose reads are limited as described in read_fairness.h. */
+/*
+ * Limits how much is read from the stream per loop iteration, so that one client cannot delay the others. See
+ * read_fairness.h.
+ */
 void socket_stream_enable_fairness(struct stream *stream);
 
 /* Immediately closes a stream that was never started. The peer sees end of file. */

@@ -26,8 +26,8 @@ struct stream_handler {
      */
     void (*on_data)(struct stream *stream, const uint8_t *bytes, size_t n);
     /*
-     * Optional. The peer has closed its sending side, but output can still be written. If NULL, the stream
-     * closes after writing its pending output.
+     * Optional. Called when the peer has closed its sending side. Output can still be written. If NULL, the
+     * stream closes after writing its pending output.
      */
     void (*on_end)(struct stream *stream);
     /*
@@ -35,7 +35,10 @@ struct stream_handler {
      * produce output.
      */
     void (*on_flush)(struct stream *stream);
-    /* Optional. The backlog has fallen to STREAM_LOW_BYTES or less after exceeding STREAM_HIGH_BYTES. */
+    /*
+     * Optional. Called when the amount of unsent output falls to STREAM_LOW_BYTES or less after exceeding
+     * STREAM_HIGH_BYTES.
+     */
     void (*on_drain)(struct stream *stream);
     /*
      * The last callback. `reason` is EA_OK if we closed the stream, EA_CLOSED if the peer did, or another
@@ -45,8 +48,8 @@ struct stream_handler {
 };
 
 /*
- * A producer should stop when the backlog exceeds STREAM_HIGH_BYTES, and continue after on_drain. The stream
- * does not enforce this.
+ * The high and low watermarks for unsent output (the backlog). A producer should stop writing above the high
+ * mark, and continue when on_drain is called at the low mark. The stream does not enforce this.
  */
 #define STREAM_HIGH_BYTES ((size_t)64 * 1024)
 #define STREAM_LOW_BYTES  ((size_t)16 * 1024)
@@ -78,14 +81,14 @@ void stream_write(struct stream *stream, const void *bytes, size_t n);
 size_t stream_backlog(const struct stream *stream);
 
 /*
- * Requests an on_flush call at the end of this iteration, before output is written. Committed output is
- * written without this.
+ * Requests an on_flush call at the end of this iteration, before output is written. Output that is already
+ * committed is sent without this request.
  */
 void stream_flush_later(struct stream *stream);
 
 /*
- * Stop and restart on_data calls. A paused TLS stream may buffer a bounded amount of input, which it delivers
- * first on resume.
+ * stream_pause() stops on_data calls until stream_resume(). A paused TLS stream may buffer a bounded amount
+ * of input, which it delivers first when resumed.
  */
 void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);

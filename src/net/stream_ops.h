@@ -42,5 +42,5 @@ enum { STREAM_NEW, STREAM_OPEN, STREAM_FLUSHING, STREAM_LINGERING, STREAM_DEAD, 
 
 extern const struct sm_state stream_states[STREAM_STATES];
 
-/* After stream_close(), the stream is aborted if the peer accepts no output for this long. */
+/* How long a closing stream waits for the peer to accept more output before it aborts the connection. */
 #define STREAM_FLUSH_STALL_MS 10000

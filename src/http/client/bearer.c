@@ -10,7 +10,7 @@
 
 #define TOKEN_BYTES_MAX 4096
 
-/* The token is sent in a header line, so whitespace or control characters could inject other headers. */
+/* Rejects whitespace and control characters, which could inject other headers into the request. */
 enum err http_check_token(struct str token, struct error *error)
 {
     bool is_allowed = token.n <= TOKEN_BYTES_MAX;

@@ -43,8 +43,8 @@ struct http_transfer {
     struct loop *loop;
     struct http_client *client;
     /*
-     * NULL once the request has finished. The client may then be freed, unless this transfer is in its idle
-     * list.
+     * The request, or NULL once it has finished. After that, `client` may be a dangling pointer unless this
+     * transfer is in the client's idle list.
      */
     struct http_request *request;
     struct connect *connect;
@@ -60,8 +60,8 @@ struct http_transfer {
     unsigned tried;
     bool is_event_stream; /* The response is an event stream. */
     /*
-     * The request was sent on an idle connection and nothing has arrived yet. The server may have closed the
-     * connection already.
+     * True if the request was sent on a reused connection and no response bytes have arrived yet. The server
+     * may have closed that connection in the meantime.
      */
     bool reused;
 };
@@ -78,8 +78,8 @@ static void transfer_free(struct http_transfer *t)
 }
 
 /*
- * Separates the transfer from its request and aborts the connection. If there is a stream, on_closed() frees
- * the transfer. Otherwise the caller must.
+ * Separates the transfer from its request and aborts the connection. If t->stream is set, on_closed() frees
+ * the transfer later. Otherwise the caller must free it.
  */
 static void detach_request(struct http_transfer *t)
 {
@@ -97,7 +97,7 @@ static void detach_request(struct http_transfer *t)
 
 static void skip_server(struct http_client *client, unsigned from)
 {
-    if (client->current == from) { /* Another failed request may already have moved the client on. */
+    if (client->current == from) { /* Another failed request may already have switched to the next server. */
         client->current = (from + 1) % client->n;
     }
 }
@@ -278,7 +278,10 @@ static void on_closed(struct stream *stream, enum err reason)
         transfer_free(t);
         return;
     }
-    /* The server closed the idle connection before our request arrived. Resend it on a new one. */
+    /*
+     * If a reused connection closed without any response, the server had probably timed it out. Resend the
+     * request on a new connection.
+     */
     if (t->reused) {
         t->reused = false;
         t->request->sent = false;

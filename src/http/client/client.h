@@ -3,11 +3,10 @@
  *
  * The client uses one server until a request to it fails or times out, and then moves to the next. If a
  * connection cannot be established, the request tries the other servers until its deadline. A request that
- * was sent is not retried, because the server may have executed it.
+ * was sent is normally not retried, because the server may have executed it.
  *
- * Idempotent requests share keep-alive connections. They are the one exception to that rule: if a reused
- * connection turns out to be closed, they are resent on a new one. All other requests, including event
- * streams, get their own connection.
+ * Idempotent requests share keep-alive connections, and are resent on a new connection if a reused one turns
+ * out to be closed. All other requests, including event streams, get their own connection.
  *
  * The caller owns the client and its requests. Use them only on the loop's thread.
  */
@@ -83,7 +82,8 @@ struct http_request {
      */
     void (*event)(struct http_request *request, const struct sse_event *event);
     /*
-     * An event stream fails if it receives nothing for this long. The server should send keepalive comments.
+     * How long an event stream may receive nothing before it fails. The server should send keepalive comments
+     * more often.
      */
     int64_t silence_ms;
     bool status_only; /* Finish as soon as the status code is known. */
@@ -100,7 +100,7 @@ struct http_request {
     enum err err;
     struct error error;
     int status;
-    struct str body; /* For an event stream, this is empty unless the server returned an error status. */
+    struct str body; /* The response body. For an event stream, it is set only with an error status. */
     bool sent;       /* The server may have received the request, even if `err` is set. */
     unsigned server; /* The index of the last server tried. */
 

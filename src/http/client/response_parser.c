@@ -1,8 +1,8 @@
 #include "http/client/response_parser.h"
 
 /*
- * Appends as much as fits. Truncation is harmless, because the names and types that we compare against are
- * shorter.
+ * Appends as much as fits. Truncation is harmless, because every header name and content type that we look
+ * for fits.
  */
 static void append_truncated(char to[HTTP_RESPONSE_TEXT_BYTES], size_t *n, const char *at, size_t more)
 {

@@ -13,14 +13,14 @@
 /* The maximum size of an event or a line. */
 #define SSE_READER_BYTES_MAX ((size_t)64 * 1024)
 
-/* Zero this struct at the start of a stream. */
+/* The parser's state. Zero it at the start of a stream. */
 struct sse_reader {
     struct buf line;
     struct buf name;
     struct buf data;
     struct buf id;        /* The most recent event ID. It carries over to events that have none. */
     bool after_cr;        /* The last line ended with CR, so a following LF is part of that line ending. */
-    bool past_first_line; /* A byte order mark is allowed only on the first line. */
+    bool past_first_line; /* True after the first line, which alone may start with a byte order mark. */
 };
 
 void sse_reader_fini(struct sse_reader *reader);

@@ -9,13 +9,17 @@
 #include "http/grpc/gzip.h"
 #include "http/grpc/message.h"
 
-/* exchange.user points to this struct. */
+/* The private state of a gRPC call. The exchange's `user` points to it. */
 struct grpc_state {
     struct grpc_call call; /* The part that the service sees. Must be the first member. */
     struct grpc_reader reader;
-    struct str message;  /* Unary input: the request message, once `has_message` is set. */
-    uint32_t unconsumed; /* Unary input: bytes to return to the flow-control windows after on_call. */
-    /* Streaming input: unacknowledged bytes that decompression added; see adjust_flow_control(). */
+    struct str message; /* The request of a call without client streaming, once `has_message` is set. */
+    /* The size of `message` on the wire, to be returned to HTTP/2 flow control after on_call. */
+    uint32_t unconsumed;
+    /*
+     * The number of bytes that decompression added to streamed messages that the service has not acknowledged
+     * yet. They must not be returned to HTTP/2 flow control.
+     */
     uint32_t inflated_excess;
     char *inflated; /* The current message after decompression, on the heap, or NULL. */
     bool has_message;
@@ -26,8 +30,8 @@ struct grpc_state {
 };
 
 /*
- * Limits the status message. Percent-encoding can triple its size, and some clients accept only 8 KiB of
- * headers.
+ * The maximum length of a status message before percent-encoding. Encoding can triple it, and some clients
+ * accept only 8 KiB of headers.
  */
 #define STATUS_TEXT_BYTES_MAX 1024
 #define TRAILERS_MAX          4
@@ -306,7 +310,10 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
         }
         state->has_message = read == GRPC_READ_MESSAGE;
         if (state->has_message && !last && state->message.n > 0 && state->reader.n == 0) {
-            /* The message points into the loop's read buffer, which is reused before the request ends. */
+            /*
+             * Copy the message. It points into the loop's read buffer, which is reused before the rest of the
+             * request arrives.
+             */
             state->message = arena_str(&call->ex->arena, state->message);
         }
     }
@@ -323,9 +330,10 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
 }
 
 /*
- * The service acknowledges each message by its decompressed size, but flow control counts the bytes on the
- * wire. If the wire size is larger, acknowledge the difference now. If it is smaller, record the difference
- * for grpc_consumed() to subtract.
+ * Corrects HTTP/2 flow control for a message whose size on the wire differs from its decoded size. Flow
+ * control counts wire bytes, but the service acknowledges only the decoded size, in grpc_consumed(). Any
+ * extra wire bytes are acknowledged now. Any extra decoded bytes are recorded, so that grpc_consumed() can
+ * subtract them.
  */
 static void adjust_flow_control(struct grpc_state *state, size_t wire, size_t message)
 {

@@ -66,13 +66,14 @@ struct grpc_call {
     void (*on_client_end)(struct grpc_call *call);
     void (*on_writable)(struct grpc_call *call);
     /*
-     * The connection is closing gracefully, like exchange.on_drain. If this is NULL, a streaming call that is
-     * not marked long-lived ends with UNAVAILABLE so that the client reopens it, and on_cancel is called.
+     * Called when the connection starts to close gracefully. If this is NULL, a streaming call ends with
+     * UNAVAILABLE so that the client reopens it, and on_cancel is called. Calls whose exchange is marked
+     * long-lived continue instead.
      */
     void (*on_drain)(struct grpc_call *call);
     /*
-     * The client canceled the call or disconnected, or the deadline passed and DEADLINE_EXCEEDED was sent.
-     * Called at most once, and never after the service has called grpc_finish().
+     * Called when the client cancels the call or disconnects, or after DEADLINE_EXCEEDED was sent. Called at
+     * most once, and never after the service has called grpc_finish().
      */
     void (*on_cancel)(struct grpc_call *call);
 

@@ -30,7 +30,7 @@ static enum err inflate_all(z_stream *z, size_t limit, char **out, size_t *n)
             }
             cap = cap > 0 ? cap * 2 : OUT_BYTES_FIRST;
             if (cap > limit) {
-                cap = limit + 1; /* One extra byte reveals output that exceeds the limit. */
+                cap = limit + 1; /* Allow one extra byte, to detect output that exceeds the limit. */
             }
             *out = mem_realloc(*out, cap);
         }

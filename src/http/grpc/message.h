@@ -10,7 +10,7 @@
 
 #include "base/str.h"
 
-/* Each message starts with a compression flag byte and a 4-byte big-endian length. */
+/* The size of the prefix before each message: a compression flag byte and a 4-byte big-endian length. */
 #define GRPC_PREFIX_BYTES ((size_t)5)
 
 enum grpc_read {

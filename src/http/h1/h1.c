@@ -22,9 +22,9 @@
 #include "base/mem.h"
 
 /*
- * How long a client that has half-closed the connection may wait for its response. A half-close looks the
- * same as a disconnect. This is enough for a store operation, but a client that waits for leadership must
- * keep its side open.
+ * How long a client that has closed its sending side may wait for its response. The wait is limited because
+ * such a client is indistinguishable from one that has disconnected. The time suffices for a store operation,
+ * but a client that waits for leadership must keep its side open.
  */
 #define HALF_CLOSED_US INT64_C(1000000)
 
@@ -94,7 +94,10 @@ static void request_end(struct h1_conn *h1)
     h1_set_deadline(h1, h1_limits(h1)->idle1_us);
     h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
-        /* Resume input at the end of the iteration, because this may be running inside a store's callback. */
+        /*
+         * Resume reading at the end of the iteration. Doing it now could start the next request from inside a
+         * store's callback.
+         */
         stream_flush_later(h1->conn.stream);
     }
 }
@@ -145,7 +148,7 @@ static void h1_data(struct http_conn *conn, const uint8_t *bytes, size_t n)
     h1_update_pause(h1);
 }
 
-/* Handles a half-close, once all input before it has been parsed. */
+/* Handles a client that has closed its sending side. Called once all its input has been parsed. */
 static void input_ended(struct h1_conn *h1)
 {
     switch (h1_state(h1)) {
@@ -159,7 +162,8 @@ static void input_ended(struct h1_conn *h1)
     case H1_RESPONSE:
         if (h1->hx->ex.started || h1->hx->ex.lasts) {
             h1->hx->ex.left = true;
-            h1_abort(h1); /* A client that still wanted a streamed response would keep its side open. */
+            /* Treat this as a disconnect: clients of streamed responses keep their side open. */
+            h1_abort(h1);
             h1_detach_exchange(h1);
         } else if (!h1->hx->probing) {
             h1_set_deadline(h1, HALF_CLOSED_US);
@@ -173,11 +177,13 @@ static void input_ended(struct h1_conn *h1)
 }
 
 /*
- * After a stall, the client of a queued write request may have timed out and closed its connection. Executing
- * the request could then grant a lease that nobody uses, or resign a lease that the client acquired later.
+ * While the process was paused, the client of a state-changing request may have timed out and closed its
+ * connection. Executing the request could then grant a lease that nobody uses, or resign a lease that the
+ * client acquired later.
  *
- * A closed connection looks like a half-close until we send something. So send the first bytes of the
- * response, which are always the same, and wait HTTP_PROBE_US for a reset before executing the request.
+ * Until we send something, a client that is gone looks like one that has only closed its sending side. So
+ * send the first bytes of the response, which are always the same. A client that is gone responds with a TCP
+ * reset. Execute the request only if no reset arrives within HTTP_PROBE_US.
  */
 bool h1_start_probe(struct h1_conn *h1)
 {
@@ -195,7 +201,10 @@ bool h1_start_probe(struct h1_conn *h1)
     return true;
 }
 
-/* No reset arrived during the probe, so the client is still reading. Execute its request. */
+/*
+ * Executes a request that h1_start_probe() delayed. No TCP reset has arrived since then, so the client is
+ * still connected.
+ */
 static void finish_probe(struct h1_conn *h1)
 {
     h1->hx->probing = false;
@@ -267,8 +276,8 @@ static void h1_timeout(struct http_conn *conn)
     switch (h1_state(h1)) {
     case H1_IDLE:
         /*
-         * With pending input, the client is not idle but slow to read. The stall check in ../server.c handles
-         * that.
+         * Close the connection only if it is really idle. Unparsed requests mean that the client is slow to
+         * read its responses, which has a separate timeout in ../server.c.
          */
         if (h1->pending == NULL) {
             h1_close(h1);
@@ -295,8 +304,9 @@ static void h1_timeout(struct http_conn *conn)
 }
 
 /*
- * A connection that has reached its maximum age closes after its next response, because closing it while idle
- * could race with a new request. Idle connections are closed only when the server shuts down.
+ * Starts a graceful close. During shutdown, an idle connection closes after a short wait. One that has only
+ * reached its maximum age stays open until after its next response, because closing it while idle could race
+ * with a new request.
  */
 static void h1_drain(struct http_conn *conn)
 {
@@ -348,8 +358,8 @@ struct http_conn *http1_conn_new(struct http_server *server, struct stream *stre
     h1->keep_alive = true;
     sm_init(&h1->state, states, H1_STATES, H1_IDLE);
     /*
-     * The first input may be only empty lines, which start no request. Require one to start within the header
-     * timeout.
+     * Limit the wait for the first request. Otherwise a client could keep the connection open by sending only
+     * empty lines, which start no request and therefore no header timeout.
      */
     const struct http_limits *limits = h1_limits(h1);
     h1_set_deadline(h1, limits->header_us > 0 ? limits->header_us : limits->idle1_us);

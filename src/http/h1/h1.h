@@ -51,7 +51,8 @@ struct h1_exchange {
     llhttp_t llhttp;
     struct h1_scan scan;
     struct h1_body body;
-    char *gathered; /* An arena buffer for a head, and then a body, that arrives in several reads. */
+    /* Collects a request that arrives in several reads: first the headers, then the body. In the arena. */
+    char *gathered;
     size_t gathered_bytes;
     size_t gathered_capacity;
     size_t discarded;        /* The number of body bytes discarded so far. */
@@ -59,9 +60,10 @@ struct h1_exchange {
     uint8_t minor;           /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
     bool discard;            /* The handler does not need the rest of the body. */
     bool awaits_continue;    /* The client waits for "100 Continue" before it sends the body. */
-    /* The request is on hold until h1_start_probe() has shown that the client is still there. */
+    /* True while the request is delayed to test whether the client is still there (h1_start_probe()). */
     bool probing;
-    bool probed; /* h1_start_probe() has already sent H1_RESPONSE_PREFIX. */
+    bool
+        probed; /* True if h1_start_probe() has already sent the first bytes of the response, H1_RESPONSE_PREFIX. */
     alignas(16) char memory[H1_ARENA_BYTES];
 };
 
@@ -102,20 +104,21 @@ void h1_abort(struct h1_conn *h1);
 void h1_complete_if_finished(struct h1_conn *h1);
 
 /*
- * Detaches the current exchange, and frees it unless it is held. If the response was not finished, calls
- * on_gone.
+ * Separates the current exchange from the connection, and frees it unless the handler still has a reference.
+ * If the response was not finished, calls on_gone.
  */
 void h1_detach_exchange(struct h1_conn *h1);
 
 /*
- * Pauses the stream while there is pending input, and resumes it otherwise. Call this last, because resuming
- * can deliver input before it returns.
+ * Pauses reading while h1->pending holds unparsed input, and resumes it otherwise. Call this last, because
+ * resuming can deliver input before it returns.
  */
 void h1_update_pause(struct h1_conn *h1);
 
 /*
- * Starts a probe if the client may have abandoned this write request during a stall. Returns true if so, in
- * which case the request is dispatched after the probe.
+ * Tests whether the client is still connected, if it may have abandoned a state-changing request while the
+ * process was paused. Returns true if a test was started. The caller must then not dispatch the request; a
+ * timer does that if the client is still there.
  */
 bool h1_start_probe(struct h1_conn *h1);
 

@@ -242,8 +242,8 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             break;
         case H1_RESPONSE:
             /*
-             * Consume trailing empty lines. Leaving them pending would pause the stream, which would hide a
-             * disconnect.
+             * Consume empty lines after the request. If they stayed unparsed, reading would be paused, and we
+             * would not notice a disconnect.
              */
             return at + skip_empty_lines(bytes + at, n - at);
         case H1_CLOSING:
@@ -251,7 +251,10 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             return n;
         }
     }
-    /* The body is incomplete. Copy the head before the next read overwrites the buffer. */
+    /*
+     * If the body is still incomplete, start its timeout, and copy the headers before the next read
+     * overwrites the shared buffer.
+     */
     if (h1_state(h1) == H1_BODY) {
         h1_arm_timer(h1);
         if (!h1->hx->discard) {

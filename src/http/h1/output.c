@@ -8,7 +8,7 @@
 #include "base/slab.h"
 #include "http/h1/h1.h"
 
-/* Output up to this size is assembled with a single stream_reserve() call. */
+/* The largest output that is assembled in one contiguous buffer instead of being written piece by piece. */
 #define COALESCE_BYTES ((size_t)8 * 1024)
 
 /* An upper bound on the size of the status line and the date, framing and connection headers. */
@@ -196,7 +196,8 @@ static size_t write_head(struct h1_conn *h1, struct h1_response *response, struc
     size_t reserved;
     char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &reserved);
     size_t n = h1_response_write(response, out);
-    if (h1->hx->probed) { /* h1_start_probe() has already sent the prefix, so leave it out. */
+    /* h1_start_probe() has already sent "HTTP/1.1 ", so remove it from the status line. */
+    if (h1->hx->probed) {
         n -= sizeof H1_RESPONSE_PREFIX - 1;
         memmove(out, out + sizeof H1_RESPONSE_PREFIX - 1, n);
     }
@@ -263,7 +264,9 @@ static void hx_start(struct exchange *ex, int status, const struct http_field *f
     struct h1_response response = {.status = status, .framing = hx->framing, .fields = fields, .n_fields = n};
     write_head(hx->h1, &response, STR(""));
     if (!h1_status_has_body(status) || ex->method == HTTP_METHOD_HEAD) {
-        /* This response has no body. hx_write() discards its output in this mode. */
+        /*
+         * This response must have no body. H1_BY_LENGTH makes hx_write() discard whatever the handler writes.
+         */
         hx->framing = H1_BY_LENGTH;
     }
 }

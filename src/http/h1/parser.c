@@ -14,8 +14,8 @@
 
 #define NAME_BYTES_MAX 24
 /*
- * Limits the arena memory used to join repeated headers. Each repetition copies the whole list, so the cost
- * is quadratic.
+ * The maximum arena memory for joining repeated headers into comma-separated lists. Each repetition copies
+ * the whole list, so the cost is quadratic.
  */
 #define JOINED_BYTES_MAX ((size_t)16 * 1024)
 
@@ -120,7 +120,8 @@ static size_t line_text(struct h1_scan *scan, const struct http_limits *limits, 
                         size_t n, enum http_fault *fault)
 {
     /*
-     * Search only one byte past the limit, so that the earliest fault is reported however the input is split.
+     * Search at most one byte past the size limit. A line that is too long and has a stray LF later on then
+     * gets the same error however the input is split into reads.
      */
     size_t capacity = line_capacity(scan, limits);
     size_t span = n <= capacity ? n : capacity + 1;
@@ -606,8 +607,8 @@ static size_t read_chunks(struct h1_body *body, llhttp_t *llhttp, const struct h
         }
     }
     /*
-     * Count the framing after the last piece. If on_piece failed, llhttp's position is before counted_to and
-     * there is none.
+     * Count the chunk framing that follows the last piece of content. If on_piece failed, llhttp stopped
+     * before counted_to, and there is nothing to count.
      */
     if (text + used >= context.counted_to && count_overhead(&context, text + used) != FAULT_NONE) {
         *fault = FAULT_CHUNK_OVERHEAD;

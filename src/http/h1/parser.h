@@ -17,7 +17,7 @@
 
 /* --- scanning --- */
 
-/* Zero this struct to scan a request head, or set it to H1_SCAN_TRAILERS to scan trailers. */
+/* The state of h1_scan(). Zero it to scan a request head, or set it to H1_SCAN_TRAILERS to scan trailers. */
 struct h1_scan {
     uint32_t line;        /* The index of the current line. The request line is 0. */
     uint32_t line_bytes;  /* The length of the current line so far, without CRLF. */
@@ -67,7 +67,10 @@ typedef enum http_fault h1_on_piece(void *user, struct str piece);
 
 struct h1_body {
     uint64_t remaining; /* Fixed-length body: the number of bytes still expected. */
-    /* Chunked body: how much more content is allowed. A larger chunk is rejected at its header. */
+    /*
+     * For a chunked body, the number of content bytes still allowed. A larger chunk is rejected as soon as
+     * its size is known.
+     */
     uint64_t allowance;
     uint64_t content;    /* Chunked body: the number of content bytes so far. */
     uint64_t overhead;   /* Chunked body: the bytes of chunk sizes, extensions and line endings so far. */

@@ -25,7 +25,7 @@ static uint32_t add_capped(uint32_t allowance, int64_t by, uint32_t max)
 }
 
 /*
- * Refills the allowances for the elapsed time. last_refill advances only in whole 10 ms steps, so frequent
+ * Adds the tokens earned since the last refill. last_refill advances only in whole 10 ms steps, so frequent
  * calls lose nothing to rounding.
  */
 static void refill(struct h2_guard *guard, struct mono now)

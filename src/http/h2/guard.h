@@ -22,21 +22,22 @@
 
 #define H2_GUARD_PING_STRIKES 2
 /*
- * The allowance for resets: its maximum (raised to the stream limit if that is higher), and its refill rate.
+ * The token bucket for stream resets: its capacity and its refill rate. The capacity is raised to the limit
+ * on concurrent streams if that is higher.
  */
 #define H2_GUARD_RESETS            1000
 #define H2_GUARD_RESETS_PER_SECOND 100
 /*
- * The allowance for overhead frames: its maximum, and the amounts added per second, per request and per
- * response frame.
+ * The token bucket for frames that carry no request, such as PING: its capacity, and the tokens added per
+ * second, per request and per response frame.
  */
 #define H2_GUARD_OVERHEAD_MAX          1000
 #define H2_GUARD_OVERHEAD_PER_SECOND   100
 #define H2_GUARD_OVERHEAD_PER_REQUEST  8
 #define H2_GUARD_OVERHEAD_PER_RESPONSE 2
 /*
- * A SETTINGS frame counts as this many overhead frames, because it needs an acknowledgment and can resize the
- * header table.
+ * The number of tokens that a SETTINGS frame takes from the overhead bucket. It costs more than other frames
+ * because it needs an acknowledgment and can resize the header table.
  */
 #define H2_GUARD_SETTINGS_COST 10
 
@@ -52,8 +53,9 @@ enum h2_violation {
 struct h2_guard {
     int64_t ping_min_us; /* The minimum interval between PINGs, or 0 for no limit. */
     struct mono last_ping;
-    struct mono last_refill; /* When the allowances were last refilled. */
-    uint32_t overhead;       /* The remaining allowances for overhead frames and for resets. */
+    struct mono last_refill; /* When `overhead` and `resets` were last refilled. */
+    /* The tokens left for frames that carry no request. `resets` has those for stream resets. */
+    uint32_t overhead;
     uint32_t resets;
     uint32_t resets_max;
     uint8_t strikes;

@@ -15,7 +15,10 @@
 #define SETTINGS_ENTRIES_MAX 32
 #define OUTBOUND_ACKS_MAX    200
 #define EXCHANGES_KEEP       256
-/* After a stall, how long queued requests wait for the rest of the socket's input to be read. */
+/*
+ * How long queued requests are delayed after a pause of the process, so that any resets that cancel them can
+ * be read first.
+ */
 #define H2_MORE_US 10000
 
 static inline struct h2_conn *h2_of(struct http_conn *http)
@@ -87,7 +90,7 @@ void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text)
     conn->closing = true;
     size_t n = strlen(text);
     assert(n <= GOAWAY_TEXT_MAX);
-    /* The stream's output always ends at a frame boundary, so it is safe to append a frame. */
+    /* nghttp2's output is always written in whole frames, so appending our own frame is safe. */
     uint8_t frame[FRAME_HEADER_BYTES + GOAWAY_FIXED_BYTES + GOAWAY_TEXT_MAX] = {0};
     frame[2] = (uint8_t)(GOAWAY_FIXED_BYTES + n);
     frame[3] = NGHTTP2_GOAWAY;
@@ -118,7 +121,8 @@ static uint32_t code_of(int rv)
 }
 
 /*
- * Closes the connection once all output is written, if the session has ended or a drain has no streams left.
+ * Closes the connection if nghttp2 has nothing left to send, and either the session has ended or the last
+ * stream of a graceful close has finished.
  */
 static void close_if_done(struct h2_conn *conn)
 {
@@ -204,7 +208,10 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     }
     conn->last_input = h2_conn_now(conn);
     if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
-        /* More input is waiting, and it may contain resets that cancel these requests. */
+        /*
+         * The process was paused and more input is waiting. Delay queued requests, because that input may
+         * cancel them.
+         */
         conn->hold_until = mono_add_us(conn->last_input, H2_MORE_US);
     }
     conn->in_session = true;
@@ -219,7 +226,10 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         h2_conn_fail(conn, code_of((int)rv), "");
         return;
     }
-    /* No input is left over: nghttp2 consumes all of it unless the session has ended. */
+    /*
+     * Schedule a flush if there are queued requests to dispatch or frames to send, or if the session has
+     * ended. No input needs saving, because nghttp2 consumes all of it unless the session has ended.
+     */
     bool can_dispatch = conn->waiting != NULL && !h2_conn_congested(conn);
     if (can_dispatch || nghttp2_session_want_write(conn->nghttp2) != 0 ||
         nghttp2_session_want_read(conn->nghttp2) == 0) {
@@ -234,9 +244,9 @@ static void h2_end(struct http_conn *http)
         return;
     }
     /*
-     * The client has half-closed the connection. Complete requests still get their responses. Reset
-     * incomplete ones, and also long-lived ones, whose client would keep the connection open if it were still
-     * reading.
+     * The client has closed its sending side. Requests that arrived completely still get their responses.
+     * Incomplete requests are reset. So are long-lived ones, because a client that still wanted such a
+     * response would keep its side open.
      */
     conn->drain = H2_LEAVING;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {

@@ -27,32 +27,33 @@
 #include "http/h2/mem.h"
 
 /*
- * The flow-control windows. A stream's window fits the largest gRPC message, so a queued request can be
- * received completely.
+ * The sizes of the flow-control windows. A stream's window fits the largest gRPC message, so a request can be
+ * received completely even before the handler starts to consume it.
  */
 #define H2_STREAM_WINDOW_BYTES ((int32_t)128 * 1024)
 #define H2_CONN_WINDOW_BYTES   ((int32_t)1024 * 1024)
 /*
- * The HPACK table for responses is small, because they use few distinct headers. The table for requests keeps
- * its default of 4096 bytes (RFC 9113, 6.5.2). Clients would have to confirm a smaller one (RFC 7541, 4.2),
- * and nginx and HAProxy do not, which breaks their next request.
+ * The size of the header compression (HPACK) table for responses. It is small because responses use few
+ * distinct headers. The table for requests keeps its default of 4096 bytes (RFC 9113, 6.5.2). Clients would
+ * have to confirm a smaller size (RFC 7541, 4.2), and nginx and HAProxy do not, which would break their next
+ * request.
  */
 #define H2_ENCODER_TABLE_BYTES 512
 /*
- * A connection is congested if more than H2_PENDING_BYTES_HIGH of output waits for the client, or if more
- * than H2_FINISHING_MAX streams have a complete but unsent response. New requests are queued while it is
- * congested. Above the byte limit, the connection's receive window also stays closed.
+ * The limits above which a connection is congested: the bytes of unsent output, and the number of streams
+ * with a complete but unsent response. A congested connection queues new requests. Above the byte limit, it
+ * also stops reopening its flow-control window.
  */
 #define H2_PENDING_BYTES_HIGH ((size_t)1024 * 1024)
 #define H2_FINISHING_MAX      128
 /*
- * Limits the stored headers of all open streams of a connection. HPACK can expand one byte into a whole
- * header, so the input size is no bound.
+ * The maximum total size of the stored headers of a connection's open streams. Limiting the input is not
+ * enough, because header compression can expand one byte into a whole header.
  */
 #define H2_HEADS_BYTES_MAX ((size_t)1024 * 1024)
 /*
- * A header block that exceeds the size limit by this factor is treated as an attack and closes the
- * connection.
+ * The factor by which a request's headers must exceed the size limit to be treated as an attack, which closes
+ * the connection.
  */
 #define H2_HEADER_EXCESS 4
 /* The size of a request's first arena block, enough for a typical election request and its response. */
@@ -68,13 +69,13 @@ struct http2_shared {
 };
 
 /*
- * Draining takes two steps (RFC 9113, 6.8). The first GOAWAY is only a notice. After a PING round trip, the
- * final GOAWAY names the last stream to be served. Requests that were in transit during the notice are still
- * handled.
+ * The states of a graceful close, which takes two GOAWAY frames (RFC 9113, 6.8). The first only warns the
+ * client. After a PING round trip, the second specifies the last stream to be served. Requests that were in
+ * transit during the warning are therefore still handled.
  */
 enum h2_drain {
     H2_OPEN,
-    H2_ANNOUNCED, /* The notice was sent: a GOAWAY with the maximum stream ID, followed by a PING. */
+    H2_ANNOUNCED, /* The first GOAWAY, with the maximum stream ID, was sent and is followed by a PING. */
     H2_LEAVING    /* No new streams are accepted. The connection closes after its last stream. */
 };
 
@@ -87,7 +88,10 @@ struct h2_conn {
     struct h2_session_mem mem;
     struct list streams;        /* All open streams. */
     struct h2_stream *writable; /* The list of streams whose on_writable must be called. */
-    /* The stream that `chunk` belongs to, or NULL. `chunk` is body data that is still in the read buffer. */
+    /*
+     * `chunk` is the last piece of request body received, which is still in the read buffer. `chunk_owner` is
+     * its stream, or NULL if there is no such piece.
+     */
     struct h2_stream *chunk_owner;
     struct str chunk;
     struct h2_stream *waiting; /* The queue of requests that have not been passed to the handler yet. */
@@ -95,7 +99,10 @@ struct h2_conn {
     size_t n_streams;
     size_t n_finishing; /* The number of streams whose response is complete but not fully sent. */
     size_t head_bytes;  /* The size of the stored request headers of all streams. */
-    /* Consumed bytes not yet returned to the receive window, because too much output is pending. */
+    /*
+     * The number of processed input bytes not yet returned to the flow-control window, because too much
+     * output is unsent.
+     */
     size_t withheld;
     size_t pending_bytes; /* The size of the unsent response data of all streams. */
     struct h2_guard guard;
@@ -105,7 +112,10 @@ struct h2_conn {
     struct mono opened;
     struct mono idle_since; /* When the last stream closed. */
     struct mono head_since; /* When the current header block started, or MONO_NEVER outside a header block. */
-    /* When response data was last sent or began to wait, or a PING was sent while none was waiting. */
+    /*
+     * When output last made progress: response data was sent or was queued with none pending before, or a
+     * keepalive PING was sent with none pending. Used for the write timeout and for keepalives.
+     */
     struct mono last_progress;
     struct mono ping_sent;       /* When our unacknowledged keepalive PING was sent, or MONO_NEVER. */
     struct mono final_goaway_at; /* When a draining connection sends its final GOAWAY. */
@@ -113,10 +123,11 @@ struct h2_conn {
     int32_t last_stream;         /* The highest stream ID that the client has used. */
     uint8_t drain;               /* An enum h2_drain. */
     bool has_settings;           /* The client's first SETTINGS frame has arrived. */
-    bool maybe_abandoned; /* A write request was queued after a stall, so its client may have given up. */
-    bool in_session;      /* An nghttp2 call is in progress. The session must not be sent from or freed. */
-    bool closing;         /* The stream is closing, and no more frames are sent or received. */
-    uint8_t violation;    /* The enum h2_violation for which the connection must be closed, if any. */
+    /* True if a state-changing request arrived after a pause of the process. Its client may have given up. */
+    bool maybe_abandoned;
+    bool in_session;   /* True during an nghttp2 call, when we must not send frames or free the session. */
+    bool closing;      /* The connection is closing, and no more frames are sent or received. */
+    uint8_t violation; /* The enum h2_violation for which the connection must be closed, if any. */
 };
 
 enum h2_input {
@@ -129,7 +140,10 @@ enum h2_input {
     H2_IN_END       /* The request is complete. */
 };
 
-/* The memory of a request. It is separate from the stream so that a long-lived response can free it early. */
+/*
+ * The memory of a request. It is allocated separately from struct h2_stream so that it can be freed while a
+ * long-lived response continues.
+ */
 struct h2_request_memory {
     struct str header[HTTP_HEADERS];
     struct {
@@ -153,18 +167,21 @@ struct h2_stream {
     bool reset_by_us;
     bool deferred;  /* nghttp2 ran out of output and is waiting for nghttp2_session_resume_data(). */
     bool finishing; /* The response is complete, but may not be fully sent. */
-    /* The backlog exceeded EXCHANGE_HIGH_BYTES, so on_writable must be called when it falls. */
+    /* True if unsent output exceeded EXCHANGE_HIGH_BYTES. on_writable is called when it has shrunk. */
     bool was_full;
     bool queued_writable;
     bool head_only;
     bool awaits_continue; /* The client waits for "100 Continue" before it sends the body. */
     uint8_t fault;        /* The enum http_fault found in the headers, if any. */
     bool out_on_heap;
-    /* Only the first output buffer may come from the arena, which frees nothing until the stream ends. */
+    /*
+     * True once an output buffer has been allocated. Later ones come from the heap, because the arena frees
+     * nothing until the stream ends.
+     */
     bool out_arena_used;
     uint8_t n_trailers;
 
-    /* The size of the request so far. */
+    /* The number and total size of the request headers received so far, for checking limits. */
     uint32_t header_count;
     uint32_t header_bytes;
     uint32_t head_bytes; /* The size of the headers that were stored. */
@@ -178,7 +195,10 @@ struct h2_stream {
     char *out;
     nghttp2_nv *trailers; /* Allocated in the arena. */
 
-    /* The arena's first block after exchange_discard_request(), large enough for the state of a gRPC call. */
+    /*
+     * The arena's memory after exchange_discard_request() has freed `memory`. It is large enough for the
+     * state of a gRPC call.
+     */
     _Alignas(16) char small_arena[];
 };
 
@@ -198,7 +218,10 @@ void h2_conn_set_violation(struct h2_conn *conn, enum h2_violation violation);
 void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text);
 /* Schedules sending of pending frames at the end of the loop iteration. */
 void h2_conn_flush_later(struct h2_conn *conn);
-/* Delivers or copies conn->chunk. Must be called before the read buffer is reused. */
+/*
+ * Passes the body data in conn->chunk to the handler, or copies it to its stream's buffer. Must be called
+ * before the read buffer, which conn->chunk points into, is reused.
+ */
 void h2_conn_deliver_chunk(struct h2_conn *conn);
 static inline struct mono h2_conn_now(const struct h2_conn *conn)
 {
@@ -222,7 +245,7 @@ static inline bool h2_conn_congested(const struct h2_conn *conn)
 void h2_conn_consume(struct h2_conn *conn, size_t n);
 /*
  * Removes a closed stream from its connection. Calls on_gone if the response was unfinished, and releases the
- * connection's hold.
+ * connection's reference to the exchange.
  */
 void h2_stream_detach(struct h2_stream *stream);
 /* Sends the error response for `fault`, and discards the rest of the request body. */
@@ -245,8 +268,8 @@ void h2_notify_writable(struct h2_conn *conn);
 void h2_timer_fired(struct h2_conn *conn);
 void h2_drain_start(struct h2_conn *conn);
 /*
- * Sends the final GOAWAY immediately, naming the exceeded connection limit. Must not be called from an
- * nghttp2 callback.
+ * Starts closing a connection that exceeds a connection limit. Sends the final GOAWAY, with the limit's name,
+ * without the usual warning first. Must not be called from an nghttp2 callback.
  */
 void h2_drain_now(struct h2_conn *conn);
 /* Call this after a GOAWAY without an error code was sent. */

@@ -6,7 +6,7 @@
 /* The overhead that each header adds to the size of a header list (RFC 9113, 6.5.2). */
 #define FIELD_OVERHEAD_BYTES 32
 
-/* Stores a header value. Like set_path() and set_field(), it returns the number of arena bytes used. */
+/* Stores a header value in the exchange. Returns the number of arena bytes used. */
 static size_t add_field(struct exchange *ex, enum http_header id, struct str value)
 {
     struct str *slot = &ex->header[id];

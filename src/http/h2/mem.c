@@ -9,8 +9,9 @@
 #include "base/mem.h"
 
 /*
- * The range of sizes by which h2_realloc() recognizes the frame buffer. The minimum is a frame header plus
- * the default maximum payload.
+ * The possible sizes of nghttp2's buffer for outgoing frames. h2_realloc() recognizes that allocation by its
+ * size, so that all sessions can share one buffer. The minimum is a frame header plus the default maximum
+ * payload.
  */
 #define FRAME_BYTES_MIN ((size_t)9 + 16384)
 #define FRAME_BYTES_MAX ((size_t)32 * 1024)

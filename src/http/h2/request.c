@@ -37,7 +37,7 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     stream->opened = h2_conn_now(conn);
     list_insert(&conn->streams, &stream->conn_link);
     conn->n_streams++;
-    exchange_hold(ex); /* The connection's hold, which h2_stream_detach() releases. */
+    exchange_hold(ex); /* The connection's own reference, which h2_stream_detach() releases. */
     return stream;
 }
 
@@ -55,8 +55,8 @@ static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
 }
 
 /*
- * The linear search is cheap: the stream is normally first in the queue. The exceptions are resets, which
- * guard.c limits, and a closing connection.
+ * Removes a stream from the queue. The linear search is cheap because the stream is normally first. It is
+ * elsewhere only if the connection is closing or the client reset the stream, and guard.c limits resets.
  */
 static void waiting_remove(struct h2_conn *conn, struct h2_stream *stream)
 {
@@ -213,8 +213,8 @@ static void on_head_complete(struct h2_conn *conn, struct h2_stream *stream)
         return;
     }
     /*
-     * After a stall, the client may have timed out, and its RST_STREAM may follow this request in the input.
-     * Queue write requests until that input has been read.
+     * If the process was paused, the client may have timed out, and its RST_STREAM may follow this request in
+     * the input. In that case, queue a state-changing request until the rest of the input has been read.
      */
     bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
     conn->maybe_abandoned = conn->maybe_abandoned || stale;
@@ -258,7 +258,7 @@ void h2_conn_deliver_chunk(struct h2_conn *conn)
     conn->chunk_owner = NULL;
     struct str piece = conn->chunk;
     if (stream->input == H2_IN_WAIT) {
-        /* The window stays closed, which limits how much a queued request can buffer. */
+        /* Do not reopen the flow-control window, so that it limits how much a queued request can buffer. */
         append_body(stream->memory, piece);
     } else if (stream->input == H2_IN_BUFFER) {
         append_body(stream->memory, piece);
@@ -281,7 +281,10 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
     struct exchange *ex = &stream->ex;
     ex->arrived = h2_conn_now(conn);
     bool chunk = conn->chunk_owner == stream;
-    /* Not NULL here: only exchanges with streamed input discard their request early. */
+    /*
+     * stream->memory is still allocated, because exchange_discard_request() is used only with streamed
+     * request bodies.
+     */
     struct h2_request_memory *memory = stream->memory;
     if (chunk && memory->body.n == 0) {
         ex->body = conn->chunk;
@@ -291,7 +294,7 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
         }
         ex->body = str_from(memory->body.bytes, memory->body.n);
     }
-    /* The headers are already in the arena, so only a body would need copying. */
+    /* Only a body would be invalid after the handler returns. The headers are already in the arena. */
     ex->stable = ex->body.n == 0;
     if (chunk) {
         conn->chunk_owner = NULL;
@@ -371,8 +374,9 @@ static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
 }
 
 /*
- * Returns true if queued requests must wait longer. If the client half-closed during a stall, this sends a
- * PING and waits HTTP_PROBE_US. A client that is really gone responds with a TCP reset.
+ * Returns true if the queued requests must not be dispatched yet. If the client closed its sending side while
+ * the process was paused, it may be gone. To find out, this function sends a PING and delays the requests by
+ * HTTP_PROBE_US. A client that is gone responds with a TCP reset.
  */
 static bool must_hold_requests(struct h2_conn *conn)
 {
@@ -412,8 +416,8 @@ static int on_data_chunk(nghttp2_session *session, uint8_t flags, int32_t id, co
     struct h2_stream *stream = nghttp2_session_get_stream_user_data(session, id);
     if (stream == NULL || stream->input == H2_IN_DISCARD || stream->ex.finished) {
         /*
-         * Discard the data. Only the connection's window is reopened, so the stream's window soon stops the
-         * client.
+         * Discard the data. Reopen the connection's flow-control window but not the stream's, so that the
+         * client soon has to stop sending on this stream.
          */
         h2_conn_consume(conn, n);
         return 0;
@@ -498,7 +502,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
     }
 }
 
-/* nghttp2 responds with RST_STREAM or GOAWAY by itself. Only the header timeout needs to be canceled. */
+/* Cancels the header timeout after an invalid frame. nghttp2 sends the RST_STREAM or GOAWAY by itself. */
 static int on_invalid_frame(nghttp2_session *session, const nghttp2_frame *frame, int reason, void *user)
 {
     (void)session;

@@ -10,7 +10,7 @@
 /* The initial size of an output buffer, and the largest size that is allocated from the arena. */
 #define OUT_BYTES_FIRST ((size_t)256)
 #define OUT_BYTES_ARENA ((size_t)1024)
-/* An emptied heap buffer is kept for reuse if it is no larger than this. */
+/* The largest empty output buffer that a stream keeps for reuse. */
 #define OUT_BYTES_KEEP ((size_t)4096)
 
 static inline struct h2_stream *h2_stream_of(struct exchange *ex)
@@ -155,7 +155,10 @@ static nghttp2_nv make_nv(struct str name, struct str value)
         .namelen = name.n,
         .value = (uint8_t *)value.p,
         .valuelen = value.n,
-        /* grpc-message differs between responses, so indexing it would only evict useful HPACK entries. */
+        /*
+         * grpc-message differs between responses, so adding it to the header compression table would only
+         * evict useful entries.
+         */
         .flags = (uint8_t)(NGHTTP2_NV_FLAG_NO_COPY_NAME | NGHTTP2_NV_FLAG_NO_COPY_VALUE |
                            (varies ? NGHTTP2_NV_FLAG_NO_INDEX : NGHTTP2_NV_FLAG_NONE)),
     };
@@ -195,7 +198,7 @@ static struct str status_text(struct exchange *ex, int status)
     return str_from(text, 3);
 }
 
-/* These responses have neither a body nor a Content-Length (RFC 9110, 8.6). */
+/* Returns true if a response with this status has neither a body nor a Content-Length (RFC 9110, 8.6). */
 static bool never_has_body(int status)
 {
     return status == 204 || status == 304;
@@ -208,8 +211,8 @@ static size_t add_head(struct exchange *ex, nghttp2_nv *nva, int status, const s
     nva[at++] = make_nv(STR(":status"), status_text(ex, status));
     if (!ex->no_date) {
         /*
-         * The date is not copied. If the server updates its buffer before the frame is encoded, the date is
-         * merely more recent.
+         * nghttp2 keeps a pointer to the server's date buffer. If the buffer is updated before the frame is
+         * encoded, the response simply gets the newer date.
          */
         nva[at++] = make_nv(STR("date"), http_server_date(ex->server));
     }
@@ -330,7 +333,7 @@ static void h2_consumed(struct exchange *ex, size_t n)
     stream->unconsumed -= n;
     nghttp2_session *session = stream->conn->nghttp2;
     h2_conn_consume(stream->conn, n);
-    /* The stream's own window no longer matters once the request is complete. */
+    /* Reopen the stream's flow-control window only if more of the request can still arrive. */
     if (stream->input != H2_IN_END) {
         int rv = nghttp2_session_consume_stream(session, stream->id, n);
         assert(rv == 0);

@@ -20,13 +20,14 @@
 #include "base/mem.h"
 
 /*
- * How long a drain waits for its PING to be acknowledged, during shutdown or if ping_timeout_us is 0. Clients
- * built on gRPC's C core, such as Python and C++, service idle connections only every 5 s.
+ * How long a graceful close waits for the client to acknowledge our PING, during shutdown or if
+ * ping_timeout_us is 0. It exceeds 5 s because clients built on gRPC's C core, such as Python and C++, read
+ * idle connections only that often.
  */
 #define ANNOUNCED_US 6000000
 /*
- * The delay between the PING's acknowledgment and the final GOAWAY. Client libraries acknowledge before they
- * process the notice, so requests can still follow briefly.
+ * The delay between the client's acknowledgment of our PING and the final GOAWAY. Client libraries
+ * acknowledge the PING before they act on the first GOAWAY, so they can still send requests for a moment.
  */
 #define CROSSING_US 100000
 
@@ -97,7 +98,11 @@ void h2_drain_start(struct h2_conn *conn)
     int64_t us = http_server_limits(conn->http.server)->ping_timeout_us;
     schedule_final_goaway(conn, us == 0 || http_server_draining(conn->http.server) ? ANNOUNCED_US : us);
     if (conn->drain != H2_OPEN) {
-        return; /* Already draining: the shutdown began after the connection reached its maximum age. */
+        /*
+         * The connection is already closing, for example because it reached its maximum age before the
+         * shutdown.
+         */
+        return;
     }
     conn->drain = H2_ANNOUNCED;
     int rv = nghttp2_submit_shutdown_notice(conn->nghttp2);
@@ -109,8 +114,8 @@ void h2_drain_start(struct h2_conn *conn)
 void h2_on_goaway_sent(struct h2_conn *conn)
 {
     /*
-     * The PING must follow the GOAWAY notice. Submit it only now, because nghttp2 sends PINGs ahead of queued
-     * frames.
+     * During a graceful close, a PING must follow the first GOAWAY. It could not be submitted earlier,
+     * because nghttp2 sends PINGs ahead of queued frames.
      */
     if (conn->drain == H2_ANNOUNCED) {
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, leaving_bytes);
@@ -178,8 +183,8 @@ static void check_input(struct h2_timeout_check *check)
 }
 
 /*
- * Aborts the connection if responses are blocked by a flow-control window that stays closed. ../server.c
- * detects clients that stop reading the socket.
+ * Aborts the connection if unsent responses have made no progress for too long, as happens when the client
+ * keeps its flow-control window closed. A client that stops reading the socket is detected in ../server.c.
  */
 static void check_output(struct h2_timeout_check *check)
 {
@@ -191,8 +196,9 @@ static void check_output(struct h2_timeout_check *check)
 }
 
 /*
- * Returns the start of the silence that a keepalive PING should end. While streams are open, silence in
- * either direction counts, because proxies cut off a silent response even if the client keeps sending.
+ * Returns the time from which the keepalive interval is counted. This is normally the last input. While a
+ * response is open, it is the last output if that is earlier, because proxies cut off a silent response even
+ * if the client keeps sending.
  */
 static struct mono silent_since(const struct h2_conn *conn)
 {
@@ -201,8 +207,8 @@ static struct mono silent_since(const struct h2_conn *conn)
 }
 
 /*
- * Returns when the next keepalive PING is due. Traffic usually postpones it, so the time is rounded down to
- * let the timers of many connections share one wakeup.
+ * Returns when the next keepalive PING is due. The time is rounded down, so that the timers of many
+ * connections fire in one wakeup.
  */
 static struct mono ping_time(const struct h2_timeout_check *check)
 {
@@ -232,8 +238,8 @@ static void check_keepalive(struct h2_timeout_check *check)
         }
         (void)is_due(check, deadline_after(check->now, check->limits->ping_timeout_us));
         /*
-         * Also wake up for the next PING. It can be due before the timeout, and an acknowledgment does not
-         * reschedule the timer.
+         * Also schedule a check for when the next PING is due. That can be earlier than this PING's timeout,
+         * and receiving the acknowledgment does not reschedule the timer.
          */
         (void)is_due(check, deadline_after(check->now, check->limits->ping_idle_us));
         h2_conn_flush_later(conn);

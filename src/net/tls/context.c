@@ -39,7 +39,10 @@ const char *tls_take_error_text(const char *fallback)
     return text;
 }
 
-/* Empties OpenSSL's error queue. A failed allocation may be anywhere in it, or missing because recording it failed too. */
+/*
+ * Returns true if the last OpenSSL call failed for lack of memory, and empties OpenSSL's error queue. errno
+ * is checked too, because OpenSSL may have had no memory to record the error.
+ */
 static bool ran_out_of_memory(void)
 {
     bool memory = errno == ENOMEM;
@@ -238,7 +241,10 @@ static bool is_expired(const X509 *certificate)
     return certificate != NULL && X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0;
 }
 
-/* A CRL is optional for each CA. An outdated one still revokes what it lists, but does not lock out all other clients. */
+/*
+ * Verifies a client certificate, but tolerates a missing or outdated certificate revocation list (CRL). An
+ * outdated list still revokes the certificates in it, without locking out all other clients.
+ */
 static int verify_client(int valid, X509_STORE_CTX *store)
 {
     int code = X509_STORE_CTX_get_error(store);
@@ -251,8 +257,11 @@ static int verify_client(int valid, X509_STORE_CTX *store)
     return valid;
 }
 
-/* Resumption skips verification, so force a full handshake once the client certificate has expired. A new CRL needs no
- * such check: reloading creates a context with new ticket keys. */
+/*
+ * Decides whether a client may resume its TLS session. Resumption skips certificate verification, so a client
+ * whose certificate has expired must do a full handshake. Revocation needs no check here: loading a new
+ * revocation list creates a new context, which rejects the old session tickets.
+ */
 static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsigned char *key_name,
                                       size_t key_name_n, SSL_TICKET_STATUS status, void *user)
 {
@@ -271,7 +280,10 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
         return load_failed(error, TLS_FILE_CA, options->ca_file);
     }
     if (options->ca_file != NULL) {
-        /* An intermediate CA is a trust anchor too. Requiring its root would admit everything that the root signs. */
+        /*
+         * Trust an intermediate CA in the file even without its root CA. If the file had to include the root,
+         * every certificate issued under that root would be accepted.
+         */
         (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
     }
     if (!options->server) {

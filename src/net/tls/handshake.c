@@ -13,8 +13,8 @@
 #include "net/tls/internal.h"
 
 /*
- * The maximum number of server handshake steps per loop iteration. A step with an RSA 2048 key takes about 1
- * ms.
+ * The maximum number of times per loop iteration that a server advances a TLS handshake. One such step takes
+ * about 1 ms with an RSA 2048 key.
  */
 #define STEPS_PER_ITERATION 4
 

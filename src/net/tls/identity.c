@@ -11,7 +11,7 @@
 enum { CA, CERT, KEY, FILES };
 
 struct identity {
-    struct tls_options options; /* The file names in here are unused; `files` has copies. */
+    struct tls_options options; /* Its file name pointers are stale. Use the copies in `files` instead. */
     char *files[FILES];
     char *owner;
     uv_mutex_t lock; /* Protects `stamps` and `context`. */
@@ -62,8 +62,8 @@ static void reload_locked(struct identity *identity, const struct stamp stamps[F
     memcpy(identity->stamps, stamps, sizeof identity->stamps);
     enum err err = read_files(identity, &fresh, &error);
     /*
-     * Reject an expired certificate unless the current one has expired too. In that case, the new files may
-     * still bring a CA or CRL update.
+     * Do not replace a valid certificate with an expired one. If the current certificate has expired too,
+     * accept the new files, because they may update the CA or the revocation list.
      */
     if (err == EA_OK && !tls_context_is_expired(identity->context)) {
         err = check_expiry(identity, fresh, &error);

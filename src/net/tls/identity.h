@@ -1,7 +1,7 @@
 /*
- * A TLS certificate, key and CA file that are reloaded when they change, so that each new connection uses the
- * current files. A file may be overwritten, replaced by a rename, or reached through a symbolic link that
- * changes.
+ * An identity is a TLS certificate, key and CA file that are reloaded when they change, so that each new
+ * connection uses the current files. A file may be overwritten, replaced by a rename, or reached through a
+ * symbolic link that changes.
  *
  * The caller owns an identity from identity_new() until identity_free(). It can be used from any thread.
  */
@@ -13,8 +13,8 @@
 struct identity;
 
 /*
- * Loads the files. `owner` names the setting or store in error messages. It is copied, as are the file names.
- * Returns EA_CONFIG if a file cannot be loaded.
+ * Loads the files. `owner` is the name of the setting or store that they belong to, for error messages.
+ * `owner` and the file names are copied. Returns EA_CONFIG if a file cannot be loaded.
  */
 enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
                       struct error *error) EA_MUST_CHECK;

@@ -15,12 +15,14 @@
 
 struct tls_context {
     SSL_CTX *ctx;
-    BIO_METHOD *bio; /* The BIO implemented in tls.c. Kept per context to avoid global state. */
+    /* OpenSSL's I/O callbacks, implemented in tls.c. Kept per context to avoid global state. */
+    BIO_METHOD *bio;
     atomic_uint references;
-    int64_t expiry;            /* See tls_context_expiry(). */
+    /* When the first certificate in our chain expires, in Unix seconds. 0 if there is none. */
+    int64_t expiry;
     struct log_limit failures; /* Limits the rate of log messages about failed handshakes. */
     bool server;
-    /* Copied from struct tls_options. */
+    /* Optional. Writes the error response for a client that does not use TLS. */
     size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap);
     unsigned char alpn[64]; /* The protocol list in wire format: each name is preceded by a length byte. */
     unsigned alpn_n;
@@ -52,7 +54,7 @@ struct tls {
     bool peer_ended; /* The peer's close_notify has arrived. */
     bool above_high;
     bool flush_wanted;
-    bool rejected;   /* See tls_stream_was_rejected(). */
+    bool rejected;   /* True if this is a server whose handshake failed, other than by a disconnect. */
     bool input_seen; /* The peer has sent at least one byte. */
 };
 
@@ -83,8 +85,8 @@ void tls_report_rejection(struct tls *t);
 bool tls_reject_plaintext(struct tls *t);
 
 /*
- * Returns true if this iteration's handshake budget is spent, so that the next handshake step must wait. The
- * input at t->in is then copied for later.
+ * Returns true if this connection's handshake must wait for a later loop iteration, because handshakes have
+ * used up their time in this one. In that case, the input at t->in is copied for later.
  */
 bool tls_postpone_handshake(struct tls *t);
 

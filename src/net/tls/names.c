@@ -7,7 +7,7 @@
 #include "base/buf.h"
 #include "net/tls/internal.h"
 
-/* Names beyond this total size are ignored. A client normally has only a few. */
+/* The maximum total size of the names taken from one certificate. Names that do not fit are ignored. */
 #define NAMES_BYTES_MAX 4096
 
 /*

@@ -39,8 +39,8 @@ static const struct sm_state states[TLS_STATES] = {
 };
 
 /*
- * Stop decrypting input when the inner backlog exceeds this. Input can make TLS write key updates and alerts,
- * so a peer that never reads could otherwise grow the backlog without limit.
+ * The amount of unsent output above which input is no longer decrypted. Input can make OpenSSL write key
+ * updates and alerts, so a peer that never reads could otherwise grow the output without limit.
  */
 #define BACKLOG_MAX_BYTES (2 * STREAM_HIGH_BYTES)
 
@@ -114,8 +114,8 @@ static long bio_ctrl(BIO *bio, int command, long number, void *pointer)
 BIO_METHOD *tls_bio_method(void)
 {
     /*
-     * BIO_get_new_index() is not used, because a process has only 127 indexes and nothing looks up this BIO
-     * by type.
+     * The BIO gets no unique type from BIO_get_new_index(). A process has only 127 of those, and nothing
+     * looks up this BIO by type.
      */
     BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream");
 
@@ -345,7 +345,8 @@ static void run_read(struct loop *loop, struct loop_task *task)
     if (t->inner_paused && t->postponed == NULL && t->inner != NULL &&
         (may_read(t) || t->peer_ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
         t->inner_paused = false;
-        output_clear(&t->held, loop); /* Anything still buffered here arrived after the stream ended. */
+        /* Discard leftover ciphertext, which can only have arrived after the stream ended. */
+        output_clear(&t->held, loop);
         stream_resume(t->inner);
     }
 }
@@ -357,7 +358,9 @@ static void inner_on_end(struct stream *inner)
     if (state(t) == TLS_HANDSHAKE) {
         fail(t, EA_CLOSED, "the peer closed the connection during the handshake");
     } else if (state(t) == TLS_OPEN && !t->peer_ended) {
-        /* Without close_notify, an attacker could have truncated the data. */
+        /*
+         * Treat this as a failure: without a close_notify alert, an attacker could have truncated the data.
+         */
         fail(t, EA_CLOSED, "the peer closed the connection without close_notify");
     }
 }
@@ -403,7 +406,7 @@ static void tls_start(struct stream *stream)
         if (t->context->server) {
             loop_timer_start(stream->loop, &t->timer, mono_add_ms(loop_now(stream->loop), HANDSHAKE_MS));
         } else {
-            decrypt_input(t); /* Sends the ClientHello. */
+            decrypt_input(t); /* On a client, this starts the handshake by sending the ClientHello. */
         }
     }
 }
@@ -549,8 +552,8 @@ static void tls_expect_drain(struct stream *stream)
 /* --- closing --- */
 
 /*
- * When closing a stream that was never started, the inner stream still needs a handler to receive its
- * on_closed.
+ * Starts the underlying stream if the TLS stream is closed before it was started. Without a handler, the
+ * underlying stream could not report that it has closed.
  */
 static void start_inner_if_new(struct tls *t)
 {

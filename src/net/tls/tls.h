@@ -16,8 +16,8 @@ struct tls_options {
     const char *cert_file; /* A PEM certificate chain. Required for a server. */
     const char *key_file;
     /*
-     * On a server, clients must present a certificate signed by this CA. On a client, this CA replaces the
-     * system's trusted CAs.
+     * A PEM file with trusted CAs. A server requires clients to present a certificate signed by one of them.
+     * A client uses them instead of the system's CAs.
      */
     const char *ca_file;
     bool ca_optional; /* Server only: also accept clients that present no certificate. */
@@ -56,13 +56,17 @@ void tls_context_release(struct tls_context *context);
  */
 struct stream *tls_stream(struct stream *inner, struct tls_context *context, struct str server_name);
 
-/* An OpenSSL client that verifies `server_name`, for a caller that does its own I/O. NULL on failure. Free it with SSL_free(). */
+/*
+ * Creates an OpenSSL client connection that verifies `server_name`, for a caller that does its own I/O.
+ * Returns NULL on failure. Free the result with SSL_free().
+ */
 struct ssl_st *tls_client_new(struct tls_context *context, struct str server_name);
 
 /*
  * Returns the cause of a TLS failure, such as "self-signed certificate", or an empty string if there was
- * none. Still valid in on_closed, whose reason is EA_UNAUTHENTICATED if the peer's certificate was rejected,
- * EA_CLOSED if the connection ended without close_notify, and EA_PROTOCOL otherwise.
+ * none. It can be called from on_closed. After a TLS failure, on_closed receives EA_UNAUTHENTICATED if the
+ * peer's certificate was rejected, EA_CLOSED if the connection ended without close_notify, and EA_PROTOCOL
+ * otherwise.
  */
 const char *tls_stream_failure(const struct stream *stream);
 
