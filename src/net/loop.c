@@ -63,10 +63,10 @@ struct loop {
     struct mono sleep_until; /* When the `sleep` timer fires, or MONO_NEVER if it is not running. */
 
     /* When the next iteration should start at the latest. Used to detect pauses of the process. */
-    struct mono expected;
-    /* How late this iteration started, if that must still be reported to `watchers`. Otherwise 0. */
+    struct mono expected_start;
+    /* How late this iteration started, if that must still be reported to `pause_watchers`. Otherwise 0. */
     int64_t late_us;
-    struct loop_late *watchers;
+    struct loop_late *pause_watchers;
 
     struct tasks tasks;
     uint64_t activity; /* Counts callbacks, so that loop_step() can report whether it did any work. */
@@ -103,13 +103,13 @@ static void begin_iteration(struct loop *loop)
         }
         loop->last_poll = loop->now;
     }
-    if (loop->expected.us != MONO_NEVER.us) {
-        int64_t late_us = mono_sub(loop->now, loop->expected);
+    if (loop->expected_start.us != MONO_NEVER.us) {
+        int64_t late_us = mono_sub(loop->now, loop->expected_start);
 
         if (late_us > (int64_t)LOOP_LATE_MS * 1000) {
             loop->late_us = late_us;
         }
-        loop->expected = MONO_NEVER;
+        loop->expected_start = MONO_NEVER;
     }
 }
 
@@ -123,7 +123,7 @@ void loop_enter(struct loop *loop)
         int64_t late_us = loop->late_us;
 
         loop->late_us = 0;
-        for (struct loop_late *watcher = loop->watchers; watcher != NULL; watcher = watcher->next) {
+        for (struct loop_late *watcher = loop->pause_watchers; watcher != NULL; watcher = watcher->next) {
             watcher->late(loop, watcher, late_us);
         }
     }
@@ -188,8 +188,8 @@ bool loop_time_budget_is_spent(const struct loop *loop, struct mono end)
 
 void loop_on_late(struct loop *loop, struct loop_late *watcher)
 {
-    watcher->next = loop->watchers;
-    loop->watchers = watcher;
+    watcher->next = loop->pause_watchers;
+    loop->pause_watchers = watcher;
 }
 
 /* --- timers --- */
@@ -282,19 +282,19 @@ static void on_prepare(uv_prepare_t *handle)
     if (loop->chunks.n > CHUNK_POOL_KEEP && !wheel_started(&loop->trim.entry)) {
         loop_timer_start(loop, &loop->trim, mono_add_ms(loop->now, CHUNK_TRIM_MS));
     }
-    if (loop->fairness.served) {
+    if (loop->fairness.has_read_busy) {
         read_fairness_end_iteration(&loop->fairness, clock_mono(loop->clock));
     }
     until = wheel_next(&loop->wheel);
-    if (loop->watchers != NULL && !loop->stepping) {
+    if (loop->pause_watchers != NULL && !loop->stepping) {
         until = mono_min(until, mono_add_ms(loop->now, LOOP_LATE_MS / 2));
     }
     if (tasks_are_pending(&loop->tasks) || loop->late_us != 0) {
         until = loop->now;
     }
     arm_sleep(loop, until);
-    loop->expected = loop->stepping ? wheel_next(&loop->wheel) : until;
-    loop->expected = mono_max(loop->expected, loop->now);
+    loop->expected_start = loop->stepping ? wheel_next(&loop->wheel) : until;
+    loop->expected_start = mono_max(loop->expected_start, loop->now);
     loop->now_known = false;
     loop->poll_pending = true;
 }
@@ -338,7 +338,7 @@ bool loop_step(struct loop *loop)
     loop->stepping = true;
     (void)uv_run(&loop->uv, UV_RUN_NOWAIT);
     loop->stepping = false;
-    loop->expected = mono_max(wheel_next(&loop->wheel), loop_now(loop));
+    loop->expected_start = mono_max(wheel_next(&loop->wheel), loop_now(loop));
     loop->now_known = false;
     return loop->activity + loop->tasks.ran != activity || tasks_are_pending(&loop->tasks);
 }
@@ -510,7 +510,7 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
 
     loop->clock = options->clock != NULL ? options->clock : &clock_system;
     loop->index = options->index;
-    loop->expected = MONO_NEVER;
+    loop->expected_start = MONO_NEVER;
     loop->sleep_until = MONO_NEVER;
     if (options->seed != 0) {
         rng_seed(&loop->rng, options->seed);
@@ -520,7 +520,7 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
     wheel_init(&loop->wheel, clock_mono(loop->clock));
     loop->trim.fire = on_trim;
     loop->read_buffer = mem_alloc(LOOP_READ_BYTES);
-    loop->fairness.share = READ_FAIRNESS_SHARE_BYTES;
+    loop->fairness.busy_read_bytes = READ_FAIRNESS_MAX_BYTES;
     *out = loop;
     return EA_OK;
 }

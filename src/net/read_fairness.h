@@ -19,16 +19,16 @@
  * The number of bytes to read from a client connection at once, enough for a few dozen requests. The read
  * size for busy connections starts at this value and never exceeds it.
  */
-#define READ_FAIRNESS_SHARE_BYTES ((size_t)4 * 1024)
+#define READ_FAIRNESS_MAX_BYTES ((size_t)4 * 1024)
 
 struct read_fairness {
-    unsigned seen;        /* The number of readable busy connections so far in this iteration. */
-    unsigned seen_before; /* The number of readable busy connections in the previous iteration. */
+    unsigned n_busy;        /* The number of readable busy connections so far in this iteration. */
+    unsigned n_busy_before; /* The number of readable busy connections in the previous iteration. */
     /* Which readable busy connection is read in this iteration, counting from 0 in polling order. */
     unsigned next;
-    bool served;                  /* A busy connection was read in this iteration. */
-    size_t share;                 /* The number of bytes to read from a busy connection. */
-    struct mono began;            /* When this iteration started. */
+    bool has_read_busy;           /* A busy connection was read in this iteration. */
+    size_t busy_read_bytes;       /* The number of bytes to read from a busy connection. */
+    struct mono iteration_start;  /* When this iteration started. */
     struct mono last_normal_read; /* When a connection that is not busy was last read. */
 };
 

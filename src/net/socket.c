@@ -35,10 +35,10 @@
  * The number of consecutive short reads after which a connection no longer counts as busy. A connection
  * becomes busy when a read fills the buffer, and its reads are then throttled (read_fairness.h).
  */
-#define BUSY_READS 8
+#define BUSY_COOLDOWN_READS 8
 
 /* The maximum number of reads that collect the remaining input after a socket error. */
-#define LAST_READS 16
+#define READS_AFTER_ERROR_MAX 16
 
 struct socket_stream {
     struct stream stream;
@@ -53,14 +53,15 @@ struct socket_stream {
     bool paused;
     bool peer_ended;     /* The peer has sent its FIN. */
     bool blocked;        /* The socket's send buffer is full. */
-    bool above_high;     /* The backlog exceeded STREAM_HIGH_BYTES, and on_drain has not been called since. */
+    bool drain_wanted;   /* The backlog exceeded STREAM_HIGH_BYTES, and on_drain has not been called since. */
     bool flush_wanted;   /* on_flush must be called in this iteration. */
     bool close_deferred; /* `task` was queued by defer_close(). */
     bool send_reset;     /* Close with RST instead of FIN. */
     bool poll_closed;    /* libuv's close callback has run. */
-    bool is_fair; /* True for client connections, whose reads are throttled as read_fairness.h describes. */
+    bool
+        throttles_reads; /* True for client connections, whose reads are throttled as read_fairness.h describes. */
     /* The number of short reads still needed before the connection stops counting as busy. */
-    uint8_t busy_reads;
+    uint8_t busy_cooldown;
 };
 
 static struct socket_stream *socket_of(const struct stream *stream)
@@ -268,8 +269,8 @@ static void run_task(struct loop *loop, struct loop_task *task)
     if (sock->out.bytes == 0) {
         output_clear(&sock->out, loop); /* Release a chunk that was reserved but never filled. */
     }
-    if (state(sock) == STREAM_OPEN && sock->above_high && sock->out.bytes <= STREAM_LOW_BYTES) {
-        sock->above_high = false;
+    if (state(sock) == STREAM_OPEN && sock->drain_wanted && sock->out.bytes <= STREAM_LOW_BYTES) {
+        sock->drain_wanted = false;
         if (sock->stream.handler->on_drain != NULL) {
             sock->stream.handler->on_drain(&sock->stream);
         }
@@ -305,7 +306,7 @@ static void socket_commit(struct stream *stream, size_t n)
 
     if (state(sock) == STREAM_NEW || state(sock) == STREAM_OPEN) {
         output_commit(&sock->out, n);
-        sock->above_high = sock->above_high || sock->out.bytes > STREAM_HIGH_BYTES;
+        sock->drain_wanted = sock->drain_wanted || sock->out.bytes > STREAM_HIGH_BYTES;
     }
 }
 
@@ -328,7 +329,7 @@ static void socket_expect_drain(struct stream *stream)
 {
     struct socket_stream *sock = socket_of(stream);
 
-    sock->above_high = true;
+    sock->drain_wanted = true;
     loop_at_end(stream->loop, LOOP_STAGE_STREAM, &sock->task);
 }
 
@@ -351,15 +352,15 @@ static size_t read_limit(const struct socket_stream *sock)
 {
     struct read_fairness *fairness = loop_read_fairness(sock->stream.loop);
 
-    if (!sock->is_fair) {
+    if (!sock->throttles_reads) {
         return LOOP_READ_BYTES;
     }
     /*
      * A client that sends faster than we read stays throttled even after a pause of the loop. Reading all
      * such clients in full would take long enough to count as another pause.
      */
-    if (sock->busy_reads > 0) {
-        return fairness->share;
+    if (sock->busy_cooldown > 0) {
+        return fairness->busy_read_bytes;
     }
     if (loop_was_stalled(sock->stream.loop)) {
         /*
@@ -369,7 +370,7 @@ static size_t read_limit(const struct socket_stream *sock)
         return LOOP_READ_BYTES;
     }
     fairness->last_normal_read = loop_now(sock->stream.loop);
-    return READ_FAIRNESS_SHARE_BYTES;
+    return READ_FAIRNESS_MAX_BYTES;
 }
 
 /* Calls recv() once. Returns false if no data was read. */
@@ -380,9 +381,9 @@ static bool read_some(struct socket_stream *sock)
     ssize_t n = recv(sock->fd, buffer, limit, 0);
 
     if (n == (ssize_t)limit) {
-        sock->busy_reads = BUSY_READS;
-    } else if (sock->busy_reads > 0) {
-        sock->busy_reads--;
+        sock->busy_cooldown = BUSY_COOLDOWN_READS;
+    } else if (sock->busy_cooldown > 0) {
+        sock->busy_cooldown--;
     }
     if (n > 0) {
         if (state(sock) == STREAM_OPEN) {
@@ -404,13 +405,13 @@ static bool read_some(struct socket_stream *sock)
 }
 
 /* Handles a socket error. Input that arrived before the error is delivered first. */
-static void on_broken(struct socket_stream *sock)
+static void on_socket_error(struct socket_stream *sock)
 {
     int errnum = 0;
     socklen_t size = sizeof errnum;
 
-    for (unsigned i = 0; i < LAST_READS && state(sock) == STREAM_OPEN && !sock->paused && !sock->peer_ended;
-         i++) {
+    for (unsigned i = 0;
+         i < READS_AFTER_ERROR_MAX && state(sock) == STREAM_OPEN && !sock->paused && !sock->peer_ended; i++) {
         if (!read_some(sock)) {
             break;
         }
@@ -430,7 +431,7 @@ static void on_broken(struct socket_stream *sock)
  */
 static bool may_read_now(const struct socket_stream *sock)
 {
-    return !sock->is_fair || sock->busy_reads == 0 ||
+    return !sock->throttles_reads || sock->busy_cooldown == 0 ||
            read_fairness_may_read(loop_read_fairness(sock->stream.loop));
 }
 
@@ -445,7 +446,7 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     }
     if (status < 0) {
         sock->events = 0; /* libuv stops polling after an error. */
-        on_broken(sock);
+        on_socket_error(sock);
         return;
     }
     if (events & UV_WRITABLE) {
@@ -522,7 +523,7 @@ static void socket_abort(struct stream *stream)
 
 void socket_stream_enable_fairness(struct stream *stream)
 {
-    socket_of(stream)->is_fair = true;
+    socket_of(stream)->throttles_reads = true;
 }
 
 void socket_stream_discard(struct stream *stream)
@@ -546,7 +547,7 @@ static bool socket_has_ended(const struct stream *stream)
 
 static bool socket_has_more(const struct stream *stream)
 {
-    return socket_of(stream)->busy_reads == BUSY_READS;
+    return socket_of(stream)->busy_cooldown == BUSY_COOLDOWN_READS;
 }
 
 static size_t socket_peer(const struct stream *stream, char *out, size_t cap)

@@ -194,7 +194,7 @@ bool h1_start_probe(struct h1_conn *h1)
     }
     exchange_keep(&hx->ex);
     hx->probing = true;
-    hx->probed = true;
+    hx->prefix_sent = true;
     stream_write(h1->conn.stream, H1_RESPONSE_PREFIX, sizeof H1_RESPONSE_PREFIX - 1);
     h1_set_deadline(h1, HTTP_PROBE_US);
     h1_arm_timer(h1);

@@ -52,9 +52,9 @@ struct h1_exchange {
     struct h1_scan scan;
     struct h1_body body;
     /* Collects a request that arrives in several reads: first the headers, then the body. In the arena. */
-    char *gathered;
-    size_t gathered_bytes;
-    size_t gathered_capacity;
+    char *input_buffer;
+    size_t input_bytes;
+    size_t input_capacity;
     size_t discarded;        /* The number of body bytes discarded so far. */
     enum h1_framing framing; /* How a streamed response is framed. */
     uint8_t minor;           /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
@@ -63,7 +63,7 @@ struct h1_exchange {
     /* True while the request is delayed to test whether the client is still there (h1_start_probe()). */
     bool probing;
     bool
-        probed; /* True if h1_start_probe() has already sent the first bytes of the response, H1_RESPONSE_PREFIX. */
+        prefix_sent; /* True if h1_start_probe() has already sent the first bytes of the response, H1_RESPONSE_PREFIX. */
     alignas(16) char memory[H1_ARENA_BYTES];
 };
 
@@ -153,8 +153,8 @@ struct h1_response {
     const struct http_field *fields;
     size_t n_fields;
     struct str date;
-    bool close;       /* Send "connection: close". */
-    uint32_t alive_s; /* The timeout for the Keep-Alive header, or 0 to omit that header. */
+    bool close;            /* Send "connection: close". */
+    uint32_t keep_alive_s; /* The timeout for the Keep-Alive header, or 0 to omit that header. */
 };
 
 /* Returns an upper bound on the size of the response head. */

@@ -6,7 +6,7 @@
 #include "net/tls/tls.h"
 
 /* The minimum size of the buffer for a request that arrives in several reads. */
-#define GATHER_BYTES 512
+#define INPUT_BUFFER_MIN_BYTES 512
 
 static void hx_new(struct h1_conn *h1)
 {
@@ -31,28 +31,28 @@ static void hx_new(struct h1_conn *h1)
 /* --- the request head --- */
 
 /* Appends bytes to hx->gathered. `hint` is the expected total size, or 0 if that is unknown. */
-static void gather(struct h1_exchange *hx, const void *bytes, size_t n, size_t hint)
+static void buffer_input(struct h1_exchange *hx, const void *bytes, size_t n, size_t hint)
 {
-    if (hx->gathered_bytes + n > hx->gathered_capacity) {
-        size_t capacity = hx->gathered_capacity * 2;
-        if (capacity < GATHER_BYTES) {
-            capacity = GATHER_BYTES;
+    if (hx->input_bytes + n > hx->input_capacity) {
+        size_t capacity = hx->input_capacity * 2;
+        if (capacity < INPUT_BUFFER_MIN_BYTES) {
+            capacity = INPUT_BUFFER_MIN_BYTES;
         }
         if (capacity < hint) {
             capacity = hint;
         }
-        if (capacity < hx->gathered_bytes + n) {
-            capacity = hx->gathered_bytes + n;
+        if (capacity < hx->input_bytes + n) {
+            capacity = hx->input_bytes + n;
         }
         char *bigger = arena_alloc(&hx->ex.arena, capacity);
-        if (hx->gathered_bytes > 0) {
-            memcpy(bigger, hx->gathered, hx->gathered_bytes);
+        if (hx->input_bytes > 0) {
+            memcpy(bigger, hx->input_buffer, hx->input_bytes);
         }
-        hx->gathered = bigger;
-        hx->gathered_capacity = capacity;
+        hx->input_buffer = bigger;
+        hx->input_capacity = capacity;
     }
-    memcpy(hx->gathered + hx->gathered_bytes, bytes, n);
-    hx->gathered_bytes += n;
+    memcpy(hx->input_buffer + hx->input_bytes, bytes, n);
+    hx->input_bytes += n;
 }
 
 static void body_end(struct h1_conn *h1);
@@ -110,7 +110,7 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
     enum http_fault fault;
     size_t used = h1_scan(&hx->scan, limits, bytes, n, &fault);
     if (fault == FAULT_NONE && !hx->scan.done) {
-        gather(hx, bytes, used, 0);
+        buffer_input(hx, bytes, used, 0);
         h1_arm_timer(h1);
         return used;
     }
@@ -118,13 +118,13 @@ static size_t read_head(struct h1_conn *h1, const uint8_t *bytes, size_t n)
     if (fault == FAULT_NONE) {
         const uint8_t *head_start = bytes;
         size_t head_bytes = used;
-        if (hx->gathered_bytes > 0) {
-            gather(hx, bytes, used, 0);
-            head_start = (const uint8_t *)hx->gathered;
-            head_bytes = hx->gathered_bytes;
+        if (hx->input_bytes > 0) {
+            buffer_input(hx, bytes, used, 0);
+            head_start = (const uint8_t *)hx->input_buffer;
+            head_bytes = hx->input_bytes;
             /* The body needs a new buffer, because the parsed head points into this one. */
-            hx->gathered = NULL;
-            hx->gathered_bytes = hx->gathered_capacity = 0;
+            hx->input_buffer = NULL;
+            hx->input_bytes = hx->input_capacity = 0;
             hx->ex.stable = true;
         }
         fault = h1_head_parse(&head, &hx->llhttp, head_start, head_bytes, hx->ex.header, &hx->ex.arena);
@@ -144,18 +144,18 @@ static enum http_fault on_body_piece(void *user, struct str piece)
     struct h1_conn *h1 = user;
     struct h1_exchange *hx = h1->hx;
     struct exchange *ex = &hx->ex;
-    size_t received = hx->discard ? hx->discarded : hx->gathered_bytes;
+    size_t received = hx->discard ? hx->discarded : hx->input_bytes;
     if (received + piece.n > h1_limits(h1)->body_bytes) {
         return FAULT_BODY_TOO_LARGE;
     }
     if (hx->discard) {
         hx->discarded += piece.n;
-    } else if (!hx->body.chunked && hx->body.remaining == 0 && hx->gathered_bytes == 0) {
+    } else if (!hx->body.chunked && hx->body.remaining == 0 && hx->input_bytes == 0) {
         ex->body = piece; /* The whole body is in the read buffer, so it need not be copied. */
         ex->stable = false;
     } else {
         size_t hint = hx->body.chunked ? 0 : piece.n + (size_t)hx->body.remaining;
-        gather(hx, piece.p, piece.n, hint);
+        buffer_input(hx, piece.p, piece.n, hint);
     }
     return FAULT_NONE;
 }
@@ -178,8 +178,8 @@ static void body_end(struct h1_conn *h1)
     sm_move(&h1->state, H1_RESPONSE);
     h1->deadline = MONO_NEVER;
     ex->arrived = loop_now(ex->loop);
-    if (hx->gathered_bytes > 0) {
-        ex->body = str_from(hx->gathered, hx->gathered_bytes);
+    if (hx->input_bytes > 0) {
+        ex->body = str_from(hx->input_buffer, hx->input_bytes);
     }
     if (hx->discard) {
         h1_complete_if_finished(h1);

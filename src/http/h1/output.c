@@ -159,9 +159,9 @@ size_t h1_response_write(const struct h1_response *response, char *out)
         at = put(at, STR("connection: close\r\n"));
     } else {
         at = put(at, STR("connection: keep-alive\r\n"));
-        if (response->alive_s > 0) {
+        if (response->keep_alive_s > 0) {
             at = put(at, STR("keep-alive: timeout="));
-            at += str_from_u64(response->alive_s, at);
+            at += str_from_u64(response->keep_alive_s, at);
             at = put(at, STR("\r\n"));
         }
     }
@@ -175,7 +175,7 @@ size_t h1_response_write(const struct h1_response *response, char *out)
  * Returns the timeout for the Keep-Alive header. It is slightly shorter than the real idle timeout, so that
  * the client does not send a request just as the server closes.
  */
-static uint32_t alive_s(const struct h1_conn *h1)
+static uint32_t keep_alive_s(const struct h1_conn *h1)
 {
     int64_t idle_us = h1_limits(h1)->idle1_us;
     return (uint32_t)((idle_us - idle_us / 15) / 1000000);
@@ -189,7 +189,7 @@ static size_t write_head(struct h1_conn *h1, struct h1_response *response, struc
     }
     response->date = http_server_date(h1->conn.server);
     response->close = !h1->keep_alive;
-    response->alive_s = alive_s(h1);
+    response->keep_alive_s = keep_alive_s(h1);
     size_t capacity = h1_response_max_bytes(response);
     assert(capacity <= COALESCE_BYTES);
     size_t coalesced = capacity + body.n <= COALESCE_BYTES ? body.n : 0;
@@ -197,7 +197,7 @@ static size_t write_head(struct h1_conn *h1, struct h1_response *response, struc
     char *out = (char *)stream_reserve(h1->conn.stream, capacity + coalesced, &reserved);
     size_t n = h1_response_write(response, out);
     /* h1_start_probe() has already sent "HTTP/1.1 ", so remove it from the status line. */
-    if (h1->hx->probed) {
+    if (h1->hx->prefix_sent) {
         n -= sizeof H1_RESPONSE_PREFIX - 1;
         memmove(out, out + sizeof H1_RESPONSE_PREFIX - 1, n);
     }

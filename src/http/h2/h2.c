@@ -19,7 +19,7 @@
  * How long queued requests are delayed after a pause of the process, so that any resets that cancel them can
  * be read first.
  */
-#define H2_MORE_US 10000
+#define WAIT_FOR_RESETS_US 10000
 
 static inline struct h2_conn *h2_of(struct http_conn *http)
 {
@@ -129,7 +129,7 @@ static void close_if_done(struct h2_conn *conn)
     if (conn->closing) {
         return;
     }
-    bool drained = conn->drain == H2_LEAVING && conn->n_streams == 0;
+    bool drained = conn->drain == H2_FINAL_GOAWAY && conn->n_streams == 0;
     bool wants_read = nghttp2_session_want_read(conn->nghttp2) != 0;
     if ((drained || !wants_read) && nghttp2_session_want_write(conn->nghttp2) == 0) {
         conn->closing = true;
@@ -212,7 +212,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
          * The process was paused and more input is waiting. Delay queued requests, because that input may
          * cancel them.
          */
-        conn->hold_until = mono_add_us(conn->last_input, H2_MORE_US);
+        conn->dispatch_after = mono_add_us(conn->last_input, WAIT_FOR_RESETS_US);
     }
     conn->in_session = true;
     ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
@@ -248,7 +248,7 @@ static void h2_end(struct http_conn *http)
      * Incomplete requests are reset. So are long-lived ones, because a client that still wanted such a
      * response would keep its side open.
      */
-    conn->drain = H2_LEAVING;
+    conn->drain = H2_FINAL_GOAWAY;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
         if (stream->ex.lasts || (stream->input != H2_IN_END && stream->input != H2_IN_WAIT_END)) {
@@ -340,7 +340,7 @@ struct http_conn *http2_conn_new(struct http_server *server, struct stream *stre
     conn->shared = http_server_http2(server);
     struct mono now = h2_conn_now(conn);
     list_init(&conn->streams);
-    conn->armed = MONO_NEVER;
+    conn->timer_due = MONO_NEVER;
     conn->head_since = MONO_NEVER;
     conn->ping_sent = MONO_NEVER;
     conn->final_goaway_at = MONO_NEVER;

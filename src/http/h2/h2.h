@@ -75,8 +75,8 @@ struct http2_shared {
  */
 enum h2_drain {
     H2_OPEN,
-    H2_ANNOUNCED, /* The first GOAWAY, with the maximum stream ID, was sent and is followed by a PING. */
-    H2_LEAVING    /* No new streams are accepted. The connection closes after its last stream. */
+    H2_FIRST_GOAWAY, /* The first GOAWAY, with the maximum stream ID, was sent and is followed by a PING. */
+    H2_FINAL_GOAWAY  /* No new streams are accepted. The connection closes after its last stream. */
 };
 
 struct h2_stream;
@@ -107,7 +107,7 @@ struct h2_conn {
     size_t pending_bytes; /* The size of the unsent response data of all streams. */
     struct h2_guard guard;
 
-    struct mono armed;      /* When the timer fires, or MONO_NEVER if it is not running. */
+    struct mono timer_due;  /* When the timer fires, or MONO_NEVER if it is not running. */
     struct mono last_input; /* When input was last received. */
     struct mono opened;
     struct mono idle_since; /* When the last stream closed. */
@@ -119,7 +119,7 @@ struct h2_conn {
     struct mono last_progress;
     struct mono ping_sent;       /* When our unacknowledged keepalive PING was sent, or MONO_NEVER. */
     struct mono final_goaway_at; /* When a draining connection sends its final GOAWAY. */
-    struct mono hold_until;      /* Queued requests are not dispatched before this time. */
+    struct mono dispatch_after;  /* Queued requests are not dispatched before this time. */
     int32_t last_stream;         /* The highest stream ID that the client has used. */
     uint8_t drain;               /* An enum h2_drain. */
     bool has_settings;           /* The client's first SETTINGS frame has arrived. */

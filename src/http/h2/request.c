@@ -378,18 +378,18 @@ static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
  * the process was paused, it may be gone. To find out, this function sends a PING and delays the requests by
  * HTTP_PROBE_US. A client that is gone responds with a TCP reset.
  */
-static bool must_hold_requests(struct h2_conn *conn)
+static bool must_delay_requests(struct h2_conn *conn)
 {
     struct mono now = h2_conn_now(conn);
     if (conn->maybe_abandoned && stream_has_ended(conn->http.stream)) {
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, NULL);
         assert(rv == 0);
-        conn->hold_until = mono_add_us(now, HTTP_PROBE_US);
+        conn->dispatch_after = mono_add_us(now, HTTP_PROBE_US);
         h2_conn_flush_later(conn);
     }
     conn->maybe_abandoned = false;
-    if (mono_before(now, conn->hold_until)) {
-        h2_timer_arm(conn, conn->hold_until);
+    if (mono_before(now, conn->dispatch_after)) {
+        h2_timer_arm(conn, conn->dispatch_after);
         return true;
     }
     return false;
@@ -398,7 +398,7 @@ static bool must_hold_requests(struct h2_conn *conn)
 void h2_request_run_waiting(struct h2_conn *conn)
 {
     assert(!conn->in_session);
-    if (conn->waiting == NULL || must_hold_requests(conn)) {
+    if (conn->waiting == NULL || must_delay_requests(conn)) {
         return;
     }
     while (conn->waiting != NULL && !h2_conn_congested(conn)) {

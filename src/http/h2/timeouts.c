@@ -7,9 +7,9 @@
  *
  * Draining goes through these states:
  *
- *   H2_OPEN       On shutdown, maximum age or idle timeout, send the GOAWAY notice and a PING.
- *   H2_ANNOUNCED  Shortly after the PING's acknowledgment, or on timeout, send the final GOAWAY.
- *   H2_LEAVING    Close when no stream is left.
+ *   H2_OPEN          On shutdown, maximum age or idle timeout, send the GOAWAY notice and a PING.
+ *   H2_FIRST_GOAWAY  Shortly after the PING's acknowledgment, or on timeout, send the final GOAWAY.
+ *   H2_FINAL_GOAWAY  Close when no stream is left.
  */
 #include "http/h2/h2.h"
 
@@ -24,17 +24,17 @@
  * ping_timeout_us is 0. It exceeds 5 s because clients built on gRPC's C core, such as Python and C++, read
  * idle connections only that often.
  */
-#define ANNOUNCED_US 6000000
+#define DRAIN_PING_TIMEOUT_US 6000000
 /*
  * The delay between the client's acknowledgment of our PING and the final GOAWAY. Client libraries
  * acknowledge the PING before they act on the first GOAWAY, so they can still send requests for a moment.
  */
-#define CROSSING_US 100000
+#define FINAL_GOAWAY_DELAY_US 100000
 
 #define PING_GRANULARITY_US 64000
 
-static const uint8_t keepalive_bytes[8] = {'e', 'a', '-', 'a', 'l', 'i', 'v', 'e'};
-static const uint8_t leaving_bytes[8] = {'e', 'a', '-', 'l', 'e', 'a', 'v', 'e'};
+static const uint8_t keepalive_ping_data[8] = {'e', 'a', '-', 'a', 'l', 'i', 'v', 'e'};
+static const uint8_t drain_ping_data[8] = {'e', 'a', '-', 'l', 'e', 'a', 'v', 'e'};
 
 /* Returns t + us, or MONO_NEVER if the timeout `us` is disabled (0). */
 static struct mono deadline_after(struct mono t, int64_t us)
@@ -44,8 +44,8 @@ static struct mono deadline_after(struct mono t, int64_t us)
 
 void h2_timer_arm(struct h2_conn *conn, struct mono at)
 {
-    if (mono_before(at, conn->armed) && !conn->closing) {
-        conn->armed = at;
+    if (mono_before(at, conn->timer_due) && !conn->closing) {
+        conn->timer_due = at;
         loop_timer_start(conn->shared->loop, &conn->http.timer, at);
     }
 }
@@ -58,7 +58,7 @@ static void send_final_goaway(struct h2_conn *conn)
     char reason[64];
     int n = limit != NULL ? snprintf(reason, sizeof reason, "%s is reached", limit) : 0;
     assert(n >= 0 && (size_t)n < sizeof reason);
-    conn->drain = H2_LEAVING;
+    conn->drain = H2_FINAL_GOAWAY;
     int rv = nghttp2_submit_goaway(conn->nghttp2, NGHTTP2_FLAG_NONE,
                                    nghttp2_session_get_last_proc_stream_id(conn->nghttp2), NGHTTP2_NO_ERROR,
                                    (const uint8_t *)reason, (size_t)n);
@@ -96,7 +96,8 @@ void h2_drain_start(struct h2_conn *conn)
         return;
     }
     int64_t us = http_server_limits(conn->http.server)->ping_timeout_us;
-    schedule_final_goaway(conn, us == 0 || http_server_draining(conn->http.server) ? ANNOUNCED_US : us);
+    schedule_final_goaway(conn,
+                          us == 0 || http_server_draining(conn->http.server) ? DRAIN_PING_TIMEOUT_US : us);
     if (conn->drain != H2_OPEN) {
         /*
          * The connection is already closing, for example because it reached its maximum age before the
@@ -104,7 +105,7 @@ void h2_drain_start(struct h2_conn *conn)
          */
         return;
     }
-    conn->drain = H2_ANNOUNCED;
+    conn->drain = H2_FIRST_GOAWAY;
     int rv = nghttp2_submit_shutdown_notice(conn->nghttp2);
     assert(rv == 0);
     drain_streams(conn);
@@ -117,8 +118,8 @@ void h2_on_goaway_sent(struct h2_conn *conn)
      * During a graceful close, a PING must follow the first GOAWAY. It could not be submitted earlier,
      * because nghttp2 sends PINGs ahead of queued frames.
      */
-    if (conn->drain == H2_ANNOUNCED) {
-        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, leaving_bytes);
+    if (conn->drain == H2_FIRST_GOAWAY) {
+        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, drain_ping_data);
         assert(rv == 0);
     }
 }
@@ -126,8 +127,8 @@ void h2_on_goaway_sent(struct h2_conn *conn)
 void h2_on_ping_ack(struct h2_conn *conn, const uint8_t opaque[8])
 {
     conn->ping_sent = MONO_NEVER;
-    if (conn->drain == H2_ANNOUNCED && memcmp(opaque, leaving_bytes, sizeof leaving_bytes) == 0) {
-        schedule_final_goaway(conn, CROSSING_US);
+    if (conn->drain == H2_FIRST_GOAWAY && memcmp(opaque, drain_ping_data, sizeof drain_ping_data) == 0) {
+        schedule_final_goaway(conn, FINAL_GOAWAY_DELAY_US);
     }
 }
 
@@ -229,8 +230,8 @@ static void check_keepalive(struct h2_timeout_check *check)
         if (is_due(check, deadline_after(conn->ping_sent, check->limits->ping_timeout_us))) {
             abort_conn(conn, false);
         }
-    } else if (conn->drain != H2_ANNOUNCED && is_due(check, ping_time(check))) {
-        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, keepalive_bytes);
+    } else if (conn->drain != H2_FIRST_GOAWAY && is_due(check, ping_time(check))) {
+        int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, keepalive_ping_data);
         assert(rv == 0);
         conn->ping_sent = check->now;
         if (conn->pending_bytes == 0) {
@@ -246,16 +247,16 @@ static void check_keepalive(struct h2_timeout_check *check)
     }
 }
 
-static void check_hold_and_drain(struct h2_timeout_check *check)
+static void check_queue_and_drain(struct h2_timeout_check *check)
 {
     struct h2_conn *conn = check->conn;
     if (conn->closing) {
         return;
     }
-    if (conn->waiting != NULL && is_due(check, conn->hold_until)) {
+    if (conn->waiting != NULL && is_due(check, conn->dispatch_after)) {
         h2_conn_flush_later(conn);
     }
-    if (conn->drain == H2_ANNOUNCED && is_due(check, conn->final_goaway_at)) {
+    if (conn->drain == H2_FIRST_GOAWAY && is_due(check, conn->final_goaway_at)) {
         send_final_goaway(conn);
     }
     if (conn->drain == H2_OPEN && conn->n_streams == 0 &&
@@ -266,7 +267,7 @@ static void check_hold_and_drain(struct h2_timeout_check *check)
 
 void h2_timer_fired(struct h2_conn *conn)
 {
-    conn->armed = MONO_NEVER;
+    conn->timer_due = MONO_NEVER;
     if (conn->closing) {
         return;
     }
@@ -278,7 +279,7 @@ void h2_timer_fired(struct h2_conn *conn)
     };
     check_input(&check);
     check_output(&check);
-    check_hold_and_drain(&check);
+    check_queue_and_drain(&check);
     check_keepalive(&check);
     h2_timer_arm(conn, check.next);
 }

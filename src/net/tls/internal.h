@@ -36,10 +36,10 @@ struct tls {
     struct stream *inner; /* The underlying stream, or NULL after it has closed. */
     struct tls_context *context;
     SSL *ssl;
-    struct output held;         /* Buffered ciphertext from earlier reads. It is decrypted before `in`. */
-    const uint8_t *in;          /* Ciphertext from the current read that OpenSSL has not consumed yet. */
-    size_t in_n;                /* The number of bytes at `in`. */
-    uint8_t *postponed;         /* A heap copy of the input while a handshake step is postponed, or NULL. */
+    struct output buffered_input; /* Buffered ciphertext from earlier reads. It is decrypted before `in`. */
+    const uint8_t *in;            /* Ciphertext from the current read that OpenSSL has not consumed yet. */
+    size_t in_n;                  /* The number of bytes at `in`. */
+    uint8_t *postponed;           /* A heap copy of the input while a handshake step is postponed, or NULL. */
     char *names;                /* The cached result of tls_stream_names(), or NULL before the first call. */
     struct output out;          /* Plaintext waiting to be encrypted. */
     struct loop_task write;     /* Encrypts `out`, in LOOP_STAGE_STREAM. */
@@ -52,7 +52,7 @@ struct tls {
     bool paused;
     bool inner_paused;
     bool peer_ended; /* The peer's close_notify has arrived. */
-    bool above_high;
+    bool drain_wanted;
     bool flush_wanted;
     bool rejected;   /* True if this is a server whose handshake failed, other than by a disconnect. */
     bool input_seen; /* The peer has sent at least one byte. */

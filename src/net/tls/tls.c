@@ -59,19 +59,19 @@ static unsigned state(const struct tls *t)
 
 /* --- the BIO that connects OpenSSL to the inner stream --- */
 
-static size_t take_held(struct tls *t, char *out, size_t cap)
+static size_t take_buffered_input(struct tls *t, char *out, size_t cap)
 {
     struct iovec piece;
     size_t n;
 
-    if (output_peek(&t->held, &piece, 1, &n) == 0) {
+    if (output_peek(&t->buffered_input, &piece, 1, &n) == 0) {
         return 0;
     }
     if (n > cap) {
         n = cap;
     }
     memcpy(out, piece.iov_base, n);
-    output_consume(&t->held, t->stream.loop, n);
+    output_consume(&t->buffered_input, t->stream.loop, n);
     return n;
 }
 
@@ -80,7 +80,7 @@ static int bio_read(BIO *bio, char *out, size_t cap, size_t *got)
     struct tls *t = BIO_get_data(bio);
 
     BIO_clear_retry_flags(bio);
-    *got = take_held(t, out, cap);
+    *got = take_buffered_input(t, out, cap);
     if (*got == 0 && t->in_n > 0) {
         *got = t->in_n < cap ? t->in_n : cap;
         memcpy(out, t->in, *got);
@@ -155,7 +155,7 @@ static void enter_ending(struct tls *t, enum err reason)
     sm_move(&t->sm, TLS_ENDING);
     t->reason = reason;
     output_clear(&t->out, loop);
-    output_clear(&t->held, loop);
+    output_clear(&t->buffered_input, loop);
     tls_free_postponed_input(t);
     t->in_n = 0;
     loop_timer_stop(loop, &t->timer);
@@ -315,7 +315,7 @@ static void handle_input(struct tls *t)
     }
     decrypt_input(t);
     if (t->in_n > 0 && state(t) == TLS_OPEN && !t->peer_ended) {
-        output_write(&t->held, t->stream.loop, t->in, t->in_n);
+        output_write(&t->buffered_input, t->stream.loop, t->in, t->in_n);
         t->inner_paused = true;
         stream_pause(t->inner);
     }
@@ -346,7 +346,7 @@ static void run_read(struct loop *loop, struct loop_task *task)
         (may_read(t) || t->peer_ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
         t->inner_paused = false;
         /* Discard leftover ciphertext, which can only have arrived after the stream ended. */
-        output_clear(&t->held, loop);
+        output_clear(&t->buffered_input, loop);
         stream_resume(t->inner);
     }
 }
@@ -460,14 +460,14 @@ static size_t tls_backlog(const struct stream *stream)
 
 static void notify_if_drained(struct tls *t)
 {
-    if (state(t) != TLS_OPEN || !t->above_high) {
+    if (state(t) != TLS_OPEN || !t->drain_wanted) {
         return;
     }
     if (tls_backlog(&t->stream) > STREAM_LOW_BYTES) {
         t->inner->ops->expect_drain(t->inner);
         return;
     }
-    t->above_high = false;
+    t->drain_wanted = false;
     if (t->stream.handler->on_drain != NULL) {
         t->stream.handler->on_drain(&t->stream);
     }
@@ -527,7 +527,7 @@ static void tls_commit(struct stream *stream, size_t n)
 
     if (accepts_output(t)) {
         output_commit(&t->out, n);
-        t->above_high = t->above_high || tls_backlog(stream) > STREAM_HIGH_BYTES;
+        t->drain_wanted = t->drain_wanted || tls_backlog(stream) > STREAM_HIGH_BYTES;
     }
 }
 
@@ -545,7 +545,7 @@ static void tls_expect_drain(struct stream *stream)
 {
     struct tls *t = tls_of(stream);
 
-    t->above_high = true;
+    t->drain_wanted = true;
     loop_at_end(stream->loop, LOOP_STAGE_STREAM, &t->write);
 }
 

@@ -206,7 +206,7 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
     clock_fake_advance_us(&f->fake, 200000);
     (void)loop_step(f->loop);
     assert_true(loop_was_stalled(f->loop));
-    assert_in_range(received(f) - before, 1, READ_FAIRNESS_SHARE_BYTES);
+    assert_in_range(received(f) - before, 1, READ_FAIRNESS_MAX_BYTES);
     STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
     for (size_t i = 0; i < FEW; i++) {
         (void)close(peers[i]);
@@ -248,24 +248,24 @@ static void take_turns(struct read_fairness *fairness, struct mono *now, int64_t
             fairness->last_normal_read = *now;
         }
         assert_true(read_fairness_may_read(fairness));
-        *now = mono_add_us(*now, us * (int64_t)fairness->share / 1024);
+        *now = mono_add_us(*now, us * (int64_t)fairness->busy_read_bytes / 1024);
         read_fairness_end_iteration(fairness, *now);
     }
 }
 
 static void a_share_is_as_large_as_others_can_bear(void **state)
 {
-    struct read_fairness fairness = {.share = READ_FAIRNESS_SHARE_BYTES};
+    struct read_fairness fairness = {.busy_read_bytes = READ_FAIRNESS_MAX_BYTES};
     struct mono now = {1000000};
 
     take_turns(&fairness, &now, 80, true);
-    assert_in_range(fairness.share, 600, 1500); /* around 100 us */
+    assert_in_range(fairness.busy_read_bytes, 600, 1500); /* around 100 us */
     take_turns(&fairness, &now, 1000, true);
-    assert_int_equal(fairness.share, 512); /* some requests in any case */
+    assert_int_equal(fairness.busy_read_bytes, 512); /* some requests in any case */
     take_turns(&fairness, &now, 10, true);
-    assert_in_range(fairness.share, READ_FAIRNESS_SHARE_BYTES - 127, READ_FAIRNESS_SHARE_BYTES);
+    assert_in_range(fairness.busy_read_bytes, READ_FAIRNESS_MAX_BYTES - 127, READ_FAIRNESS_MAX_BYTES);
     take_turns(&fairness, &now, 1000, false);
-    assert_int_equal(fairness.share, READ_FAIRNESS_SHARE_BYTES);
+    assert_int_equal(fairness.busy_read_bytes, READ_FAIRNESS_MAX_BYTES);
 }
 
 int main(void)

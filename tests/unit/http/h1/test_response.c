@@ -34,7 +34,7 @@ static void a_head_has_status_date_fields_and_length(void **state)
                                        .fields = fields,
                                        .n_fields = 2,
                                        .date = STR(DATE),
-                                       .alive_s = 70};
+                                       .keep_alive_s = 70};
     assert_string_equal(written(&answer),
                         "HTTP/1.1 200 OK\r\ndate: " DATE "\r\ncontent-type: text/plain\r\netag: \r\n"
                         "content-length: 18446744073709551615\r\n"
@@ -68,7 +68,7 @@ static void an_answer_without_a_body_has_no_framing(void **state)
 static void close_wins_over_keep_alive(void **state)
 {
     (void)state;
-    struct h1_response answer = {.status = 200, .date = STR(DATE), .alive_s = 1};
+    struct h1_response answer = {.status = 200, .date = STR(DATE), .keep_alive_s = 1};
     assert_non_null(strstr(written(&answer), "\r\nconnection: keep-alive\r\n"));
     answer.close = true;
     assert_null(strstr(written(&answer), "keep-alive"));
@@ -80,7 +80,7 @@ static void every_status_fits_in_its_room(void **state)
     (void)state;
     for (int status = 100; status <= 999; status++) {
         const struct h1_response answer = {
-            .status = status, .length = UINT64_MAX, .date = STR(DATE), .alive_s = UINT32_MAX};
+            .status = status, .length = UINT64_MAX, .date = STR(DATE), .keep_alive_s = UINT32_MAX};
         assert_memory_equal(written(&answer) + 12, " ", 1);
     }
     assert_int_equal(h1_reason(299).n, 0);
