@@ -17,7 +17,7 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 struct scene {
-    struct view view;
+    struct cas_view view;
     char name[LEASE_NAME_BYTES_MAX + 1];
     bool begun;
     struct mono now;
@@ -25,7 +25,7 @@ struct scene {
     struct arena arena;
 };
 
-static void read_back(const struct scene *s, const struct plan *plan)
+static void read_back(const struct scene *s, const struct cas_plan *plan)
 {
     struct kube_lease lease;
     struct kube_lease again;
@@ -46,7 +46,7 @@ static void read_back(const struct scene *s, const struct plan *plan)
 
 static void ask(struct scene *s, enum election_op op)
 {
-    struct plan plan = {.kind = PLAN_END};
+    struct cas_plan plan = {.kind = PLAN_END};
     struct election_request request = {
         .op = op,
         .kind = view_kind(&s->view),
@@ -59,7 +59,7 @@ static void ask(struct scene *s, enum election_op op)
     };
     if (!rules_decide(&s->view, &request, s->now, s->wall, &plan)) {
         read_back(s, &plan);
-    } else if (op == OP_GET && request.err == EA_OK && !view_is_led(&s->view, s->now)) {
+    } else if (op == OP_GET && request.err == EA_OK && !view_has_active_lease(&s->view, s->now)) {
         abort();
     }
     arena_reset(&s->arena);
@@ -92,8 +92,8 @@ static void see(struct scene *s, const struct kube_lease *lease)
     for (enum election_op op = OP_CAMPAIGN; op < OP_LIST; op++) {
         ask(s, op);
     }
-    if (s->view.led && !view_is_led(&s->view, s->now)) {
-        view_end(&s->view, s->now, s->wall);
+    if (s->view.led && !view_has_active_lease(&s->view, s->now)) {
+        view_expire(&s->view, s->now, s->wall);
     }
     s->now = mono_add_ms(s->now, 1500);
     s->wall.us += 1500000;
@@ -121,7 +121,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         rest = str_from(rest.p + taken, rest.n - taken);
     }
     if (s.begun) {
-        view_see_gone(&s.view, NULL, s.now, s.wall);
+        view_record_deleted(&s.view, NULL, s.now, s.wall);
         view_fini(&s.view);
     }
     return 0;
