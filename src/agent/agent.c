@@ -31,8 +31,8 @@ struct http_limits agent_limits(const struct config *config)
 }
 
 /*
- * Returns the connections of all workers, including those whose protocol is not known yet. Fills
- * by_protocol[is HTTP/2][uses TLS]. Any thread can call this.
+ * Returns the number of open connections on all workers, including those whose protocol is not known yet.
+ * Also stores a breakdown in by_protocol, indexed by [is HTTP/2][uses TLS]. Any thread can call this.
  */
 static uint64_t count_connections(const struct agent *agent, uint64_t by_protocol[2][2])
 {
@@ -173,11 +173,15 @@ static void gather(void *user, struct metrics_gauges *gauges)
 
 /* --- opening and closing --- */
 
-/* File descriptors reserved for everything but regular client connections. */
+/*
+ * The number of file descriptors reserved for files, store connections and anything else that
+ * limits.connections does not count.
+ */
 #define OTHER_DESCRIPTORS ((rlim_t)128 + API_SPARE_CONNECTIONS)
 
 /*
- * Lowers the connection limit to fit RLIMIT_NOFILE. Without a free descriptor, even health probes would fail.
+ * Returns `wanted`, lowered if necessary to fit RLIMIT_NOFILE. If client connections could use up all file
+ * descriptors, even health probes would fail.
  */
 static uint32_t connection_limit(uint32_t wanted)
 {
@@ -202,8 +206,8 @@ static void raise_descriptor_limit(const struct config *config)
         limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
         if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
             /*
-             * Warn only if the limit was configured. The default exceeds what most hosts allow and most
-             * agents need.
+             * Log a warning only if the user set limits.connections. Its default is higher than most hosts
+             * allow and most agents need, which does not deserve a warning.
              */
             bool is_configured = config->origin[CONFIG_SETTING_limits_connections] != NULL;
             LOG_AT(is_configured ? LOG_WARNING : LOG_INFO, "agent",
@@ -250,7 +254,10 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
     arena_reset(&arena);
     if (err == EA_OK && !check) {
         agent->inventory = inventory_new(agent->store, agent->loops[0], agent->metrics, is_on_redis(agent));
-        /* Subscribe, so that the log and the metrics include expiries and changes at other agents. */
+        /*
+         * Subscribe to the store's events, so that the log and the metrics include lease expiries and leader
+         * changes made through other agents.
+         */
         store_subscribe(agent->store, STORE_EVENTS | STORE_MESSAGES);
     }
     return err;
@@ -357,7 +364,10 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
         err = agent_open_auth(agent, error);
     }
     if (err == EA_OK) {
-        /* Block signals so that the store's threads inherit the mask. They outlive the signal handlers. */
+        /*
+         * Block signals while the store starts its threads, which inherit the mask. Those threads outlive the
+         * signal handlers, so a late signal delivered to one would kill the process.
+         */
         sigset_t before;
         signals_block(&before);
         err = open_store(agent, &options->hooks, false, error);
@@ -383,8 +393,8 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
 }
 
 /*
- * Checks that this host has the bind address. It binds an ephemeral port, because a running agent may hold
- * the configured one.
+ * Checks that the `bind` setting is an address of this host, by briefly listening on it. Uses an ephemeral
+ * port, because a running agent may hold the configured one.
  */
 static enum err check_address(struct agent_worker *worker, const struct config *config, struct error *error)
 {
@@ -468,11 +478,12 @@ void agent_free(struct agent *agent)
 /* --- running --- */
 
 /*
- * glibc keeps the memory of closed connections. malloc_trim() returns it to the system, but stalls for about
- * 1.2 ms per thousand connections. It therefore runs only after many connections have closed and few remain.
+ * The minimum drop from the peak number of connections that triggers malloc_trim(). glibc otherwise keeps the
+ * memory of closed connections. The call stalls for about 1.2 ms per thousand connections, so it is made only
+ * after many have closed and few remain.
  */
 #define TRIM_CONNECTIONS 1000
-#define TRIM_DIVISOR     4 /* Trim only at or below a quarter of the peak. */
+#define TRIM_DIVISOR     4 /* Trim only when at most a quarter of the peak connections remain. */
 #define TRIM_INTERVAL_MS 10000
 
 static void trim_heap(struct loop *loop, struct loop_timer *timer)
@@ -528,8 +539,8 @@ static void on_drained(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Workers stop only after all have drained, because a request on one worker may need an election that another
- * owns.
+ * Stops all workers once the last one has drained. A drained worker must keep running until then, because a
+ * request on another worker may need an election that it owns.
  */
 void agent_worker_drained(struct agent *agent)
 {
@@ -618,5 +629,5 @@ void agent_reload(struct agent *agent)
 {
     agent_notify_reloading();
     reload(agent);
-    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS); /* systemd waits for this even if the reload failed. */
+    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS); /* systemd waits for READY even if the reload failed. */
 }

@@ -22,7 +22,7 @@
 #include "store/store.h"
 
 #define PASSED_SOCKETS_MAX   16
-#define WORKER_LISTENERS_MAX (PASSED_SOCKETS_MAX + 3) /* Plus gRPC, HTTP and admin. */
+#define WORKER_LISTENERS_MAX (PASSED_SOCKETS_MAX + 3) /* The 3 are for the gRPC, HTTP and admin ports. */
 
 /* A listening socket from systemd's socket activation. It stays open across restarts of the agent. */
 struct passed_socket {
@@ -42,12 +42,14 @@ struct agent_worker {
     struct http_server *admin;  /* Serves probes and metrics on admin.port, or is NULL. */
     struct listener *listeners[WORKER_LISTENERS_MAX];
     size_t n_listeners;
-    struct http_caller admitted_caller; /* Passed from admit() to accept_client(), which runs next. */
+    /* The client that admit() has just let in. accept_client() runs next and reads it. */
+    struct http_caller admitted_caller;
     struct loop_late late;
     struct loop_message drain_message;
     struct loop_message alive_message; /* Posted by the watchdog to check that this loop runs. */
     struct loop_message accept_message;
-    unsigned undrained; /* During shutdown, the servers that still have connections. */
+    /* During shutdown, the number of this worker's servers that still have connections. */
+    unsigned undrained;
 };
 
 struct agent_signal {
@@ -65,35 +67,37 @@ struct agent {
     struct change_log *change_log;
     struct inventory *inventory;
     struct store *store;
-    /* The last logged store ID. Only worker 0 uses it and the next two members. */
+    /* The store ID that was logged last. Only worker 0 accesses store_id, store_is_up and draining. */
     char store_id[STORE_ID_BYTES];
     bool store_is_up;
     bool draining;
     struct kube *kube; /* NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache;
     struct api *api;
-    struct identity *tls;       /* For the client ports. NULL without TLS. */
-    struct identity *admin_tls; /* For the admin port, where a client certificate is optional. */
-    struct auth *auth;          /* The rules loaded at startup. The API owns reloaded rules. */
-    struct stamp auth_stamp;    /* The metadata of auth.tokens_file when it was last loaded. */
-    struct stamp auth_polled;   /* Its metadata at the last poll. */
-    unsigned auth_polls;        /* Polls since the file began to differ from auth_stamp. */
+    struct identity *tls; /* The certificate for the client ports. NULL without TLS. */
+    /* The certificate for the admin port, on which clients need not present one. */
+    struct identity *admin_tls;
+    struct auth *auth; /* The access rules loaded at startup. After a reload, the API owns the new rules. */
+    struct stamp auth_stamp;  /* The metadata of auth.tokens_file when it was last loaded. */
+    struct stamp auth_polled; /* The metadata of auth.tokens_file at the last poll. */
+    unsigned auth_polls;      /* The number of polls since the file began to differ from auth_stamp. */
     struct loop_timer auth_timer;
     struct agent_worker *workers;
     struct loop **loops; /* The workers' loops, as an array for the store and the API. */
     unsigned n_workers;
-    _Atomic unsigned undrained; /* During shutdown, the workers that still have connections. */
+    _Atomic unsigned undrained; /* During shutdown, the number of workers that still have connections. */
     struct passed_socket passed[PASSED_SOCKETS_MAX];
     size_t n_passed;
     int64_t watchdog_us;
     struct loop_timer watchdog_timer;
     struct loop_timer ready_timer;
     struct mono ready_deadline;
-    atomic_uint unresponsive_workers; /* Workers that have not handled the watchdog's last message. */
+    /* The number of workers that have not handled the watchdog's last liveness message. */
+    atomic_uint unresponsive_workers;
     struct agent_signal signals[AGENT_SIGNALS];
     unsigned open_signals;
     struct loop_timer trim;
-    uint64_t peak_connections; /* The most connections since the last malloc_trim(). */
+    uint64_t peak_connections; /* The highest connection count since the last malloc_trim(). */
     struct mono drain_deadline;
     struct loop_message drained_message;
 };
@@ -113,7 +117,10 @@ void agent_reload_tls(struct agent *agent);
  * Any thread can call this.
  */
 uint64_t agent_tls_expiry(const struct agent *agent);
-/* Logs the addresses in use, and warns about an expired certificate or more exposure than the operator may expect. */
+/*
+ * Logs the listen addresses. Warns if the certificate has expired, or if a listener is reachable from the
+ * network without authentication or contrary to the `bind` setting.
+ */
 void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port);
 
 /* --- tokens_file.c --- */
@@ -146,25 +153,29 @@ int agent_probe(const struct config *config);
  */
 enum err agent_adopt_sockets(struct agent *agent, struct error *error) EA_MUST_CHECK;
 /*
- * Returns the next passed socket for this port, or 0 if there are no more. *cursor must be 0 on the first
- * call.
+ * Returns the descriptor of the next socket that systemd passed for this port, or 0 if there are no more.
+ * *cursor must be 0 on the first call.
  */
 int agent_passed_socket(struct agent *agent, int port, size_t *cursor);
-/* Returns EA_CONFIG if no listener uses one of the passed sockets. */
+/* Returns EA_CONFIG if systemd passed a socket that no listener uses. */
 enum err agent_check_sockets(const struct agent *agent, struct error *error) EA_MUST_CHECK;
 /*
- * Starts accepting on passed sockets once the API is ready, and then notifies systemd. Until then, clients
- * wait in the listen backlog. Without passed sockets, it notifies systemd immediately.
+ * Waits until the API is ready, then accepts connections on the sockets that systemd passed and sends READY
+ * to systemd. Until then, clients wait in the listen backlog. If systemd passed no sockets, READY is sent
+ * immediately.
  */
 void agent_accept_when_ready(struct agent *agent);
 /* Notifies systemd, if present, that a reload has begun. */
 void agent_notify_reloading(void);
-/* If WATCHDOG_USEC is set, starts notifying systemd's watchdog for as long as all workers run. */
+/* If WATCHDOG_USEC is set, starts sending keepalives to systemd's watchdog. They stop if any worker hangs. */
 void agent_start_watchdog(struct agent *agent);
 
 /* --- kube.c --- */
 
-/* Succeeds, with GetPods disabled, if there is no cluster configuration. */
+/*
+ * Opens the Kubernetes client for GetPods. If there is no cluster configuration, it succeeds and leaves
+ * GetPods disabled.
+ */
 enum err agent_open_kube(struct agent *agent, struct error *error) EA_MUST_CHECK;
 
 /* Call this after the workers have stopped, and before their servers and loops are closed. */
@@ -185,7 +196,7 @@ enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned 
 enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_port, int *admin_port,
                        struct error *error) EA_MUST_CHECK;
 void worker_start(struct agent_worker *worker); /* Starts the worker's thread. */
-/* Accepts on passed sockets. Any thread can call this. */
+/* Starts accepting connections on the sockets that systemd passed. Any thread can call this. */
 void worker_start_accepting(struct agent_worker *worker);
 void worker_stop(struct agent_worker *worker); /* Any thread can call this. */
 void worker_join(struct agent_worker *worker);
@@ -196,7 +207,10 @@ void worker_join(struct agent_worker *worker);
 void worker_drain(struct agent_worker *worker);
 /* Any thread can call this. */
 void worker_set_limits(struct agent_worker *worker, const struct http_limits *limits);
-/* Closing takes two steps, because the API must be freed after the servers and before the loop. */
+/*
+ * A worker is closed in two steps, because the API must be freed after the worker's servers and before its
+ * loop.
+ */
 void worker_close_servers(struct agent_worker *worker);
 void worker_close_loop(struct agent_worker *worker);
 
@@ -207,7 +221,7 @@ void agent_worker_drained(struct agent *agent);
 
 /*
  * Installs signal handlers: SIGTERM and SIGINT shut down, SIGHUP reloads, and SIGUSR1 logs the flight
- * recorder. Fails with EA_IO.
+ * recorder (an in-memory trace of recent events). Fails with EA_IO.
  */
 enum err signals_open(struct agent *agent, struct error *error) EA_MUST_CHECK;
 /*

@@ -12,15 +12,20 @@
 #include "metrics/elections.h"
 #include "metrics/jobs.h"
 
-#define PAGE_SIZE  250 /* Small, because the rows are processed on a thread that serves clients. */
+/* Rows per request. Kept small, because a thread that serves clients processes them. */
+#define PAGE_SIZE  250
 #define TIMEOUT_MS 10000
 
-/* A slow listing is repeated less often, so that listing takes about 2% of the time at most. */
+/*
+ * The pause between two listings is INTERVAL_FACTOR times the duration of a listing, within these bounds.
+ * Listing therefore takes at most about 2% of the time.
+ */
 #define INTERVAL_MIN_MS 5000
 #define INTERVAL_MAX_MS 120000
 #define INTERVAL_FACTOR 50
 
-#define FAILURES_MAX 3 /* After this many consecutive failures, the last result is withdrawn. */
+/* After this many consecutive failed listings, their metrics are no longer reported. */
+#define FAILURES_MAX 3
 
 struct inventory_kind {
     uint64_t elections;
@@ -40,15 +45,18 @@ struct inventory {
     struct loop_message start;
     struct loop_timer timer;
 
-    /* The listing in progress: checkpoints, then kinds, then the elections of each kind. */
+    /*
+     * The stage of the listing in progress. It lists checkpoints (which hold the job records), then kinds,
+     * then the elections of each kind.
+     */
     enum election_op op;
-    struct mono began; /* 0 if no listing is in progress. */
+    struct mono began; /* When the current listing began, or 0 if none is in progress. */
     struct election_request request;
     struct arena arena;
     char after[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX + 1];
     struct metrics_jobs *jobs;
-    struct buf counting; /* An array of struct inventory_kind. */
-    size_t kind;         /* The index in `counting` of the kind being listed. */
+    struct buf counting; /* The counts of the listing in progress, as an array of struct inventory_kind. */
+    size_t kind;         /* The index in `pending_counts` of the kind being listed. */
 
     pthread_mutex_t lock; /* Protects `counts` and `counted`. */
     struct buf counts;
@@ -89,7 +97,10 @@ static void finish(struct inventory *self, int64_t interval_ms)
 static void succeed(struct inventory *self)
 {
     int64_t took_ms = mono_sub(loop_now(self->loop), self->began) / 1000;
-    /* Use the shorter of the last two durations, so that one stall of the store does not delay the alerts. */
+    /*
+     * Base the pause on the shorter of the last two listings. Otherwise one stall of the store would cause a
+     * long pause, and delay the alerts that use these metrics.
+     */
     int64_t interval_ms = (took_ms < self->took_ms ? took_ms : self->took_ms) * INTERVAL_FACTOR;
     self->took_ms = took_ms;
     if (self->counts_elections) {
@@ -105,8 +116,8 @@ static void succeed(struct inventory *self)
 }
 
 /*
- * Withdraws the metrics after repeated failures. Stale series from one agent would keep an alert firing that
- * the other agents have resolved.
+ * Handles a failed listing. After repeated failures, its metrics are no longer reported, because stale values
+ * from this agent would keep an alert firing after the problem is fixed.
  */
 static void fail(struct inventory *self, struct str reason)
 {
@@ -146,7 +157,9 @@ static void process_row(struct inventory *self, const struct election_leader *ro
     }
 }
 
-/* Advances to the next list to request. Returns false if the listing is complete. */
+/*
+ * Advances to the next stage of the listing, or to the next kind. Returns false if the listing is complete.
+ */
 static bool next_list(struct inventory *self)
 {
     self->after[0] = '\0';
@@ -184,7 +197,10 @@ static void on_page(struct election_request *request)
         succeed(self);
         return;
     }
-    /* Use a timer, so that the loop serves clients between pages even if the store responds immediately. */
+    /*
+     * Request the next page from a timer, so that the loop serves clients between pages even if the store
+     * responds immediately.
+     */
     loop_timer_start(self->loop, &self->timer, mono_add_ms(loop_now(self->loop), 1));
 }
 

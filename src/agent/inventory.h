@@ -1,7 +1,8 @@
 /*
- * Lists the jobs in the store in the background, so that a scrape never waits for the store. On a store that
- * cannot count the elections of other agents, it counts them too. It starts with the first scrape, so an
- * unmonitored agent sends no queries. The agent owns the inventory, and the listing runs on worker 0.
+ * Periodically lists the scheduled jobs in the store for /metrics, so that a scrape never waits for the
+ * store. If the store cannot count the elections of all agents itself, the inventory lists and counts those
+ * too. Listing starts with the first scrape, so an unmonitored agent sends no queries. The agent owns the
+ * inventory, which runs on worker 0.
  */
 #pragma once
 
@@ -22,8 +23,11 @@ void inventory_free(struct inventory *inventory);
 /* Starts the periodic listing if it is not running yet. Any thread can call this and the functions below. */
 
 void inventory_start(struct inventory *inventory);
-/* Whether listing keeps failing although the store is available. */
+/* Returns true if listing keeps failing although the store is available. */
 bool inventory_is_failing(const struct inventory *inventory);
-/* Like store_count(), for the elections of all agents. */
+/*
+ * Calls row() with each kind and its number of elections across all agents. Falls back to store_count() if
+ * the inventory has not counted them.
+ */
 void inventory_count(struct inventory *inventory, void (*row)(void *arg, struct str kind, uint64_t elections),
                      void *arg);

@@ -1,4 +1,7 @@
-/* --probe: checks the readiness of the agent that runs with the same settings, for exec probes in images without curl. */
+/*
+ * Implements --probe, which checks the readiness of a running agent that has the same settings. It is meant
+ * for health checks in container images that have no curl.
+ */
 #include "agent/internal.h"
 
 #include <arpa/inet.h>
@@ -8,7 +11,7 @@
 #include "http/client/client.h"
 
 #define TIMEOUT_MS  5000
-#define SHOWN_BYTES 400 /* The most bytes of the response body to print. */
+#define SHOWN_BYTES 400 /* The maximum number of bytes of the response body to print. */
 
 struct readiness_probe {
     struct loop *loop;
@@ -71,7 +74,10 @@ static void on_response(struct http_request *request)
     loop_stop(probe->loop);
 }
 
-/* Like a kubelet, the probe does not verify the certificate, which rarely names 127.0.0.1. It sends no secret. */
+/*
+ * Requests /readyz and waits for the response. Like a kubelet, the probe does not verify the server's
+ * certificate, which is rarely valid for 127.0.0.1. That is safe because the request contains no secret.
+ */
 static enum err send_request(struct readiness_probe *probe, const struct config *config, struct error *error)
 {
     const struct tls_options tls = {
@@ -104,8 +110,8 @@ static enum err send_request(struct readiness_probe *probe, const struct config 
 }
 
 /*
- * An expired certificate does not fail the probe, because a restart would not help and would close the
- * connections that still work.
+ * Prints a warning if tls.cert has expired. The probe still succeeds, because failing it would restart the
+ * agent, which would not renew the certificate and would close the connections that still work.
  */
 static void warn_if_expired(const struct config *config)
 {

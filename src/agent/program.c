@@ -24,7 +24,7 @@ static const char *const drivers[] = {
 struct program_state {
     struct config_io io;
     struct agent_test_hooks hooks;
-    struct buf warnings; /* Configuration warnings that wait for the log, one per line. */
+    struct buf warnings; /* Configuration warnings, one per line, buffered until logging is set up. */
     bool has_log;
 };
 

@@ -11,7 +11,7 @@
 
 static const int handled_signals[AGENT_SIGNALS] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1};
 
-/* Logs each record of the flight recorder as one line. */
+/* Logs the flight recorder, an in-memory trace of recent events, with one line per record. */
 static void log_flight_recorder(void)
 {
     struct buf text = BUF_EMPTY;
@@ -96,8 +96,9 @@ void signals_block(sigset_t *before)
 }
 
 /*
- * A late signal must not kill the process and change its exit status. uv_close() restores the default action,
- * so signals are blocked until they are set to be ignored.
+ * Removes the signal handlers and ignores the signals from now on, so that a late one cannot kill the process
+ * and change its exit status. The signals are blocked meanwhile, because uv_close() restores their default
+ * action.
  */
 void signals_close(struct agent *agent)
 {

@@ -100,8 +100,8 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 }
 
 /*
- * If the store stays unavailable this long, accept connections anyway, so that clients get an error instead
- * of waiting.
+ * How long startup waits for the store before it accepts connections anyway, so that clients get an error
+ * instead of hanging.
  */
 #define READY_TIMEOUT_MS 10000
 #define READY_POLL_MS    10
@@ -149,7 +149,10 @@ static void on_alive(struct loop *loop, struct loop_message *message)
     (void)atomic_fetch_sub(&worker->agent->unresponsive_workers, 1);
 }
 
-/* Notifies the watchdog only if every worker has handled the previous round's message. */
+/*
+ * Sends a keepalive to systemd's watchdog and posts a liveness message to every worker. Does neither while a
+ * worker has not handled the previous message, so that systemd detects a hung worker.
+ */
 static void feed_watchdog(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, watchdog_timer);

@@ -13,7 +13,7 @@ static enum err open_identity(struct identity **out, const struct config *config
         .cert_file = config->tls_cert,
         .key_file = config->tls_key,
         .ca_file = config->tls_client_ca,
-        /* A kubelet's probe has no client certificate. */
+        /* The admin port does not require a client certificate, because a kubelet's probe has none. */
         .ca_optional = is_admin || config->tls_client_optional,
         .alpn = {"h2", "http/1.1"},
         .plain = http_answer_plain,
@@ -64,7 +64,7 @@ uint64_t agent_tls_expiry(const struct agent *agent)
     return expiry > 0 ? (uint64_t)expiry : 0;
 }
 
-/* Whether an earlier listener has the same host. */
+/* Returns true if one of the listeners before `index` has this host. */
 static bool repeats_host(const struct agent_worker *worker, size_t index, const char *host)
 {
     for (size_t i = 0; i < index; i++) {
@@ -111,7 +111,7 @@ void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port
             warn_about_exposure(agent, host);
         }
     }
-    /* Not fatal: the agent picks up a renewed certificate without a restart. */
+    /* An expired certificate is not fatal, because the agent picks up a renewed one without a restart. */
     if (agent->tls != NULL && identity_check_expiry(agent->tls, &error) != EA_OK) {
         log_warning("tls", "TLS certificate has expired; clients will reject it",
                     LOG_TEXT("why", error.text));

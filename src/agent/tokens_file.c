@@ -11,8 +11,11 @@
 #include "base/mem.h"
 #include "config/file.h"
 
-/* A change applies once two consecutive polls see the same file. `command >file` leaves it empty for as long as the command
- * runs, so an empty file, or one that keeps changing, applies only after SETTLE_POLLS. */
+/*
+ * How often the tokens file is checked. A changed file is loaded once two consecutive polls find it
+ * identical. If it is empty or keeps changing, it may be half written (`command >file`), and is loaded only
+ * after SETTLE_POLLS polls.
+ */
 #define POLL_MS      500
 #define SETTLE_POLLS 10
 

@@ -75,7 +75,7 @@ static enum err add_listener(struct agent_worker *worker, int *port, int passed,
     return err;
 }
 
-/* systemd may pass several addresses with the same port. */
+/* Opens a listener on the port, or one for each socket that systemd passed for that port. */
 static enum err listen_on(struct agent_worker *worker, int *port, bool is_admin, struct error *error)
 {
     size_t cursor = 0;
@@ -196,7 +196,10 @@ void worker_drain(struct agent_worker *worker)
     loop_post(worker->loop, &worker->drain_message);
 }
 
-/* Allocated for each reload, because the previous message may still be queued. */
+/*
+ * Carries new limits to a worker. Each reload allocates a new message, because the previous one may still be
+ * queued.
+ */
 struct limits_message {
     struct loop_message message;
     struct agent_worker *worker;

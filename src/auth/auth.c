@@ -26,7 +26,11 @@ struct auth_rule {
     enum auth_role role;
     struct str kind;
     struct str election;
-    struct str candidate; /* The as= pattern. If its pointer is NULL, the certificate's names apply. */
+    /*
+     * The as= pattern for candidate names. If candidate.p is NULL, the caller can use the names in its
+     * certificate.
+     */
+    struct str candidate;
     struct str label;
     unsigned line;
 };
@@ -94,8 +98,8 @@ static bool matches_exact_case(struct str pattern, struct str text)
 }
 
 /*
- * DNS names are matched without regard to case. URIs, email addresses and names without a dot, such as user
- * names, stay case-sensitive.
+ * Returns true if a certificate name looks like a DNS name, and is therefore matched without regard to case.
+ * URIs, email addresses and names without a dot, such as user names, are case-sensitive.
  */
 static bool is_dns_name(struct str name)
 {
@@ -110,9 +114,13 @@ static bool is_dns_name(struct str name)
 
 /* --- the index --- */
 
-#define WILDCARD_KEY 0 /* The key of all certificate rules with a `*`, which are tried one by one. */
+/* The index key shared by all certificate rules that contain a `*`. They are tried one by one. */
+#define WILDCARD_KEY 0
 
-/* The lookup time depends only on a hash of the digest, which reveals nothing about a token. */
+/*
+ * Returns the index key for a token's digest. The key is a hash of the digest, so the time that a lookup
+ * takes reveals nothing about the token.
+ */
 static uint64_t digest_key(const unsigned char digest[AUTH_DIGEST_BYTES])
 {
     return str_hash(str_from((const char *)digest, AUTH_DIGEST_BYTES), 0);
@@ -363,8 +371,12 @@ struct rule_search {
     bool token_known;   /* Some rule matches the caller's token. */
     bool name_mismatch; /* Some rule would allow the request under another candidate name. */
     enum auth_role role;
-    struct str name;  /* The certificate name that matched. Empty if the token matched. */
-    struct str label; /* The best rule's label, or else that of another rule for this caller. */
+    struct str name; /* The certificate name that matched. Empty if the token matched. */
+    /*
+     * The label of the rule with the highest role or, if it has none, of another rule that matches the
+     * caller.
+     */
+    struct str label;
 };
 
 static void consider(struct rule_search *search, const struct auth_rule *rule, struct str name)
@@ -394,7 +406,10 @@ static void consider(struct rule_search *search, const struct auth_rule *rule, s
     }
 }
 
-/* Considers the rules under `key` that match a certificate name or, if `name` is empty, the token. */
+/*
+ * Passes each matching rule with this index key to consider(). Rules are matched against the certificate name
+ * `name` or, if that is empty, against the caller's token.
+ */
 static void search_key(const struct auth *auth, struct rule_search *search, uint64_t key, struct str name)
 {
     for (struct map_node *node = map_first(&auth->index, key); node != NULL; node = map_next(node, key)) {

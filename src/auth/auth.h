@@ -61,8 +61,12 @@ bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 /* The action to authorize. */
 struct auth_wish {
     enum auth_role role;
-    struct str kind;      /* kind.p is NULL if the action concerns no particular kind. */
-    struct str election;  /* election.p is NULL if there is none. A trailing `*` denotes a prefix. */
+    struct str kind; /* kind.p is NULL if the action concerns no particular kind. */
+    /*
+     * election.p is NULL if the action concerns no particular election. A trailing `*` denotes all elections
+     * with that prefix.
+     */
+    struct str election;
     struct str candidate; /* The candidate that the caller acts as. candidate.p is NULL if there is none. */
 };
 
@@ -73,25 +77,28 @@ enum auth_verdict {
 };
 
 /*
- * Decides whether the caller may perform the action, and sets *role to the highest role that allows it. If
- * `bind` is set, the candidate name must match the rule's as= pattern or, without one, a name in the caller's
- * certificate. Admins can use any name.
+ * Decides whether the caller may perform the action, and sets *role to the caller's highest role that allows
+ * it.
+ *
+ * `bind` is the setting auth.bind_candidate. If it is true, the candidate name must match the rule's as=
+ * pattern. If the rule has no such pattern, it must be a name in the caller's certificate. Admins can use any
+ * name.
  */
 enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
                              const struct auth_wish *action, bool bind, enum auth_role *role);
 
 /*
- * Formats the caller for the log, using the identity that gives it the highest role for the action: a name in
- * its certificate, or "token" and the first bytes of the digest. If the rule has a label, the form is "LABEL
- * (IDENTITY)".
+ * auth_show() describes the caller for the log: by a name in its certificate, or as "token" and the first
+ * bytes of the token's digest. It uses whichever gives the caller the highest role for the action. If the
+ * matching rule has a label, the result is "LABEL (IDENTITY)".
  */
 #define AUTH_SHOWN_BYTES 160
 void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
                char out[AUTH_SHOWN_BYTES]);
 
 /*
- * Generates a random token, and appends its line for the tokens file, the digest followed by `rule`, to
- * *line.
+ * auth_make_token() generates a random bearer token. It also appends the corresponding line of the tokens
+ * file to *line: the token's digest, followed by `rule`.
  */
 #define AUTH_TOKEN_BYTES 48
 enum err auth_make_token(char token[AUTH_TOKEN_BYTES], struct buf *line, struct str rule,

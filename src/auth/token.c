@@ -8,10 +8,13 @@
 
 #include "auth/auth.h"
 
-/* Longer tokens are rejected without being hashed. */
+/* The maximum length of a bearer token. Longer ones are rejected without being hashed. */
 #define TOKEN_BYTES_MAX 1024
 
-/* Random bytes per token. That is too many to guess, so a fast hash is sufficient. */
+/*
+ * The number of random bytes in a token. They cannot be guessed, so plain SHA-256 protects the token without
+ * a slow password hash.
+ */
 #define SECRET_BYTES 32
 #define PREFIX       "ea_" /* Lets secret scanners recognize a leaked token. */
 

@@ -174,7 +174,10 @@ static enum err check_redis(const struct config *config, const struct config_io 
     return EA_OK;
 }
 
-/* Setting kube.config turns off the default of kube.in_cluster. Setting both explicitly is an error. */
+/*
+ * Checks the Kubernetes settings. If kube.config is set, kube.in_cluster defaults to false, and setting it to
+ * true is an error.
+ */
 static enum err check_kube(struct config *config, const struct config_io *io, bool in_cluster,
                            struct error *error)
 {
@@ -187,7 +190,8 @@ static enum err check_kube(struct config *config, const struct config_io *io, bo
                          config->origin[CONFIG_SETTING_kube_config], in_cluster_origin);
     }
     /*
-     * Warn only if the user enabled pod lookups explicitly. Otherwise the agent logs this at a lower level.
+     * Warn about a missing cluster only if the user set kube.enable explicitly. Otherwise the agent just logs
+     * it at info level.
      */
     if (config->kube_enable && config->origin[CONFIG_SETTING_kube_enable] != NULL &&
         config->kube_in_cluster && !in_cluster) {

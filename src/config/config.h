@@ -18,7 +18,10 @@
 #define CONFIG_MS_US     INT64_C(1000)
 #define CONFIG_SECOND_US (1000 * CONFIG_MS_US)
 #define CONFIG_HOUR_US   (3600 * CONFIG_SECOND_US)
-/* The API transmits terms as milliseconds in an int32, which holds at most 24 whole days. */
+/*
+ * The longest term that can be configured, 24 days. The API transmits terms as milliseconds in an int32,
+ * which overflows before 25 days.
+ */
 #define CONFIG_TERM_MAX_US (24 * 24 * CONFIG_HOUR_US)
 #define CONFIG_BUCKETS_MAX 32
 #define CONFIG_NO_PORT     (-1) /* the value of a port that is set to `none` */
@@ -63,7 +66,8 @@ enum config_setting {
     CONFIG_SETTING_COUNT
 };
 
-/* Members follow config.def, not their alignment. NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
+/* The members are in the order of config.def, whatever padding that causes. */
+/* NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding) */
 struct config {
 #define SETTING(type, member, ...) CONFIG_C_##type member;
 #include "config/config.def"
@@ -75,7 +79,7 @@ struct config {
 
 struct config_io {
     char **env; /* NULL-terminated array of "NAME=value"; NULL for an empty environment */
-    int argc;   /* includes argv[0] */
+    int argc;   /* the number of arguments, including argv[0] */
     char **argv;
     const char *dotenv; /* Path of the .env file, or NULL to read none. The file need not exist. */
     /* NULL-terminated names of the stores in this build. If NULL, only "embedded" is accepted. */

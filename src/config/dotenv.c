@@ -6,8 +6,8 @@
 #include "config/value.h"
 
 /*
- * References can make values grow exponentially. Truncate them one byte past the limit, so that they are
- * rejected later.
+ * The length at which a value is truncated, because nested ${NAME} references can make it grow exponentially.
+ * It is one byte more than a setting allows, so a truncated value is rejected later.
  */
 #define VALUE_BYTES_MAX ((size_t)CONFIG_VALUE_BYTES_MAX + 1)
 
@@ -237,7 +237,8 @@ static const char *read_value(struct dotenv_parser *parser, struct str value)
         return problem;
     }
     /*
-     * The line belongs to another program, so ignore its bad quoting and take the rest of the line literally.
+     * Bad quoting in a variable that is not the agent's (EA_*) is no error, because it belongs to another
+     * program. Read its value as unquoted text.
      */
     if (problem != NULL) {
         buf_clear(&parser->value);

@@ -2,7 +2,7 @@
 
 #include "config/option.h"
 
-/* No key is this long, so a longer flag is unknown. */
+/* The maximum length of a flag's name. Every known key is shorter. */
 #define KEY_BYTES_MAX 64
 #define SHOWN_BYTES   64
 

@@ -29,7 +29,7 @@
 
 #define THREADS_DEFAULT_MAX 8
 #define SHOWN_VALUE_BYTES   56
-/* Size of an origin, which has the form "PATH:LINE: KEY". */
+/* The buffer size for an origin, the text that names a value's source in messages: "PATH:LINE: KEY". */
 #define ORIGIN_BYTES (CONFIG_SHOWN_PATH_BYTES + 80)
 
 enum source { FROM_DOTENV, FROM_ENVIRONMENT, FROM_FILE, FROM_FLAG };
@@ -46,7 +46,10 @@ struct raw_setting {
 struct config_loader {
     const struct config_io *io;
     struct raw_setting given[CONFIG_SETTING_COUNT];
-    /* Kept apart because flags are read first but override all other sources. */
+    /*
+     * The values from flags. They are kept apart from `given`, because flags are read first but override all
+     * other sources.
+     */
     struct raw_setting flags[CONFIG_SETTING_COUNT];
     const char *file; /* printable name of the file being read */
     /*
@@ -77,8 +80,8 @@ static void warn(const struct config_loader *loader, const char *format, ...)
 }
 
 /*
- * Returns true if `text` is the masked form that --print-config shows for the value already collected. Such
- * text must not replace that value, because it lacks the passwords.
+ * Returns true if `text` equals the value in `given` with its passwords masked. That happens when the output
+ * of --print-config is used as the YAML file. The masked text must not replace the real value.
  */
 static bool is_masked_copy(const struct config_row *row, struct str text, const struct raw_setting *given)
 {
@@ -169,7 +172,10 @@ static enum err record_setting(struct config_loader *loader, const struct config
     return e;
 }
 
-/* Lenient, because the value may be quoted or written for another program. */
+/*
+ * Returns true if the value looks like a Redis or PostgreSQL URL. The test is lenient, because the value may
+ * be quoted or written for another program.
+ */
 static bool resembles_store_url(struct str value)
 {
     const char *end = memmem(value.p, value.n, "://", 3);
@@ -185,7 +191,10 @@ static void warn_unknown(struct config_loader *loader, struct str name, struct s
     if (resembles_store_url(value)) {
         snprintf(loader->misnamed_store_variable, sizeof loader->misnamed_store_variable, "%s", origin);
     }
-    /* This is only a warning, because Kubernetes adds variables named after Services to every container. */
+    /*
+     * An unknown variable is not an error, because Kubernetes adds variables for each Service to every
+     * container, and their names can begin with EA_.
+     */
     const char *near = config_suggest_variable(name);
     if (near == NULL) {
         warn(loader, "unknown variable %s", origin);
@@ -501,7 +510,11 @@ static enum err check_suspicious_value(const struct config_loader *loader, const
     const char *odd = config_value_is_odd(row, text);
     bool typed = given->source == FROM_ENVIRONMENT || given->source == FROM_FLAG;
     if (odd != NULL && typed && (row->flags & CONFIG_UNQUOTED) != 0) {
-        /* `docker run --env-file` keeps quotes and spaces that other readers of the same file drop. */
+        /*
+         * Reject stray quotes or spaces in a value that all agents must share. `docker run --env-file` keeps
+         * them while other readers of the same file remove them, so agents could end up with different
+         * values.
+         */
         return error_set(loader->error, EA_CONFIG,
                          "%s %s; correct it, or set %s in the YAML file if this is intended", given->origin,
                          odd, row->key);
@@ -573,8 +586,8 @@ static enum err collect(struct config_loader *loader)
 }
 
 /*
- * Detects a failed attempt to select a shared store. Each agent would fall back to its own embedded store and
- * elect its own leader.
+ * Rejects or warns about a configuration that selects no store but was apparently meant to, for example with
+ * a misspelled variable. Each agent would then use its own embedded store and elect its own leader.
  */
 static enum err check_store_selected(const struct config_loader *loader, const struct config *config)
 {

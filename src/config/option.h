@@ -12,7 +12,10 @@
 #include "config/row.h"
 
 struct option {
-    /* `key` is the long name. `variable`, if set, supplies the value when the option is absent. */
+    /*
+     * The option's type, bounds and help. value.key is its long name. value.variable, if set, names the
+     * environment variable that is used when the option is absent.
+     */
     struct config_row value;
     char letter;          /* short name, such as 'h' for -h, or 0 if there is none */
     const char *argument; /* placeholder for the value in --help */

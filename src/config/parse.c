@@ -10,9 +10,9 @@
 #include "config/suggest.h"
 #include "config/value.h"
 
-#define BUCKET_MIN_S 1e-6 /* durations are counted in whole microseconds */
+#define BUCKET_MIN_S 1e-6 /* The smallest histogram bound. Latencies are measured in whole microseconds. */
 #define BUCKET_MAX_S 1e6
-/* Longer text is not a valid number or duration. */
+/* The maximum length of the text of a number or duration. */
 #define NUMBER_BYTES_MAX 32
 
 static enum err fail_expected(const struct config_row *row, struct error *error)

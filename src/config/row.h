@@ -28,8 +28,8 @@ enum {
     CONFIG_MASKED = 8,      /* a list of URLs whose passwords are masked in all output */
     CONFIG_TRIMMED = 16,    /* text from which surrounding spaces and quotes are removed */
     /*
-     * Text that must be identical on all agents, or they would elect separate leaders. Surrounding spaces or
-     * quotes in a variable or flag are an error.
+     * The value must be identical on all agents, or they would elect separate leaders. Surrounding spaces or
+     * quotes are therefore an error if it comes from an environment variable or a flag.
      */
     CONFIG_UNQUOTED = 32,
 };
@@ -40,7 +40,7 @@ struct config_word {
     bool alias; /* an alternative spelling that is accepted but never printed or suggested */
 };
 
-/* Indexed by enum config_env. Like every list of choices, it ends with a NULL name. */
+/* The choices of the setting `env`, indexed by enum config_env. The array ends with a NULL name. */
 extern const struct config_word config_choices_env[];
 
 struct config_row {
@@ -51,9 +51,10 @@ struct config_row {
     size_t size;
     const char *variable;
     const char *key;
-    const char *fallback;                 /* default value, or NULL if there is none */
-    const char *by_env[CONFIG_ENV_COUNT]; /* overrides `fallback` for a value of the `env` setting */
-    const char *computed;                 /* describes a default that config_load() computes, for --help */
+    const char *fallback; /* default value, or NULL if there is none */
+    /* the default for each value of the `env` setting, or NULL to use `fallback` */
+    const char *by_env[CONFIG_ENV_COUNT];
+    const char *computed; /* describes a default that config_load() computes, for --help */
     const char *help;
     /*
      * `low` and `high` bound a number, or a duration in microseconds. For text, `high` is the maximum length
@@ -81,8 +82,8 @@ struct config_unsupported {
     const char *variable;
     const char *key;
     /*
-     * The error message if the setting is used, because ignoring it would be unsafe. If NULL, it only causes
-     * a warning.
+     * If not NULL, using the setting is an error with this message, because ignoring it would be unsafe. If
+     * NULL, using it only causes a warning.
      */
     const char *rejection;
 };
@@ -116,6 +117,6 @@ const struct config_group *config_group_of(const struct config_row *row);
 /* Returns true if `prefix` names a YAML map of settings, such as "grpc" or "redis.tls". */
 bool config_key_is_group(struct str prefix);
 
-/* Return the known name that is closest to a misspelled one, or NULL if none is similar. */
+/* These functions return the known name that is closest to a misspelled one, or NULL if none is similar. */
 const char *config_suggest_key(struct str key);
 const char *config_suggest_variable(struct str variable);

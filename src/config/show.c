@@ -98,7 +98,9 @@ static void print_value(const struct config_row *row, const void *member, struct
 {
     struct buf text = BUF_EMPTY;
     config_value_print(row, member, &text);
-    /* A store URL may contain commas, so it is not split into a sequence. */
+    /*
+     * store.url is printed as one string instead of a YAML sequence, because a URL may itself contain commas.
+     */
     if (is_text(row->type) || row == &config_rows[CONFIG_SETTING_store_urls]) {
         config_format_yaml(buf_str(&text), out);
     } else if (row->type == CONFIG_TYPE_LIST || row->type == CONFIG_TYPE_BUCKETS) {
@@ -129,8 +131,8 @@ static bool has_value(const struct config_row *row, const void *member)
 }
 
 /*
- * Appends the origin as a YAML comment. Omits it unless it is printable ASCII, because libyaml rejects some
- * characters that a file name may contain.
+ * Appends the value's source, such as "EA_GRPC_PORT", as a YAML comment. Omits it unless it is printable
+ * ASCII, because libyaml rejects some characters that a file name may contain.
  */
 static void print_origin(const char *origin, struct buf *out)
 {
@@ -155,14 +157,14 @@ static void indent(struct buf *out, size_t depth)
 static bool is_printed(const struct config *config, const struct config_row *row)
 {
     if (row == &config_rows[CONFIG_SETTING_redis_urls] && config->store_urls.n > 0) {
-        return false; /* It was copied from store.url, which is printed instead. */
+        return false; /* redis.urls was copied from store.url, which is printed instead. */
     }
     return (row->flags & CONFIG_NOT_IN_FILE) == 0 && has_value(row, config_member_const(config, row));
 }
 
 /*
- * Returns true if row `index` is the first printed row of its YAML map. The whole map is printed there,
- * because its rows need not be adjacent in config.def.
+ * Returns true if no row before `index` is printed under `prefix`, such as "grpc.". The caller prints the
+ * whole YAML map at its first row, because the rows of a map need not be adjacent in config.def.
  */
 static bool is_first_of_map(const struct config *config, size_t index, struct str prefix)
 {

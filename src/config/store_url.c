@@ -18,7 +18,10 @@ static const struct store_scheme {
     {"memory", "memory", false, NULL},
 };
 
-/* Returns NULL if `text` identifies no store. *rest is the text after "NAME:" or "NAME://". */
+/*
+ * Returns the scheme of a store.url value, or NULL if it is unknown. Sets *rest to the text after "NAME:" or
+ * "NAME://".
+ */
 static const struct store_scheme *find_scheme(struct str text, struct str *rest)
 {
     static const struct store_scheme postgres = {"postgres", "postgres", true, NULL};

@@ -74,6 +74,6 @@ void near_try(struct near *near, const char *word)
         near->distance = distance;
     } else if (near->word == NULL && is_first_part(near->wanted, word)) {
         near->word = word;
-        near->distance = limit + 1; /* so that any name within the limit replaces this one */
+        near->distance = limit + 1; /* A prefix match ranks below any match within the typo limit. */
     }
 }

@@ -13,8 +13,9 @@ struct near {
 };
 
 /*
- * Compares one more name with `wanted`. A name that merely starts with it, as "config_file" does with
- * "config", is used only if there is no similar one. The string must outlive the struct.
+ * Compares a known name with `wanted`, and records it if it is the best match so far. A name that only starts
+ * with `wanted`, such as "config_file" for "config", ranks below any name that differs by a typo. The string
+ * must outlive the struct.
  */
 void near_try(struct near *near, const char *word);
 

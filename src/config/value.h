@@ -6,7 +6,7 @@
 
 #include "config/row.h"
 
-/* The limit for any value. It equals PATH_MAX on Linux. */
+/* The maximum length of any setting's value. It equals PATH_MAX on Linux. */
 #define CONFIG_VALUE_BYTES_MAX 4096
 
 /*

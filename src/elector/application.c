@@ -7,12 +7,15 @@
 #define POLL_US         INT64_C(5000000)
 #define UNREADABLE_US   INT64_C(60000000) /* The poll interval while the pod is missing or cannot be read. */
 /*
- * A leader tolerates a failure this long, because the kubelet restarts a container immediately after its
- * first crash.
+ * How long a leader tolerates a failing container. The kubelet restarts a container immediately after its
+ * first crash, so a brief failure needs no failover.
  */
 #define GRACE_US INT64_C(10000000)
 
-/* The renew strategy needs no pod, so an unreadable pod must not prevent an election. */
+/*
+ * Treats the application as working if the pod is missing or cannot be read. --strategy=renew must also work
+ * without access to the pod.
+ */
 static void observe_unreadable(struct application *a, const struct kube_pod_call *call)
 {
     a->down = false;
@@ -34,7 +37,10 @@ static void observe_containers(struct application *a, const struct kube_applicat
     if (state->failing) {
         a->failing_since = mono_min(a->failing_since, now);
     } else if (state->restarts == a->restarts) {
-        /* A container in a crash loop also runs briefly, but with a higher restart count each time. */
+        /*
+         * Count the application as recovered only if it has not restarted since the last poll. A container in
+         * a crash loop also runs briefly between restarts.
+         */
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
@@ -54,7 +60,11 @@ void application_observe(struct application *a, const struct kube_pod_call *call
         observe_unreadable(a, call);
     }
     if (call->err != EA_OK) {
-        return; /* An API server outage does not change the result. The requests for the Lease log it. */
+        /*
+         * Keep the previous result during an API server outage. The failing Lease requests already log the
+         * outage.
+         */
+        return;
     }
     if (a->unreadable != EA_OK) {
         a->unreadable = EA_OK;
@@ -65,7 +75,10 @@ void application_observe(struct application *a, const struct kube_pod_call *call
         log_warning("health", "--container is not a regular container of this pod; checking all containers",
                     LOG_TEXT("container", a->options.container));
     }
-    /* The containers of a terminating pod exit one by one, and the last one may still be working. */
+    /*
+     * Ignore failures while the pod is terminating. Its containers exit one by one, and it must keep the
+     * Lease while one may still be working.
+     */
     if (!call->terminating) {
         observe_containers(a, &call->application, holds);
     }

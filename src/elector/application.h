@@ -1,10 +1,10 @@
 /*
- * Decides from the state of the pod's containers whether the application can work. The caller owns the
+ * Decides from the state of the pod's containers whether the application is working. The caller owns the
  * struct, and uses it on the loop's thread.
  *
- * The pod is polled, because `get` is the only permission on pods that existing manifests grant. Only the
- * holder of the Lease and a pod whose application is down poll. Other pods read their state just before they
- * campaign. Polling has its own request, so that a slow response cannot delay a renewal.
+ * The pod is polled instead of watched, because existing manifests grant only `get` on pods. A sidecar polls
+ * only while it holds the Lease or its application is down. Otherwise it reads its pod just before it
+ * campaigns. Polls use a separate request, so that a slow response cannot delay a renewal.
  */
 #pragma once
 
@@ -21,7 +21,7 @@ struct application_options {
 };
 
 struct application {
-    bool down; /* The result. If true, this pod must not lead. */
+    bool down; /* True if the application is failing, in which case this pod must not lead. */
 
     struct application_options options;
     struct kube_pod_call call;
@@ -31,21 +31,27 @@ struct application {
     int64_t restarts;
     enum err unreadable; /* The last logged error from reading the pod, or EA_OK. */
     bool holds;
-    bool polling; /* `call` is in progress. */
+    bool polling; /* True while `call` is in progress. */
     bool warned_of_container;
 };
 
-/* Does not start polling. The application counts as working until a response shows otherwise. */
+/*
+ * Initializes the struct without starting to poll. The application counts as working until a read of the pod
+ * shows otherwise.
+ */
 void application_init(struct application *application, const struct application_options *options);
 
 /* Cancels polling. */
 void application_fini(struct application *application);
 
 /*
- * Records a completed read of the pod. If the pod `holds` the Lease, a failure counts only after a grace
- * period.
+ * Records a completed read of the pod. `holds` is true if this pod holds the Lease, in which case a failing
+ * container is tolerated for a grace period.
  */
 void application_observe(struct application *application, const struct kube_pod_call *call, bool holds);
 
-/* Starts or stops polling. Call it after application_observe() and whenever `holds` may have changed. */
+/*
+ * Starts or stops polling. `holds` is true if this pod holds the Lease. Call this after application_observe()
+ * and whenever `holds` may have changed.
+ */
 void application_follow(struct application *application, bool holds);

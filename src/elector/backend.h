@@ -14,18 +14,18 @@
 struct backend_options {
     struct loop *loop;
     const struct options *options;
-    void (*changed)(void *user);  /* The result of get_view() may have changed. */
-    void (*finished)(void *user); /* Called after stop(), once nothing is left to release. */
+    void (*changed)(void *user);  /* Called when the result of get_view() may have changed. */
+    void (*finished)(void *user); /* Called after stop(), once no lease is left to release. */
     void *user;
 };
 
 /* A snapshot of the election. */
 struct backend_view {
     const char *leader; /* The leader's pod name, or empty if there is no leader. */
-    bool known;         /* A leader has been reported at least once. */
-    bool unsure;        /* The current leader cannot be determined. */
-    bool leads;         /* This pod is the leader. */
-    bool ineligible;    /* The application is unhealthy or failing. */
+    bool known;         /* True once any leader has been reported. */
+    bool unsure;        /* True if the current leader cannot be determined. */
+    bool leads;         /* True if this pod is the leader. */
+    bool ineligible;    /* True if the application is unhealthy or failing. */
     bool ready;
     uint64_t changes; /* How often `leader` has changed. */
     uint64_t won;
@@ -33,19 +33,22 @@ struct backend_view {
     uint64_t written; /* The number of successful Lease writes. */
 };
 
-/* `backend` is the private state that open() returned. */
+/* The operations of a backend. Their `backend` argument is the private state that open() returned. */
 struct backend_ops {
     enum err (*open)(void **out, const struct backend_options *options, struct error *error);
     void (*start)(void *backend);
     struct backend_view (*get_view)(void *backend);
-    /* An unhealthy pod releases its lease and does not campaign. May be called before start(). */
+    /*
+     * Reports the application's health. An unhealthy pod releases its lease and does not campaign. May be
+     * called before start().
+     */
     void (*set_health)(void *backend, bool healthy);
     /* Reevaluates the state for the current time, for example after the process was paused. */
     void (*advance)(void *backend);
     /* Stops campaigning and releases the lease. */
     void (*stop)(void *backend);
     void (*close)(void *backend);
-    /* The backend must be closed, or never have been started. */
+    /* Frees the backend, which must be closed or never have been started. */
     void (*free)(void *backend);
 };
 

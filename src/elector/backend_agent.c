@@ -11,7 +11,7 @@
 #include "elector/candidacy.h"
 #include "net/tls/tls.h"
 
-#define CALL_TIMEOUT_US   INT64_C(3000000) /* A healthy agent responds within this time. */
+#define CALL_TIMEOUT_US   INT64_C(3000000) /* The timeout of a request, excluding a campaign's wait. */
 #define RESIGN_TIMEOUT_US INT64_C(1000000)
 
 struct agent_backend {
@@ -53,7 +53,10 @@ static void on_event(struct agent_watch *watch, const struct election_event *eve
     advance(self);
 }
 
-/* This may run while a request is completing, so the next step is deferred to the timer. */
+/*
+ * Called when the stream of leader events fails. That can happen in the middle of completing a request, so
+ * advance() is deferred to the timer.
+ */
 static void on_disconnected(struct agent_watch *watch)
 {
     struct agent_backend *self = watch->user;

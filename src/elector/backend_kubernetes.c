@@ -13,7 +13,7 @@
 #include "elector/routing.h"
 #include "kube/lease.h"
 
-#define CALL_TIMEOUT_US INT64_C(5000000) /* For one request to the API server. */
+#define CALL_TIMEOUT_US INT64_C(5000000) /* The timeout of one request to the API server. */
 #define DENIED_RETRY_US INT64_C(5000000)
 #define SECOND_US       INT64_C(1000000)
 
@@ -24,24 +24,29 @@ struct kubernetes_backend {
     struct lease_election election;
     struct kube *kube;
     struct kube_lease_watch *watch;
-    /* The full object behind election.lease, so that updates preserve other programs' fields. */
+    /*
+     * The complete Lease object, of which election.lease is a summary. Updates start from it, so that they
+     * preserve fields that other programs have set.
+     */
     struct kube_lease lease;
-    bool listing; /* The watch is listing. */
-    bool listed;  /* The current list has included the Lease. */
+    bool listing; /* True while the watch is delivering a full list. */
+    bool listed;  /* True if the watch's latest list included the Lease. */
     struct kube_lease_call call;
     struct kube_pod_call pod_call;      /* Reads this pod or the holder's pod. */
     enum lease_election_action pending; /* The request in progress. */
     const char *pod_namespace;
     struct application application;
     struct routing *routing; /* NULL without --service. */
-    bool unhealthy;          /* The check of --health-url or --health-file is failing. */
+    bool unhealthy;          /* True while the check of --health-url or --health-file fails. */
     struct loop_timer timer;
     bool stopping;
     bool closed;
     uint64_t written;
-    struct error logged_error;     /* The last logged error, to suppress repeats. */
-    struct error logged_pod_error; /* The same for errors reading the holder's pod. */
-    uint64_t handled_rollbacks;    /* The value of election.rollbacks at the last forced list. */
+    struct error logged_error; /* The last logged error, to suppress repeats. */
+    /* The last logged error from reading the holder's pod, to suppress repeats. */
+    struct error logged_pod_error;
+    /* The value of election.rollbacks when the watch was last told to list again. */
+    uint64_t handled_rollbacks;
 };
 
 /* --- conversion from Lease objects --- */
@@ -67,7 +72,7 @@ static struct lease_snapshot snapshot_of(const struct kube_lease *lease)
     return snapshot;
 }
 
-/* Saves the full object if it is the version that the state machine currently knows. */
+/* Copies `lease` to self->lease if it is the version that the state machine considers current. */
 static void cache_lease(struct kubernetes_backend *self, const struct kube_lease *lease)
 {
     if (strcmp(self->election.lease.uid, lease->uid) == 0 &&
@@ -109,7 +114,7 @@ static enum lease_election_outcome outcome_of(const struct kubernetes_backend *s
     case EA_HELD:
         return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_CONFLICT;
     case EA_NOT_FOUND:
-        /* For a create, this means that the namespace does not exist. */
+        /* A 404 for a create means that the namespace is missing, not the Lease. */
         return self->pending == LEASE_ELECTION_CREATE ? LEASE_ELECTION_FAILED : LEASE_ELECTION_MISSING;
     default:
         return maybe_applied ? LEASE_ELECTION_UNKNOWN : LEASE_ELECTION_FAILED;
@@ -181,7 +186,8 @@ static void on_pod_response(struct kube_pod_call *call)
     }
     if (outcome == LEASE_ELECTION_DONE || !required) {
         /*
-         * With --strategy=owner, a restarted sidecar learns from this response that its pod owns the Lease.
+         * With --strategy=owner, this pod holds the Lease if its UID is the Lease's owner. Use the UID from
+         * the response, because after a restart the state machine does not know it yet.
          */
         bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
         application_observe(&self->application, call, holds);
@@ -337,8 +343,8 @@ static void observe_lease(struct kubernetes_backend *self, const struct kube_lea
         cache_lease(self, lease);
     } else if (self->listing) {
         /*
-         * The list has an older version. Either the list is stale or etcd was restored, and a read decides
-         * which.
+         * The listed Lease is older than the known one. Either the list is stale or etcd was restored from a
+         * backup. Read the Lease to find out which.
          */
         lease_election_request_read(&self->election, loop_now(self->loop));
     }

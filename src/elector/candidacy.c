@@ -6,8 +6,9 @@
 
 #define VACANCY_DELAY_US INT64_C(1000000)
 /*
- * How long the last known leader is reported after the event stream fails. It exceeds a campaign's wait,
- * because each lost campaign confirms the leader.
+ * How long the last known leader is still reported after the stream of leader events fails. Each lost
+ * campaign confirms the leader and restarts this period, so it must be longer than a campaign's wait
+ * (CANDIDACY_WAIT_US).
  */
 #define STALE_AFTER_US INT64_C(15000000)
 #define RETRY_FIRST_US INT64_C(100000)
@@ -46,15 +47,19 @@ static struct str strip_suffix(struct str name)
 }
 
 /*
- * Returns the observed leader as the application should see it while this pod does not lead. The result never
- * equals this pod's name, so another process with the same pod name keeps its suffix.
+ * Returns the leader's name to report to the application while this pod does not lead, normally without the
+ * random suffix. The application would take its own pod's name to mean that it leads, so another process with
+ * the same pod name keeps its suffix.
  */
 static struct str reported_name(const struct candidacy *c)
 {
     struct str name = str_of(c->observed_leader);
     struct str pod = strip_suffix(name);
     if (str_eq(name, str_of(c->name)) || str_eq(name, str_of(c->pod))) {
-        /* Either this candidate's lease is not usable, or another client uses the pod's plain name. */
+        /*
+         * Report no leader. Either the agent names this candidate but its lease is not valid here, or another
+         * client campaigns under this pod's exact name.
+         */
         return STR("");
     }
     return str_eq(pod, str_of(c->pod)) ? name : pod;
@@ -87,7 +92,10 @@ static void update_state(struct candidacy *c, struct mono now)
     if (leads) {
         report_leader(c, str_of(c->pod));
     } else if (c->unsure || was_leader) {
-        /* Stop reporting this pod as the leader immediately, without the vacancy delay. */
+        /*
+         * This pod has stopped leading, or the leader cannot be determined. Clear the reported name
+         * immediately, without the usual vacancy delay.
+         */
         report_leader(c, STR(""));
     }
     if (!leads && !c->unsure) {
@@ -118,7 +126,10 @@ static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t
     c->observed_token = token;
 }
 
-/* An event suggests that this candidate's lease has ended. The event may be stale, so a renewal decides. */
+/*
+ * Makes the next renewal due immediately. Called when an event suggests that this candidate's lease has
+ * ended. The event may be stale, and the renewal's result shows whether the lease still exists.
+ */
 static void renew_now(struct candidacy *c, struct mono now)
 {
     if (sm_now(&c->state) == CANDIDACY_HOLDING) {
@@ -180,7 +191,10 @@ void candidacy_observe_disconnect(struct candidacy *c, struct mono now)
 static void end_lease(struct candidacy *c, struct mono now)
 {
     sm_move(&c->state, CANDIDACY_CAMPAIGNING);
-    /* The event stream has not reported the end of the lease yet. */
+    /*
+     * If the event stream still names this candidate as the leader, record the end of the lease without
+     * waiting for its event.
+     */
     if (str_eq(str_of(c->observed_leader), str_of(c->name))) {
         if (c->token > c->ended_token) {
             c->ended_token = c->token;
@@ -195,7 +209,10 @@ static void end_lease(struct candidacy *c, struct mono now)
     }
 }
 
-/* Stops leading before the resignation is sent, because it may take effect even if no response arrives. */
+/*
+ * Starts to resign. The pod stops leading now, before the request is sent, because the resignation may take
+ * effect even if no response arrives.
+ */
 static void begin_resign(struct candidacy *c, struct mono now)
 {
     sm_move(&c->state, CANDIDACY_RESIGNING);
@@ -205,8 +222,8 @@ static void begin_resign(struct candidacy *c, struct mono now)
 }
 
 /*
- * If the pod is unhealthy or stopping, gives up the lease. A stopping candidate without a lease or request is
- * finished.
+ * Starts to resign if the pod holds a lease and is unhealthy or stopping. A stopping pod that has no lease
+ * and no pending request moves to CANDIDACY_STOPPED.
  */
 static void withdraw_if_needed(struct candidacy *c, struct mono now)
 {

@@ -51,7 +51,8 @@ struct candidacy_result {
     enum candidacy_outcome outcome;
     struct str leader; /* The leader that a campaign reported. Empty if unknown. */
     uint64_t token;
-    int64_t granted_us; /* With CANDIDACY_DONE: the lease's duration, counted from the request. */
+    /* For CANDIDACY_DONE: the lease's duration, counted from when the request was sent. */
+    int64_t granted_us;
 };
 
 struct candidacy {
@@ -66,7 +67,7 @@ struct candidacy {
     struct mono renew_at;
     /* When to stop retrying a resignation, because the lease must have expired. */
     struct mono resign_deadline;
-    bool has_led; /* The pod has been reported as the leader during this lease. */
+    bool has_led; /* True if the pod has been reported as the leader during this lease. */
 
     enum candidacy_action pending;
     struct mono sent;
@@ -79,15 +80,23 @@ struct candidacy {
     char observed_leader[CANDIDACY_NAME_BYTES]; /* Empty if there is no leader. */
     uint64_t observed_token;
     uint64_t ended_token; /* The highest fencing token of a lease that is known to have ended. */
-    /* A vacancy is reported only from this time, so that a quick failover appears as one change. */
+    /*
+     * The earliest time to report that there is no leader. The delay makes a quick failover appear as one
+     * change instead of two.
+     */
     struct mono vacant_from;
-    struct mono disconnected_since; /* MONO_NEVER while the event stream is connected. */
+    /* When the stream of leader events failed, or MONO_NEVER while it is connected. */
+    struct mono disconnected_since;
 
     /* --- the state reported to the application --- */
     char leader[CANDIDACY_NAME_BYTES];
     bool leads;
-    bool known;  /* A leader has been reported at least once. */
-    bool unsure; /* The agent is unreachable, so the current leader is unknown. */
+    bool known; /* True once any leader has been reported. */
+    /*
+     * True if the leader cannot be determined: the agent has been unreachable for too long, or this pod's
+     * lease expired without a response to its renewal.
+     */
+    bool unsure;
     uint64_t changes;
     uint64_t won;
     uint64_t lost;
@@ -102,7 +111,7 @@ void candidacy_set_health(struct candidacy *c, bool healthy, struct mono now);
 void candidacy_stop(struct candidacy *c, struct mono now);
 /* Records the current leader, which is the first message of each event stream. */
 void candidacy_observe_state(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
-/* Record later events of the stream: a lease began or ended. */
+/* These functions record the later events of the stream: a lease began, or a lease ended. */
 void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
 void candidacy_observe_ended(struct candidacy *c, uint64_t token, struct mono now);
 /* Records that the event stream has failed. */
@@ -118,12 +127,15 @@ void candidacy_tick(struct candidacy *c, struct mono now);
 enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now);
 void candidacy_complete(struct candidacy *c, const struct candidacy_result *result, struct mono now);
 /*
- * Whether the pending request is obsolete because the pod is unhealthy or stopping. The caller must then
- * cancel it and call candidacy_complete(), with CANDIDACY_UNKNOWN if it may have been applied.
+ * Returns true if the pending request is obsolete because the pod is unhealthy or stopping. The caller must
+ * then cancel the request and call candidacy_complete(), with CANDIDACY_UNKNOWN if it may have been applied.
  */
 bool candidacy_should_cancel(const struct candidacy *c);
 
-/* How long a campaign waits at the agent. The limit lets the sidecar detect a hung agent and fail over. */
+/*
+ * Returns how long a campaign may wait at the agent for the election to become vacant. The wait is limited so
+ * that the sidecar can detect a hung agent and fail over.
+ */
 static inline int64_t candidacy_campaign_wait_us(const struct candidacy *c)
 {
     return c->term_us < CANDIDACY_WAIT_US ? c->term_us : CANDIDACY_WAIT_US;

@@ -5,7 +5,10 @@
 
 #include "base/str.h"
 
-/* A follower reports a vacancy only after this delay, so that a quick failover appears as one change. */
+/*
+ * How long a follower waits before it reports that there is no leader, so that a quick failover appears as
+ * one change instead of two.
+ */
 #define VACANCY_DELAY_US  INT64_C(1000000)
 #define RETRY_FIRST_US    INT64_C(100000)
 #define RETRY_MAX_US      INT64_C(2000000)
@@ -75,7 +78,7 @@ static bool lease_has_our_name(const struct lease_election *c)
     return lease_exists(c) && strcmp(c->lease.holder, c->settings.candidate) == 0;
 }
 
-/* Whether this pod owns the Lease or, with --strategy=renew, whether this process acquired it. */
+/* Returns true if this pod owns the Lease or, with --strategy=renew, if this process acquired it. */
 static bool lease_is_ours(const struct lease_election *c)
 {
     if (!lease_has_our_name(c)) {
@@ -113,7 +116,9 @@ static enum lease_election_state derive_state(const struct lease_election *c, st
     return lease_is_ours(c) && valid ? LEASE_ELECTION_LEADING : LEASE_ELECTION_HELD;
 }
 
-/* Whether the Lease can be acquired: it has no holder, it has expired, or its holder's pod is gone. */
+/*
+ * Returns true if the Lease can be acquired: it has no holder, it has expired, or its holder's pod is gone.
+ */
 static bool lease_is_free(const struct lease_election *c, struct mono now)
 {
     if (c->lease.holder[0] == '\0') {
@@ -124,8 +129,9 @@ static bool lease_is_free(const struct lease_election *c, struct mono now)
 }
 
 /*
- * The first holder of a Lease without a duration is reported only after a poll of its pod, which may have
- * terminated.
+ * Returns true if the Lease's holder can be reported as the leader. At startup, a Lease without a duration
+ * may belong to a pod that terminated long ago, so its holder is reported only after that pod has been
+ * checked.
  */
 static bool holder_is_reportable(const struct lease_election *c)
 {
@@ -145,7 +151,7 @@ static void report_leader(struct lease_election *c, const char *leader)
 static void report_vacancy(struct lease_election *c, struct mono now)
 {
     if (strcmp(c->leader, c->settings.candidate) == 0) {
-        report_leader(c, ""); /* Stop reporting this pod as the leader immediately, without the delay. */
+        report_leader(c, ""); /* A former leader must not name itself, so skip VACANCY_DELAY_US. */
         return;
     }
     if (c->leader[0] == '\0') {
@@ -200,8 +206,8 @@ static bool has_same_holder(const struct lease_snapshot *a, const struct lease_s
 }
 
 /*
- * A change that keeps renewTime, the duration and the holder, such as a new annotation, does not extend the
- * Lease.
+ * Returns true if the change from `before` to `now` restarts the Lease's duration. A change that keeps
+ * renewTime, the duration and the holder, such as a new annotation, does not.
  */
 static bool is_renewed(const struct lease_snapshot *now, const struct lease_snapshot *before)
 {
@@ -242,8 +248,8 @@ bool lease_election_observe(struct lease_election *c, const struct lease_snapsho
 }
 
 /*
- * Called when the known Lease disappears. Its holder may not have noticed, so delay acquisition until that
- * Lease would have expired.
+ * Called when the known Lease disappears. Its holder may not have noticed and may still lead, so this pod
+ * must not acquire a new Lease until the old one would have expired.
  */
 static void wait_out_holder(struct lease_election *c)
 {
@@ -253,8 +259,9 @@ static void wait_out_holder(struct lease_election *c)
 }
 
 /*
- * Records the result of a read. A read that was sent after the last confirmed state is authoritative even if
- * its version is older, which happens after an etcd restore.
+ * Records the Lease that a read returned, or returns false if it is stale. An older version than the known
+ * one is accepted if the read was sent after the known one was last confirmed, because etcd must then have
+ * been restored from a backup.
  */
 static bool accept_read(struct lease_election *c, const struct lease_snapshot *lease, struct mono sent,
                         struct mono now)
@@ -301,7 +308,10 @@ void lease_election_set_health(struct lease_election *c, bool healthy, struct mo
 {
     c->unhealthy = !healthy;
     if (c->unhealthy) {
-        /* Invalidate the deadline, so that a quick recovery does not resume leadership. */
+        /*
+         * Invalidate the lease deadline, so that the pod does not resume leading on the old lease if it
+         * recovers quickly.
+         */
         c->valid_until = (struct mono){INT64_MIN};
     }
     update_state(c, now);
@@ -323,7 +333,10 @@ void lease_election_stop(struct lease_election *c, struct mono now)
 static struct lease_write make_write(const struct lease_election *c, const char *holder, bool is_acquisition,
                                      struct wall wall)
 {
-    /* Give each write a unique timestamp, by which a read can recognize it if its response is lost. */
+    /*
+     * Give each write a unique renewTime. If the response is lost, a later read can then tell whether the
+     * write was applied.
+     */
     struct wall timestamp = wall.us > c->last_written.us ? wall : (struct wall){c->last_written.us + 1};
     struct lease_write write = {.renewed = timestamp};
     COPY(write.holder, holder);
@@ -333,8 +346,9 @@ static struct lease_write make_write(const struct lease_election *c, const char 
 }
 
 /*
- * With --strategy=owner, the Lease never expires, so a release is retried until it succeeds. The owner keeps
- * the Lease at shutdown.
+ * Returns true if this pod must release the Lease now. With --strategy=renew, it releases when unhealthy or
+ * stopping, and may give up because the Lease expires anyway. With --strategy=owner, it releases only when
+ * unhealthy, and retries until it succeeds.
  */
 static bool release_is_due(const struct lease_election *c)
 {
@@ -352,8 +366,9 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
         return LEASE_ELECTION_GET_POD;
     }
     /*
-     * A Lease that this pod still owns after an unconfirmed release is written again, which invalidates that
-     * release.
+     * A Lease that this pod already owns also counts as available if the pod does not lead, as after a
+     * release with an unknown outcome. Writing it again changes its version, so that the release can no
+     * longer be applied.
      */
     bool available =
         exists ? lease_is_free(c, now) || lease_is_ours(c) : sm_now(&c->state) == LEASE_ELECTION_FREE;
@@ -367,7 +382,7 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
     if (!exists) {
         write->transitions = 0; /* A new Lease has had no transitions. */
     }
-    write->renewed = (struct wall){0}; /* This strategy never renews. */
+    write->renewed = (struct wall){0}; /* --strategy=owner never renews. */
     return exists ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
 }
 
@@ -390,8 +405,8 @@ static enum lease_election_action renew_action(struct lease_election *c, struct 
     case LEASE_ELECTION_HELD:
         *write = make_write(c, c->settings.candidate, true, wall);
         /*
-         * This pod can reacquire its own expired Lease immediately. The version check proves that no other
-         * candidate held it in between.
+         * This pod can reacquire its own expired Lease immediately. The update is conditional on the
+         * resourceVersion, so it fails if another candidate has acquired the Lease meanwhile.
          */
         if (lease_is_ours(c)) {
             return LEASE_ELECTION_UPDATE;
@@ -455,7 +470,10 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
     *write = (struct lease_write){.holder = ""};
     enum lease_election_action action = choose_action(c, write, now, wall);
     if (!mono_before(now, c->retry_at)) {
-        /* Read the pod again before the next campaign, because the application may have failed by then. */
+        /*
+         * A check of the pod is valid for one action only, because the application may fail before a later
+         * campaign.
+         */
         c->pod_checked = false;
     }
     if (action != LEASE_ELECTION_NOTHING) {
@@ -471,7 +489,10 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
             c->last_written = write->renewed;
         }
         if (write->holder[0] == '\0') {
-            /* Stop leading now, because the release may take effect even if no response arrives. */
+            /*
+             * This write releases the Lease. Stop leading now, because it may take effect even if no response
+             * arrives.
+             */
             c->valid_until = (struct mono){INT64_MIN};
         }
     }
@@ -488,7 +509,10 @@ static void schedule_retry(struct lease_election *c, struct mono now)
     c->retry_at = mono_add_us(now, rng_backoff(&c->rng, RETRY_FIRST_US, max_us, doublings));
 }
 
-/* Records that the write sent at `sent` was applied: a release, or else an acquisition or renewal. */
+/*
+ * Records that c->write, which was sent at `sent`, has been applied. The write is a release, an acquisition
+ * or a renewal.
+ */
 static void confirm_write(struct lease_election *c, struct mono sent)
 {
     c->write_unconfirmed = false;
@@ -508,7 +532,10 @@ static void confirm_write(struct lease_election *c, struct mono sent)
     c->renew_at = mono_add_us(sent, c->settings.interval_us);
 }
 
-/* Whether the Lease matches the unconfirmed write. Only this pod writes its own name as the holder. */
+/*
+ * Returns true if the Lease contains exactly what the last write sent. No other pod writes this pod's name as
+ * the holder, so that write must have been applied.
+ */
 static bool lease_is_what_we_wrote(const struct lease_election *c)
 {
     return strcmp(c->lease.holder, c->write.holder) == 0 && c->lease.transitions == c->write.transitions &&
@@ -630,7 +657,10 @@ void lease_election_complete_holder(struct lease_election *c, enum lease_electio
     c->pending = LEASE_ELECTION_NOTHING;
     /* Ignore the result if the Lease has changed holders since the request. */
     if (needs_holder_poll(c) && strcmp(c->polled_holder, c->lease.holder) == 0) {
-        /* A Lease with this pod's name that is not this pod's has no live holder. */
+        /*
+         * The Lease names this pod as its holder, but this process does not hold it. It is left over from an
+         * earlier pod of the same name, so treat the holder as terminated.
+         */
         seen.terminated = seen.terminated || lease_has_our_name(c);
         if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
             holder_observe(&c->holder, &seen, c->lease.owner, now);
@@ -648,7 +678,7 @@ void lease_election_back_off(struct lease_election *c, int64_t us, struct mono n
     c->retry_at = mono_max(c->retry_at, mono_add_us(now, us + rng_range(&c->rng, 0, us / 8)));
 }
 
-/* Lowers *wake to `at`, unless that time has passed and was therefore already handled. */
+/* Sets *wake to `at` if that is earlier. Ignores a time in the past, which has already been handled. */
 static void wake_at(struct mono *wake, struct mono at, struct mono now)
 {
     if (mono_before(now, at)) {

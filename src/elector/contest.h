@@ -70,18 +70,18 @@ extern const struct sm_state lease_election_states[LEASE_ELECTION_STATES];
 struct lease_election_settings {
     enum contest_strategy strategy;
     const char *candidate; /* The pod's name. Must outlive the election. */
-    int64_t duration_us;   /* For renew: the Lease's duration, in whole seconds. */
-    int64_t interval_us;   /* For renew: the time between renewals. */
+    int64_t duration_us;   /* For --strategy=renew: the Lease's duration, a whole number of seconds. */
+    int64_t interval_us;   /* For --strategy=renew: the time between renewals. */
     uint64_t seed;         /* Seeds the jitter of retries and polls. */
 };
 
 enum lease_election_action {
     LEASE_ELECTION_NOTHING,
-    LEASE_ELECTION_GET_POD,    /* Read this pod. This precedes every campaign. */
+    LEASE_ELECTION_GET_POD,    /* Read this sidecar's own pod, as before every campaign. */
     LEASE_ELECTION_GET_HOLDER, /* Read the pod of the Lease's holder. */
     LEASE_ELECTION_READ,       /* Read the Lease. */
     LEASE_ELECTION_CREATE,     /* Create the Lease from the struct lease_write. */
-    LEASE_ELECTION_UPDATE      /* Apply the struct lease_write to the newest known version. */
+    LEASE_ELECTION_UPDATE      /* Apply the struct lease_write to the newest known version of the Lease. */
 };
 
 struct lease_write {
@@ -104,26 +104,40 @@ struct lease_election {
     struct sm state;
     struct rng rng;
 
-    struct lease_snapshot lease; /* The newest known version. Its uid is empty if there is no Lease. */
-    /* When the last renewal or change of holder was seen. The Lease expires relative to this. */
+    /* The newest known version of the Lease. Its uid is empty if there is no Lease. */
+    struct lease_snapshot lease;
+    /*
+     * When this process saw the Lease's last renewal or change of holder. The Lease's duration counts from
+     * this time.
+     */
     struct mono observed;
     struct mono confirmed_at; /* When the Lease's state, or its absence, was last confirmed. */
     struct holder holder;     /* The state of the holder's pod, for a Lease without a duration. */
     uint64_t rollbacks;       /* How often a read returned an older version, as after an etcd restore. */
-    char deleted_uid[LEASE_ELECTION_UID_BYTES]; /* The last deleted Lease. Late events for it are ignored. */
+    /* The UID of the last deleted Lease. Late events for it are ignored. */
+    char deleted_uid[LEASE_ELECTION_UID_BYTES];
     int64_t transitions_max; /* The highest leaseTransitions ever seen. A new Lease continues from it. */
-    struct mono free_at;     /* The holder of a deleted Lease may still lead until this time. */
+    /*
+     * The earliest time to acquire a Lease after one was deleted, because the deleted Lease's holder may lead
+     * until then.
+     */
+    struct mono free_at;
 
-    char pod[LEASE_ELECTION_UID_BYTES]; /* For owner: the UID of this pod. Empty until it has been read. */
+    /* For --strategy=owner: the UID of this pod. Empty until the pod has been read. */
+    char pod[LEASE_ELECTION_UID_BYTES];
 
-    char acquired_uid[LEASE_ELECTION_UID_BYTES]; /* These three identify this candidate's last acquisition. */
+    /*
+     * acquired_uid, acquired_transitions and acquire_time are the Lease's fields as this process last
+     * acquired it. They show whether the Lease is still this process's.
+     */
+    char acquired_uid[LEASE_ELECTION_UID_BYTES];
     int64_t acquired_transitions;
     struct wall acquire_time;
-    struct mono valid_until; /* For renew: the lease deadline. */
+    struct mono valid_until; /* For --strategy=renew: the lease deadline. */
     struct mono renew_at;
     /*
-     * For owner: a release that is based on this version may still be applied, so this version grants no
-     * leadership.
+     * For --strategy=owner: the resourceVersion on which a release with an unknown outcome was based. That
+     * release may still be applied, so this pod must not lead while the Lease has this version.
      */
     char releasing_version[LEASE_ELECTION_UID_BYTES];
 
@@ -136,20 +150,21 @@ struct lease_election {
     unsigned failures;  /* Consecutive failures, for the backoff. */
     unsigned conflicts; /* Consecutive write conflicts, for the backoff. */
     enum lease_election_action pending;
-    bool pod_checked;       /* This pod has just been read, so the next write can proceed. */
-    bool has_acquired;      /* acquired_uid, acquired_transitions and acquire_time are valid. */
-    bool write_unconfirmed; /* The outcome of `write`, sent at unconfirmed_sent, is unknown. */
+    bool pod_checked;       /* True if this pod has just been read and may campaign. */
+    bool has_acquired;      /* True if acquired_uid, acquired_transitions and acquire_time are valid. */
+    bool write_unconfirmed; /* True if the outcome of `write`, sent at unconfirmed_sent, is unknown. */
     bool read_needed;
-    bool unhealthy; /* The application is unhealthy, so release the Lease and do not campaign. */
+    /* True if the application is unhealthy. The pod then releases the Lease and does not campaign. */
+    bool unhealthy;
     bool released;
 
     /* --- the state reported to the application --- */
     char leader[LEASE_ELECTION_NAME_BYTES]; /* Empty if no leader is known. */
-    bool known;                             /* A leader has been reported at least once. */
+    bool known;                             /* True once any leader has been reported. */
     uint64_t changes;                       /* How often `leader` has changed. */
     struct mono vacant_since; /* The start of a vacancy that is not reported yet, or MONO_NEVER. */
     uint64_t won;             /* How often this pod has become the leader. */
-    uint64_t lost;            /* How often it has stopped leading. */
+    uint64_t lost;            /* How often this pod has stopped leading. */
 };
 
 /* Copies `settings`. The first action is a read of the Lease. Nothing needs to be freed. */
@@ -166,11 +181,14 @@ bool lease_election_observe(struct lease_election *election, const struct lease_
 /* Records that the Lease with this UID was deleted. */
 void lease_election_observe_deleted(struct lease_election *election, const char *uid, struct mono now);
 /*
- * Schedules a read of the Lease. Call it when a list contradicts the known state, because the list may be
- * stale.
+ * Schedules a read of the Lease. Call it when the watch's list contradicts the known Lease. The list may be
+ * stale, whereas a read is authoritative.
  */
 void lease_election_request_read(struct lease_election *election, struct mono now);
-/* An unhealthy candidate stops leading immediately, then releases the Lease. */
+/*
+ * Records the application's health. An unhealthy candidate stops leading immediately, then releases the
+ * Lease.
+ */
 void lease_election_set_health(struct lease_election *election, bool healthy, struct mono now);
 /* Stops campaigning. With --strategy=renew, a Lease that this pod holds is then released. */
 void lease_election_stop(struct lease_election *election, struct mono now);
@@ -199,8 +217,8 @@ void lease_election_complete_pod(struct lease_election *election, enum lease_ele
 void lease_election_complete_holder(struct lease_election *election, enum lease_election_outcome outcome,
                                     const struct holder_pod *pod, struct mono now);
 /*
- * Delays the next request by at least `us`, for example after a Retry-After header. A leader that renews
- * waits at most about one renewal interval.
+ * Delays the next request by `us` plus jitter, for example after a Retry-After header. For a leader with
+ * --strategy=renew, `us` is limited to one renewal interval.
  */
 void lease_election_back_off(struct lease_election *election, int64_t us, struct mono now);
 
@@ -215,13 +233,13 @@ static inline bool lease_election_leads(const struct lease_election *election)
     return sm_now(&election->state) == LEASE_ELECTION_LEADING;
 }
 
-/* Whether the Lease is this candidate's, even if it does not lead at the moment. */
+/* Returns true if this candidate holds the Lease, even if it does not lead at the moment. */
 bool lease_election_holds(const struct lease_election *election);
 
-/* Whether the election has stopped and has nothing left to release or wait for. */
+/* Returns true if the election has stopped and has nothing left to release or wait for. */
 bool lease_election_is_finished(const struct lease_election *election);
 
-/* Whether this pod's UID is known. Always true for --strategy=renew, which does not need it. */
+/* Returns true if this pod's UID is known. Always true for --strategy=renew, which does not need it. */
 static inline bool lease_election_knows_pod(const struct lease_election *election)
 {
     return election->settings.strategy == CONTEST_RENEW || election->pod[0] != '\0';

@@ -28,8 +28,9 @@ struct elector {
     struct loop_timer release_timer;
     bool stopping;
     bool closing;
-    uint64_t seen_changes;      /* The backend's count of leader changes when `changed` was last set. */
-    uint64_t published_changes; /* The same count when subscribers were last notified. */
+    uint64_t seen_changes; /* The backend's count of leader changes, as of the timestamp in `changed`. */
+    /* The backend's count of leader changes when /sse subscribers were last notified. */
+    uint64_t published_changes;
     struct wall changed;
 };
 
@@ -38,10 +39,14 @@ struct elector {
 static struct http_api_view get_view(void *user)
 {
     struct elector *e = user;
-    (void)loop_refresh(e->loop); /* The loop's cached time could make an expired lease look valid. */
+    /* Read the clock, because a cached time could make an expired lease look valid. */
+    (void)loop_refresh(e->loop);
     struct backend_view view = e->ops->get_view(e->backend);
     if (view.changes != e->seen_changes) {
-        /* Timestamp the change now, and notify subscribers later from the timer. */
+        /*
+         * The leader has changed. Record the time now, and leave notifying the /sse subscribers to
+         * publish_timer.
+         */
         int64_t now = loop_wall(e->loop).us;
         e->changed.us = now > e->changed.us ? now : e->changed.us + 1;
         e->seen_changes = view.changes;
@@ -95,7 +100,8 @@ static void on_api_closed(void *user)
 {
     struct elector *e = user;
     e->api = NULL;
-    close_signals(e); /* Close these last, so that a second signal cannot kill the process during shutdown. */
+    /* Keep the signal handlers until now, so that a second signal cannot kill the process during shutdown. */
+    close_signals(e);
     loop_stop(e->loop);
 }
 
@@ -115,8 +121,8 @@ static void close_all(void *user)
 /* --- events --- */
 
 /*
- * Runs after the process was paused, before any input is read, so that an expired lease is not reported as
- * valid.
+ * Called when the loop detects that the process was paused, before it reads any input. Updates the election's
+ * state, so that a lease that expired during the pause is not reported as valid.
  */
 static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
 {

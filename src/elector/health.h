@@ -12,7 +12,11 @@ struct health_monitor;
 
 struct health_options {
     struct loop *loop;
-    const char *url;     /* http://host[:port][/path], or empty. The strings must outlive the check. */
+    /*
+     * The URL to check, as http://host[:port][/path], or empty for none. `url` and `file` must outlive the
+     * health monitor.
+     */
+    const char *url;
     const char *file;    /* Empty if no file is checked. */
     int64_t file_age_us; /* The maximum time since the file was modified. */
     void (*changed)(void *user, bool healthy);

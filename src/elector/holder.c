@@ -2,9 +2,17 @@
 
 #include <string.h>
 
-#define POLL_US      INT64_C(10000000) /* Varied by up to 25%, because many followers may poll. */
-#define NODE_LOST_US INT64_C(30000000) /* Added to the grace period of a terminating pod. */
-/* Time for the garbage collector, which normally needs under a second. */
+/*
+ * The average interval between reads of the holder's pod. It varies by up to 25%, so that followers do not
+ * all poll at once.
+ */
+#define POLL_US INT64_C(10000000)
+/* How long after the end of its grace period a terminating pod is assumed to be on a lost node. */
+#define NODE_LOST_US INT64_C(30000000)
+/*
+ * How long to wait for the garbage collector to remove the Lease of a deleted pod. It normally needs under a
+ * second.
+ */
 #define GONE_US INT64_C(30000000)
 
 void holder_init(struct holder *holder)

@@ -17,7 +17,7 @@
 #include "base/random.h"
 
 struct holder {
-    bool was_polled;       /* At least one poll has completed, successfully or not. */
+    bool was_polled;       /* True once a read of the pod has completed, successfully or not. */
     struct mono poll_at;   /* When to read the pod next. */
     struct mono free_from; /* When the Lease becomes available. MONO_NEVER while the pod seems alive. */
 };

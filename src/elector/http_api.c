@@ -13,7 +13,7 @@
 #define KEEPALIVE_US     INT64_C(15000000)
 #define CLOSE_TIMEOUT_US INT64_C(1000000)
 #define ID_BYTES         24
-#define CONNECTIONS_MAX  4096 /* Per listen address. */
+#define CONNECTIONS_MAX  4096 /* The maximum number of connections per listen address. */
 
 enum route_group { GROUP_LEADER, GROUP_PROBES, GROUP_METRICS, GROUPS };
 
@@ -29,8 +29,8 @@ struct sse_subscriber {
     struct http_api *api;
     struct exchange *ex;
     struct list link;   /* In api->subscribers. */
-    bool is_congested;  /* The connection's output buffer is full. */
-    bool missed_update; /* An update was skipped while the buffer was full. */
+    bool is_congested;  /* True while the connection's output buffer is full. */
+    bool missed_update; /* True if an update was skipped while the buffer was full. */
 };
 
 struct http_api {
@@ -54,7 +54,7 @@ static void encode_leader(const struct http_api_view *view, struct buf *out)
     wall_format(view->changed, time);
     buf_add_str(out, STR("{\"name\":"));
     buf_add_json(out, str_of(view->leader));
-    /* The precision cuts off the fraction of a second. */
+    /* %.19s truncates the timestamp to whole seconds. */
     buf_format(out, ",\"last_update\":\"%.19sZ\"}", time);
 }
 
@@ -73,7 +73,10 @@ static void serve_leader(struct http_api *api, struct exchange *ex)
 {
     struct http_api_view view = api->options.get_view(api->options.user);
     struct buf body = BUF_EMPTY;
-    /* Polling clients get 503 while the leader is unknown, whereas subscribers receive an empty name. */
+    /*
+     * Return 503 while the current leader cannot be determined. /sse subscribers receive an empty name in
+     * that case.
+     */
     view.known = view.known && !view.unsure;
     encode_leader(&view, &body);
     respond(ex, view.known ? 200 : 503, STR("application/json"), buf_str(&body));
@@ -225,7 +228,10 @@ static const struct {
     {GROUP_PROBES, "/readyz", serve_readiness},
     {GROUP_METRICS, "/metrics", serve_metrics},
     {GROUP_LEADER, "/leader", serve_is_leader},
-    /* Also on the probe address for load balancers, because --http is usually a loopback address. */
+    /*
+     * /leader is also served on the probe address, because load balancers cannot reach --http if it is a
+     * loopback address.
+     */
     {GROUP_PROBES, "/leader", serve_is_leader},
 };
 
@@ -279,7 +285,7 @@ static enum err site_open(struct api_listener *site, const struct address *addre
     struct loop *loop = site->api->options.loop;
     struct http_limits limits = http_limits_default;
     limits.body_bytes = 1024;
-    limits.age_us = 0; /* No maximum connection age, which would end subscriptions. */
+    limits.age_us = 0; /* Disable the maximum connection age, which would close /sse streams. */
     site->server = http_server_new(
         &(struct http_server_options){.loop = loop, .limits = limits, .handler = &handler, .user = site});
     struct listener_options listen = {
@@ -321,7 +327,7 @@ enum err http_api_open(struct http_api **out, const struct http_api_options *opt
         api->sites[i].api = api;
         api->sites[i].group = (enum route_group)i;
         if (addresses[i]->host[0] == '\0') {
-            continue; /* This group is disabled. */
+            continue; /* This group of routes is disabled. */
         }
         enum err err = site_open(&api->sites[i], addresses[i], error);
         if (err == EA_BUSY && i == GROUP_METRICS && !options->options->metrics_address_given) {
@@ -374,7 +380,8 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
         ex->on_writable = NULL;
         exchange_finish(ex, NULL, 0);
     }
-    api->undrained = 1; /* Prevents completion until the on_drained() call at the end of this function. */
+    /* Start at 1, so that `api` cannot be freed before the on_drained() call at the end of this function. */
+    api->undrained = 1;
     for (int i = 0; i < GROUPS; i++) {
         if (api->sites[i].server != NULL) {
             listener_close(api->sites[i].listener);

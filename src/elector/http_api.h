@@ -14,10 +14,10 @@ struct http_api;
 /* A snapshot of the election. */
 struct http_api_view {
     const char *leader; /* Empty if there is no leader. */
-    bool known;         /* A leader has been reported at least once. */
-    bool unsure;        /* The current leader cannot be determined. */
-    bool leads;         /* This pod is the leader. */
-    bool ineligible;    /* The application is unhealthy or failing. */
+    bool known;         /* True once any leader has been reported. */
+    bool unsure;        /* True if the current leader cannot be determined. */
+    bool leads;         /* True if this pod is the leader. */
+    bool ineligible;    /* True if the application is unhealthy or failing. */
     bool ready;
     struct wall changed; /* When the leader last changed. Unique for each change. */
     uint64_t won;
@@ -29,7 +29,8 @@ struct http_api_options {
     struct loop *loop;
     const struct options *options; /* Provides the listen addresses. */
     /*
-     * Called for each response, so that the response is never stale. Must not call http_api_leader_changed().
+     * Returns the current state of the election. It is called for each response, and must not call
+     * http_api_leader_changed().
      */
     struct http_api_view (*get_view)(void *user);
     void *user;

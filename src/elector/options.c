@@ -155,8 +155,8 @@ static bool is_name_char(char c, bool inner)
 }
 
 /*
- * Validates a Kubernetes object name at startup. The API server's error would come later and be harder to
- * trace.
+ * Reads a value that must be a valid Kubernetes object name. Checking it at startup gives a clearer error
+ * than the API server would return later.
  */
 static enum err read_name(char *out, const struct value_source *source, struct error *error)
 {
@@ -176,7 +176,7 @@ static enum err read_name(char *out, const struct value_source *source, struct e
     return EA_OK;
 }
 
-/* With --backend=agent, any name that the agent accepts is valid, not just Kubernetes names. */
+/* Reads a name for --backend=agent, which allows more characters than a Kubernetes name. */
 static enum err read_agent_name(char *out, const struct value_source *source, struct error *error)
 {
     struct str name = str_of(source->value);
@@ -359,7 +359,8 @@ static enum err trim_and_read_value(struct options *options, const struct flag_r
     if (odd != NULL) {
         warn(options, "%s %s", source.name, odd);
     }
-    if (value.n < sizeof text) { /* A longer value is passed on untrimmed, and rejected for its length. */
+    /* A value too long for `text` stays untrimmed, and read_value() rejects it. */
+    if (value.n < sizeof text) {
         memcpy(text, value.p, value.n);
         text[value.n] = '\0';
         source.value = text;
@@ -473,9 +474,11 @@ static enum err check_combination(struct options *options, struct error *error)
 }
 
 /*
- * Returns the default of a flag. Platforms that inject another elector's sidecar pass --http=localhost:PORT
- * and rely on that elector's default ports, which avoid those of the application. Use the same ports in that
- * case.
+ * Returns the default value of a flag.
+ *
+ * Some platforms inject a different election sidecar with --http=localhost:PORT, and expect its metrics and
+ * probes on ports 29090 and 28080, away from the application's. To be a drop-in replacement, use those ports
+ * if --http is on localhost.
  */
 static const char *default_of(const struct options *options, const struct flag_row *row)
 {

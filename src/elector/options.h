@@ -19,7 +19,7 @@
 #define OPTIONS_WARNINGS_BYTES 2048
 
 struct address {
-    /* in the form of listener_options.address; empty if the listener is disabled */
+    /* An IP address or "unix:/path", as for listener_options.address. Empty if the listener is disabled. */
     char host[OPTIONS_HOST_BYTES];
     uint16_t port;
 };
@@ -41,7 +41,8 @@ struct options {
 #include "elector/options.def"
 #undef O
     /*
-     * If the user did not choose the metrics address, the application may already be using the default port.
+     * True if the user set the metrics address. If not, a port conflict only disables metrics, because the
+     * application may be using the default port.
      */
     bool metrics_address_given;
     char warnings[OPTIONS_WARNINGS_BYTES]; /* one warning per line, for the caller to log */

@@ -30,8 +30,8 @@ struct routing {
     json_t *version;  /* The Service's resourceVersion. NULL while the Service is unknown or missing. */
     json_t *selector; /* The Service's selector. */
     struct error logged_error; /* The last logged error, to suppress repeats. */
-    bool busy;                 /* `request` is in progress. */
-    bool routed;               /* The Service has selected this pod during the current leadership. */
+    bool busy;                 /* True while `request` is in progress. */
+    bool routed;               /* True if the Service selected this pod when the leader last checked it. */
 };
 
 static json_t *at(const json_t *object, const char *part, const char *key)
@@ -109,7 +109,7 @@ static void on_pod(struct kube_request *request)
         replace(&r->labels, at(pod, "metadata", "labels"));
         (void)error_set(&request->error, EA_PROTOCOL, "%s: the pod has no label " LABEL, request->what);
     }
-    /* An admission webhook can accept the patch and drop the label. */
+    /* Check the label even after a successful patch, because an admission webhook can remove it. */
     if (pod == NULL || r->uid == NULL || (request->method == KUBE_PATCH && !is_labeled(r))) {
         report(r, &request->error, FIX_POD_ACCESS, FIX_POD_NAME);
         retry_later(r);
@@ -124,7 +124,9 @@ static void label_pod(struct routing *r)
         send_request(r, "get pods", "pods", r->options.pod, NULL, on_pod);
         return;
     }
-    /* The UID makes the patch fail on a newer pod of the same name. */
+    /*
+     * Including metadata.uid makes the patch fail if this pod has been replaced by another of the same name.
+     */
     json_t *patch = json_pack("{s:{s:O,s:{s:O}}}", "metadata", "uid", r->uid, "labels", LABEL, r->uid);
     send_request(r, "patch pods", "pods", r->options.pod, patch, on_pod);
 }
@@ -132,8 +134,8 @@ static void label_pod(struct routing *r)
 /* --- the Service's selector --- */
 
 /*
- * Returns the merge patch that makes the selector match only this pod. It removes other keys only if they
- * would exclude this pod, so that deployment tools see no drift.
+ * Returns the merge patch that makes the selector match only this pod. Other keys are removed only if they
+ * would exclude this pod, so that deployment tools still find the selector that they applied.
  */
 static json_t *selector_changes(const struct routing *r)
 {
@@ -159,7 +161,8 @@ static void on_patched(struct kube_request *request)
     r->busy = false;
     r->next_at = mono_add_us(loop_now(r->loop), REPAIR_US);
     if (request->err == EA_HELD && r->watch != NULL) {
-        kube_watch_relist(r->watch); /* The conflict may mean that the watch has stalled. */
+        /* A version conflict may mean that the watch has stalled, so list the Service again. */
+        kube_watch_relist(r->watch);
     } else if (request->err != EA_OK && request->err != EA_HELD) {
         report(r, &request->error, FIX_SERVICE_ACCESS, FIX_SERVICE_NAME);
         retry_later(r);

@@ -1,6 +1,6 @@
 /*
- * Finds the boundaries of list items by tracking only brackets and strings. jansson then validates each item
- * and the envelope.
+ * Finds the boundaries of list items by tracking only brackets and strings. The JSON library (jansson) then
+ * parses each item, and finally the rest of the document.
  */
 #include "kube/items.h"
 
@@ -32,7 +32,10 @@ enum err kube_json_parse(struct str text, json_t **out, struct error *error)
     return error_set_str(error, EA_PROTOCOL, "the API server's response is not valid JSON", str_of(at.text));
 }
 
-/* Appends bytes to the current item or to the envelope. Commas and spaces between items are discarded. */
+/*
+ * Appends bytes to the current item or, outside the array "items", to the envelope (the rest of the
+ * document). Commas and spaces between items are discarded.
+ */
 static enum err store_bytes(struct kube_items *items, const char *from, const char *to, struct error *error)
 {
     size_t n = (size_t)(to - from);

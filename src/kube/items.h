@@ -14,7 +14,10 @@
 #include "base/error.h"
 #include "base/str.h"
 
-/* etcd limits an object to 1.5 MiB of protobuf, and its JSON form can be larger. */
+/*
+ * The maximum size of one item. etcd limits an object to 1.5 MiB of protobuf, and its JSON form can be
+ * larger.
+ */
 #define KUBE_ITEM_BYTES_MAX     ((size_t)4 * 1024 * 1024)
 #define KUBE_ENVELOPE_BYTES_MAX ((size_t)64 * 1024)
 #define KUBE_DEPTH_MAX          64
@@ -23,12 +26,12 @@ struct kube_items {
     struct buf item;     /* The text received so far of the current item. */
     struct buf envelope; /* The text of the document without its items. */
     unsigned depth;      /* The number of open braces and brackets. */
-    bool in_items;       /* The parser is inside the array "items". */
-    bool after_item;     /* An item has ended, so a comma must precede the next one. */
+    bool in_items;       /* True inside the array "items". */
+    bool after_item;     /* True after an item, where a comma must precede the next one. */
     bool in_string;
-    bool in_escape;       /* The previous character was a backslash in a string. */
-    bool after_items_key; /* The last string of the root object was "items". */
-    size_t string_at;     /* The offset of that string in `envelope`. */
+    bool in_escape;       /* True after a backslash in a string. */
+    bool after_items_key; /* True if the last string directly in the root object was "items". */
+    size_t string_at;     /* The offset in `envelope` of the last string directly in the root object. */
     size_t n;             /* The number of items parsed so far. */
 };
 
@@ -46,8 +49,8 @@ enum err kube_items_feed(struct kube_items *items, struct str bytes,
                          struct error *error) EA_MUST_CHECK;
 
 /*
- * Call this after the last byte. Returns the envelope, which the caller releases with json_decref(), or
- * EA_PROTOCOL if the document is incomplete.
+ * Call this after the last byte. Stores the document without its items in *envelope, which the caller
+ * releases with json_decref(). Returns EA_PROTOCOL if the document is incomplete.
  */
 enum err kube_items_end(struct kube_items *items, json_t **envelope, struct error *error) EA_MUST_CHECK;
 

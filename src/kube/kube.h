@@ -31,13 +31,13 @@ struct kube_transfer;
 #define KUBE_SERVICE_ACCOUNT          "/var/run/secrets/kubernetes.io/serviceaccount"
 #define KUBE_SERVICE_ACCOUNT_VARIABLE "KUBERNETES_SERVICE_ACCOUNT_DIR"
 
-/* An object's name is a DNS name, and a namespace is a DNS label. */
+/* Kubernetes limits an object's name to the length of a DNS name, and a namespace to that of a DNS label. */
 #define KUBE_NAME_BYTES_MAX      253
 #define KUBE_NAMESPACE_BYTES_MAX 63
 
 /*
- * Where the configuration comes from: a kubeconfig file, the pod's service account, or the first of pod and
- * file that exists.
+ * The source of the cluster configuration: a kubeconfig file, the pod's service account, or the service
+ * account with a kubeconfig file as the fallback.
  */
 enum kube_access_from { KUBE_FROM_FILE, KUBE_FROM_POD, KUBE_FROM_POD_OR_FILE };
 
@@ -50,7 +50,8 @@ struct kube_options {
     const char *const *env;
     enum kube_access_from from;
     /*
-     * If NULL, the files in $KUBECONFIG are merged (the first value applies), or else ~/.kube/config is read.
+     * The path of a kubeconfig file. If NULL, the files in $KUBECONFIG are merged, with earlier ones taking
+     * precedence. Without that variable, ~/.kube/config is read.
      */
     const char *kubeconfig;
     const char *user_agent; /* Defaults to "election-agent". */
@@ -82,7 +83,10 @@ struct loop *kube_loop(const struct kube *kube);
 /* The body of KUBE_PATCH is a JSON merge patch (RFC 7386). */
 enum kube_method { KUBE_GET, KUBE_POST, KUBE_PUT, KUBE_PATCH };
 
-/* The default limit for a response. etcd limits an object to 1.5 MiB. */
+/*
+ * The default size limit of a response body. etcd limits an object to 1.5 MiB, and its JSON form can be
+ * larger.
+ */
 #define KUBE_BODY_BYTES   ((size_t)4 * 1024 * 1024)
 #define KUBE_REASON_BYTES 48
 
@@ -93,7 +97,7 @@ struct kube_request {
     struct str path;  /* Percent-encoded path and query. kube_send() copies it. */
     struct str body;  /* JSON text. kube_send() copies it. */
     size_t response_bytes_max; /* 0 selects KUBE_BODY_BYTES. */
-    struct mono deadline;      /* Covers all attempts together. May be MONO_NEVER. */
+    struct mono deadline;      /* The deadline for all attempts together. May be MONO_NEVER. */
     bool no_retry;
     /*
      * Optional. Receives the body of a 2xx response as it arrives, in which case `response` stays empty. The
@@ -128,8 +132,8 @@ struct kube_request {
     struct error error;
     struct str response; /* The body. Valid only during `done`. */
     /*
-     * Some attempt sent a write whose outcome is unknown. A 409 or 404 on a later attempt may then have been
-     * caused by that write.
+     * True if some attempt of this write may have been applied although it did not report success. A final
+     * 409 or 404 may then be the result of that earlier attempt.
      */
     bool maybe_applied;
 

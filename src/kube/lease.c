@@ -11,10 +11,16 @@
 #define PATH "/apis/" API "/namespaces/"
 
 #define MARGIN_S 1
-/* Its value is the duration without the margin, and the renewTime: "15s from 2026-01-01T12:00:00.123456Z". */
+/*
+ * The annotation that records that MARGIN_S was added to the stored duration. Its value is the original
+ * duration and the renewTime of that write: "15s from 2026-01-01T12:00:00.123456Z".
+ */
 #define MARGIN_ANNOTATION "election-agent/holder-counts-on"
 #define MARGIN_BYTES      64
-/* Stored for a Lease that does not expire, because other programs treat a missing duration as expired. */
+/*
+ * The leaseDurationSeconds of a Lease that does not expire. The field cannot be omitted, because other
+ * programs would treat the Lease as expired.
+ */
 #define UNLIMITED_S INT32_MAX
 
 static const char *const preserved_metadata[] = {"labels", "annotations", "ownerReferences", "finalizers"};
@@ -120,8 +126,8 @@ static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
 }
 
 /*
- * Converts the stored duration to the one that the holder relies on. The margin is subtracted only if the
- * annotation matches renewTime, because other programs change renewTime and leave a stale annotation.
+ * Subtracts the safety margin that add_margin() added to the stored duration. It does so only if the margin
+ * annotation matches renewTime. Otherwise another program wrote the Lease last, and added no margin.
  */
 static void remove_margin(struct kube_lease *lease)
 {
@@ -137,7 +143,10 @@ static void remove_margin(struct kube_lease *lease)
     }
 }
 
-/* The inverse of remove_margin(). Modifies `lease`, so pass a copy. */
+/*
+ * Prepares a Lease for writing: adds MARGIN_S to its duration, and records that in an annotation. Modifies
+ * `lease`, so pass a copy.
+ */
 static void add_margin(struct kube_lease *lease)
 {
     char text[MARGIN_BYTES];
@@ -412,7 +421,10 @@ struct kube_lease_watch {
     struct loop_task free_task;
 };
 
-/* Skips a Lease that cannot be decoded, such as one from another program with an oversized holder. */
+/*
+ * Decodes the object of a watch event and passes the event on. Skips a Lease that cannot be decoded, such as
+ * one whose holder name is too long.
+ */
 static void on_event(void *user, enum kube_event event, json_t *object)
 {
     struct kube_lease_watch *w = user;

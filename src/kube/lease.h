@@ -4,10 +4,9 @@
  *
  * The timestamps in a Lease come from the writer's clock, so they are never compared with the local clock.
  *
- * The stored leaseDurationSeconds is one second longer than the duration that the holder relies on. client-go
- * compares renewTime in whole seconds, so it misses a second renewal within the same second and counts the
- * duration from the first. The margin covers that error. An annotation marks the write that includes the
- * margin, so that kube_lease_decode() can subtract it again.
+ * The stored leaseDurationSeconds includes a safety margin of one second. client-go compares renewTime in
+ * whole seconds, so it can miss a renewal and consider the Lease expired up to a second early. Each write
+ * records in an annotation that the margin was added, so that kube_lease_decode() can subtract it again.
  */
 #pragma once
 
@@ -25,7 +24,11 @@ struct kube_lease {
     char uid[KUBE_UID_BYTES];
     char version[KUBE_VERSION_BYTES]; /* resourceVersion. An update fails if the stored version differs. */
     char holder[KUBE_NAME_BYTES_MAX + 1]; /* spec.holderIdentity. Empty if the Lease has no holder. */
-    int32_t duration_s;   /* Excludes the one-second margin. 0 means that the Lease does not expire. */
+    /*
+     * leaseDurationSeconds, minus the one-second safety margin that is added on writing. 0 if the Lease does
+     * not expire.
+     */
+    int32_t duration_s;
     int64_t transitions;  /* spec.leaseTransitions, or 0 if absent. */
     struct wall acquired; /* spec.acquireTime, or 0 if absent. */
     struct wall renewed;  /* spec.renewTime, or 0 if absent. */
@@ -35,7 +38,7 @@ struct kube_lease {
 };
 
 void kube_lease_fini(struct kube_lease *lease);
-/* `to` must be zeroed or hold a lease, which is released. */
+/* Makes a deep copy. `to` must be zeroed or hold a lease, which is released. */
 void kube_lease_copy(struct kube_lease *to, const struct kube_lease *from);
 
 /* Returns the annotation's value, or an empty string. The result is valid until the lease is modified. */
@@ -82,21 +85,24 @@ struct kube_lease_call {
     struct kube_request request;
 };
 
-/* Fails with EA_NOT_FOUND if the Lease does not exist. */
+/* Reads a Lease. Fails with EA_NOT_FOUND if it does not exist. */
 void kube_lease_get(struct kube *kube, struct kube_lease_call *call, const char *ns, const char *name);
 /*
- * lease->version must be empty. Fails with EA_HELD if the Lease exists, and with EA_NOT_FOUND if the
- * namespace does not.
+ * Creates a Lease. lease->version must be empty. Fails with EA_HELD if the Lease exists, and with
+ * EA_NOT_FOUND if the namespace does not.
  */
 void kube_lease_create(struct kube *kube, struct kube_lease_call *call, const struct kube_lease *lease);
-/* lease->version must be set. Fails with EA_HELD if the stored Lease has another version. */
+/*
+ * Replaces a Lease if the stored one still has the version lease->version, which must be set. Fails with
+ * EA_HELD otherwise.
+ */
 void kube_lease_update(struct kube *kube, struct kube_lease_call *call, const struct kube_lease *lease);
 /* Cancels the call without calling `done`. A write may already have been applied. */
 void kube_lease_cancel(struct kube_lease_call *call);
 
 struct kube_lease_watch_options {
     const char *ns;
-    const char *name;     /* NULL watches all Leases in the namespace. */
+    const char *name;     /* The Lease to watch, or NULL for all Leases in the namespace. */
     const char *selector; /* An optional labelSelector. */
     /*
      * `lease` is valid during the call, and NULL for events without an object. The callback may stop the

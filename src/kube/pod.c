@@ -11,8 +11,8 @@
 #define US_PER_S        INT64_C(1000000)
 
 /*
- * The phase is not enough, because a kubelet can report Failed or Succeeded while containers are still
- * running.
+ * Returns true if the pod has finished and none of its containers is running. A kubelet can report the phase
+ * Failed or Succeeded while containers are still running.
  */
 static bool has_terminated(const json_t *pod)
 {
@@ -58,9 +58,9 @@ static struct str waiting_reason(const json_t *status)
 }
 
 /*
- * Returns the reason why a container is failing, or an empty string. Every waiting reason counts as a
- * failure, except the two that the kubelet uses during a normal start. A terminated container is failing
- * unless it is allowed to complete, because a crash loop passes through that state with any exit code.
+ * Returns the reason why a container is failing, or an empty string if it is not. A waiting container is
+ * failing unless it is starting normally. A terminated container is failing unless may_complete is set and it
+ * exited with 0. Otherwise even exit code 0 can be part of a crash loop.
  */
 static struct str failure_of(const json_t *status, bool may_complete)
 {

@@ -16,19 +16,20 @@ struct kube_application {
     char container[KUBE_NAMESPACE_BYTES_MAX + 1]; /* The first failing container. */
     char reason[KUBE_REASON_BYTES];               /* The reason for its failure, such as ImagePullBackOff. */
     int64_t restarts;       /* The total restart count of the application's containers. */
-    bool unknown_container; /* The pod has no container with the requested name. */
+    bool unknown_container; /* True if the pod has no container with the requested name. */
 };
 
 /*
- * Reads the state of the container with this name, or of all regular containers if the name is NULL, empty or unknown.
- * Init containers and native sidecars count only while they keep the application from starting.
+ * Derives the application's state from the named container, or from all regular containers if `container` is
+ * NULL, empty or unknown. Init containers and native sidecars count only while they keep the application from
+ * starting.
  */
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out);
 
 /* A GET request for one pod. The caller sets the first four members, and the others hold the result. */
 struct kube_pod_call {
     struct mono deadline;
-    const char *container; /* See kube_pod_read_application(). */
+    const char *container; /* The application's container, or NULL to check all containers. */
     void (*done)(struct kube_pod_call *call);
     void *user;
 

@@ -17,13 +17,20 @@
 #include "base/sm.h"
 #include "kube/client/internal.h"
 
-#define STREAM_S       300 /* The average timeoutSeconds of a stream. Each request varies it by up to 20%. */
-#define STREAM_GRACE_S 20  /* How much longer the client waits for the server to end the stream. */
+#define STREAM_S 300 /* The average timeoutSeconds of a stream. Each request varies it by up to 20%. */
+/* How long after timeoutSeconds the client still waits for the server to end the stream. */
+#define STREAM_GRACE_S 20
 #define LIST_MS        60000
-/* A shorter stream counts as a failure, which prevents a tight reconnect loop. */
+/*
+ * How long a stream must last to count as successful. After a shorter one the watch backs off, which prevents
+ * a tight reconnect loop.
+ */
 #define STREAM_MIN_MS 1000
 #define STATUS_GONE   410
-/* List again after an outage this long. Restoring etcd takes longer than this. */
+/*
+ * The length of an outage after which the watch lists again instead of resuming. An outage this long may hide
+ * a restore of etcd, which invalidates the last resourceVersion.
+ */
 #define RELIST_AFTER_MS 30000
 
 enum { LISTING, STREAMING, PAUSING, STOPPED, WATCH_STATES };
@@ -47,9 +54,10 @@ struct kube_watch {
     struct loop_task free_task;
     struct loop_timer pause;
     struct mono opened; /* When the current stream's headers arrived, or 0. */
-    bool open_pending;  /* The headers have arrived, and deliver_stream() has not handled that yet. */
+    /* True if the stream's headers have arrived, and deliver_stream() has not handled that yet. */
+    bool open_pending;
     bool synced;
-    bool broken; /* KUBE_BROKEN was reported, and the watch has not recovered. */
+    bool broken; /* True if KUBE_BROKEN was reported and the watch has not recovered. */
     struct mono broken_since;
     bool needs_relist; /* Set by a 410 Gone or by kube_watch_relist(). */
     unsigned failures; /* Consecutive failures, for the backoff. */
@@ -152,7 +160,7 @@ static void on_list_done(struct kube_list *l)
     if (is_stopped(w)) {
         return;
     }
-    /* The list expired between two pages. Restart it without a delay once. */
+    /* 410 Gone means that the list expired between two pages. The first time, restart it without a delay. */
     if (l->status == STATUS_GONE && w->failures == 0) {
         w->failures = 1;
         start_list(w);
@@ -165,8 +173,8 @@ static void on_list_done(struct kube_list *l)
     memcpy(w->version, l->version, sizeof w->version);
     w->synced = true;
     /*
-     * After a forced list, keep the failure count until a stream works. Otherwise a server that rejects every
-     * version with 410 would be listed in a tight loop.
+     * If this list was forced (needs_relist), keep the failure count until a stream works. Otherwise a server
+     * that rejects every stream with 410 would be listed in a tight loop, without backoff.
      */
     if (!w->needs_relist) {
         w->failures = 0;
@@ -277,7 +285,10 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
         }
         at = newline + 1;
     }
-    /* Keep an incomplete line. libcurl has not run since, so w->bytes is still empty. */
+    /*
+     * Put an incomplete last line back for the next call. w->bytes is still empty, because libcurl cannot
+     * append to it while this function runs.
+     */
     if (err == EA_OK && !is_stopped(w) && at < end) {
         buf_add(&w->bytes, at, (size_t)(end - at));
     }
@@ -293,8 +304,8 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
         w->open_pending = true;
     }
     /*
-     * Complete lines are delivered in every loop iteration, so the buffer holds at most one object plus the
-     * data read in one iteration.
+     * Limit the buffer's size. Complete lines are removed in every loop iteration, so it normally holds at
+     * most one partial event plus the data read in one iteration.
      */
     if (bytes.n > 2 * KUBE_ITEM_BYTES_MAX - w->bytes.n) {
         request->err = error_set(&request->error, EA_TOO_LARGE, "%s: an event has more than %zu bytes",

@@ -11,7 +11,7 @@
 #include "kube/kube.h"
 
 #define KUBE_PATH_BYTES    1024
-#define KUBE_VERSION_BYTES 64 /* For a resourceVersion, which is an opaque string. */
+#define KUBE_VERSION_BYTES 64 /* The buffer size for a resourceVersion, which is an opaque string. */
 
 /*
  * A request for all pages of a collection. Objects are decoded one at a time as they arrive, so a long list
@@ -67,13 +67,16 @@ void kube_list_cancel(struct kube_list *list);
 void kube_add_selectors(struct buf *path, const char *label_selector, const char *field_selector);
 
 enum kube_event {
-    KUBE_LISTING,  /* A full list begins, and each object follows as KUBE_ADDED. Has no object. */
-    KUBE_ADDED,    /* The object may have been reported before. */
-    KUBE_MODIFIED, /* The object may not have been reported before. */
-    KUBE_DELETED,  /* Carries the object's last state. */
-    KUBE_SYNCED,   /* The list is complete, so objects that it omitted no longer exist. Has no object. */
-    KUBE_BROKEN,   /* The watch failed and is being retried. See kube_watch_error(). Has no object. */
-    KUBE_RESUMED,  /* The watch works again and has missed no change. Has no object. */
+    /* A full list begins, and each listed object follows as KUBE_ADDED. The event has no object. */
+    KUBE_LISTING,
+    KUBE_ADDED,    /* An object was created or listed. It may have been reported before. */
+    KUBE_MODIFIED, /* An object has changed. This may be the first event for it. */
+    KUBE_DELETED,  /* An object was deleted. The event carries its last state. */
+    /* The list is complete, so objects that it omitted no longer exist. The event has no object. */
+    KUBE_SYNCED,
+    /* The watch failed (see kube_watch_error()) and is being retried. The event has no object. */
+    KUBE_BROKEN,
+    KUBE_RESUMED, /* The watch works again and has missed no change. The event has no object. */
 };
 
 struct kube_watch;
@@ -83,7 +86,7 @@ struct kube_watch_options {
     const char *path;     /* The collection's path. It is copied, as are the selectors. */
     const char *selector; /* An optional labelSelector. */
     const char *field;    /* An optional fieldSelector, such as "metadata.name=x". */
-    /* Never called from inside kube_watch_start(). The callback may stop the watch. */
+    /* Receives each event. It is never called from inside kube_watch_start(), and it may stop the watch. */
     void (*on_event)(void *user, enum kube_event event, json_t *object);
     void *user;
 };

@@ -14,7 +14,11 @@ struct tracked_election {
     struct mono last;
     const char *reason;
     uint64_t leaders;
-    uint32_t recent[2]; /* New leaders in the time window that contains `last`, and in the one before. */
+    /*
+     * The number of new leaders in the window of METRICS_WINDOW_US that contains `last`, and in the window
+     * before it.
+     */
+    uint32_t recent[2];
     bool is_job;
 };
 
@@ -56,7 +60,10 @@ static void trim(struct tracking_table *table, struct mono now, size_t max_entri
     }
 }
 
-/* Finds or adds the entry, and makes it the newest. The caller sets `last`. */
+/*
+ * Finds or adds the election's entry, and moves it to the newest end of by_age. The caller must update
+ * entry->last.
+ */
 static struct tracked_election *touch(struct tracking_table *table, struct str kind, struct str election,
                                       struct mono now)
 {
@@ -204,7 +211,10 @@ static bool outranks(struct ranked a, struct ranked b)
     return a.rank != b.rank ? a.rank > b.rank : a.entry->key.node.hash > b.entry->key.node.hash;
 }
 
-/* Lists the entries with the highest positive rank. */
+/*
+ * Fills `out` with the METRICS_NAMED_MAX entries for which rank() is highest, ignoring ranks that are not
+ * positive.
+ */
 static void select_top(struct tracking_table *table, struct mono now,
                        int64_t (*rank)(const struct tracked_election *entry, struct mono now),
                        uint64_t (*value)(const struct tracked_election *entry, struct mono now),

@@ -13,14 +13,17 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-#define METRICS_NAMED_MAX   100   /* The most elections that one metric family reports. */
-#define METRICS_TRACKED_MAX 10000 /* The most elections that one table tracks. */
+#define METRICS_NAMED_MAX   100   /* The maximum number of elections that one metric reports. */
+#define METRICS_TRACKED_MAX 10000 /* The maximum number of elections that are tracked for one metric. */
 
-/* An election is reported once it has had this many leaders in the current and the previous window together. */
+/*
+ * The number of new leaders from which an election is reported as changing often. They are counted over the
+ * current and the previous time window of METRICS_WINDOW_US.
+ */
 #define METRICS_RECENT_MIN 5
 #define METRICS_WINDOW_US  INT64_C(300000000)
 
-/* A candidate counts as waiting for this long after its last attempt. */
+/* How long a vacancy is remembered after a candidate last reported it. */
 #define METRICS_WAITING_US INT64_C(30000000)
 
 struct metrics_elections;
@@ -33,7 +36,10 @@ void metrics_elections_free(struct metrics_elections *elections);
 void metrics_elections_new_leader(struct metrics_elections *elections, struct str kind, struct str election,
                                   struct mono now);
 
-/* Excludes a job from the flapping metric, because every run of a job elects a new leader. */
+/*
+ * Marks the election as a scheduled job, which excludes it from metrics_elections_changing(). Frequent leader
+ * changes are normal for a job, because every run elects a new leader.
+ */
 void metrics_elections_mark_job(struct metrics_elections *elections, struct str kind, struct str election);
 
 /*
@@ -70,13 +76,16 @@ struct metrics_election_list {
 };
 
 /*
- * Lists the elections with the most leader changes recently. The value counts leaders since the election last
- * went two windows without a change.
+ * Lists the elections with the most recent leader changes, at least METRICS_RECENT_MIN each. A row's value is
+ * the election's total of new leaders, which restarts after two METRICS_WINDOW_US without one.
  */
 void metrics_elections_changing(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                 struct metrics_election_list *out);
 
-/* Lists the elections that have been vacant longest, and for at least a second. The value is in seconds. */
+/*
+ * Lists the elections that have been without a leader longest, ignoring vacancies under a second. A row's
+ * value is the length of the vacancy in seconds.
+ */
 void metrics_elections_leaderless(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                   struct metrics_election_list *out);
 

@@ -15,7 +15,7 @@
 typedef _Atomic(uint64_t) worker_counter;
 
 struct worker_histogram {
-    /* Not cumulative. The bucket at index n_bounds is +Inf. */
+    /* The number of observations in each bucket, not cumulative. The bucket at index n_bounds is +Inf. */
     worker_counter buckets[METRICS_BUCKETS_MAX + 1];
     worker_counter sum_us;
 };
@@ -39,7 +39,10 @@ struct metrics_worker {
     worker_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
     worker_counter reassignments[METRICS_KINDS_MAX + 1];
     atomic_bool has_groups[METRICS_KINDS_MAX + 1];
-    /* Append-only. n_series is incremented after an entry is initialized, which publishes it to scrapes. */
+    /*
+     * The latency histograms of store operations. Entries are only appended. n_series is incremented after an
+     * entry is initialized, so a concurrent scrape never sees a partial one.
+     */
     struct worker_series *series[METRICS_STORE_SERIES_MAX + 2];
     _Atomic(unsigned) n_series;
     char padding_after[CACHE_LINE_BYTES];

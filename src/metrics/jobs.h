@@ -25,7 +25,8 @@ struct metrics_jobs {
     struct arena arena;
     struct metrics_job rows[METRICS_JOBS_MAX];
     size_t n;
-    size_t healthy;                     /* The search for a healthy row to replace starts at this index. */
+    /* The index from which to search for a healthy job's row to replace when `rows` is full. */
+    size_t healthy;
     uint64_t total[METRICS_JOB_STATES]; /* Jobs per state, including those beyond `rows`. */
 };
 

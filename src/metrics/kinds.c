@@ -52,7 +52,7 @@ unsigned kinds_index(struct kinds *kinds, struct str name)
     if (kind != NULL) {
         return kind->index;
     }
-    /* Check before locking, so that a flood of new kinds causes no contention. */
+    /* Check for a full table before taking the lock, so that a flood of new kinds causes no contention. */
     if (atomic_load_explicit(&kinds->count, memory_order_relaxed) == METRICS_KINDS_MAX) {
         return KINDS_OTHER;
     }

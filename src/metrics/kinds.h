@@ -13,7 +13,7 @@
 
 #include "metrics/metrics.h"
 
-#define KINDS_SLOTS 256 /* A power of two, more than twice METRICS_KINDS_MAX. */
+#define KINDS_SLOTS 256 /* The size of the hash table: a power of two, more than twice METRICS_KINDS_MAX. */
 #define KINDS_OTHER METRICS_KINDS_MAX
 
 struct kinds_entry {

@@ -32,8 +32,8 @@ static void set_bounds(struct metrics *metrics, const double *seconds, size_t n)
         assert(seconds[i] > 0 && (i == 0 || seconds[i] > seconds[i - 1]));
         metrics->bounds_s[i] = seconds[i];
         /*
-         * Durations are integer microseconds, so rounding the bound down changes nothing. Adding 1e-3
-         * corrects for values such as 0.0025, which are slightly smaller in binary.
+         * Convert the bound to whole microseconds, the unit of all durations. Adding 1e-3 keeps floor() from
+         * losing a microsecond when a bound such as 0.0025 is slightly smaller in floating point.
          */
         metrics->bounds_us[i] = (int64_t)floor(seconds[i] * 1e6 + 1e-3);
     }

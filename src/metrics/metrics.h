@@ -64,7 +64,10 @@ struct metrics_options {
 };
 
 #define METRICS_BUCKETS_MAX 32
-/* Label values that clients choose are bounded: kinds beyond this many count as "other". */
+/*
+ * The maximum number of kinds with their own label value. Clients choose kinds, so further ones count as
+ * "other".
+ */
 #define METRICS_KINDS_MAX        100
 #define METRICS_STORE_SERIES_MAX 64
 
@@ -85,19 +88,23 @@ struct metrics_elections *metrics_elections(struct metrics *metrics);
 void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs);
 
 /*
- * Functions that take a metrics_worker must run on that worker's thread. These two ignore METRICS_NO_ACTION.
+ * These two functions count the start and the end of a request, and ignore METRICS_NO_ACTION. Like all
+ * functions that take a metrics_worker, they must run on that worker's thread.
  */
 void metrics_request_begin(struct metrics_worker *worker, enum metrics_action action);
 void metrics_request_end(struct metrics_worker *worker, enum metrics_action action, bool success,
                          int64_t duration_us);
 void metrics_unavailable(struct metrics_worker *worker);
 /*
- * Counts a response stream as opened (change is 1) or closed (-1). Its request already ends with the first
- * response.
+ * Counts a response stream as opened (`change` is 1) or closed (-1). The request that opened the stream is
+ * measured separately, and ends with the first response.
  */
 void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
-/* Counts `n` reassigned shards. Pass 0 to create the series, so that Prometheus sees the first increase. */
+/*
+ * Adds `n` to the kind's count of reassigned shards. Passing 0 creates the series in advance, because
+ * Prometheus cannot detect an increase in a series' first sample.
+ */
 void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
 /*
  * Records the latency of a store operation. `node` and `operation` are not copied and must outlive the
@@ -136,7 +143,10 @@ struct metrics_gauges {
     struct mono now;
     const char *store; /* The store's type, such as "redis". */
     char store_id[32]; /* Empty until the ID is known. */
-    /* Whether the scraper may see the name of this election. If NULL, all names are visible. */
+    /*
+     * Returns true if the client that requests the metrics may see this election's name. If NULL, all names
+     * are visible.
+     */
     bool (*may_view)(void *viewer, struct str kind, struct str election);
     void *viewer;
     bool store_is_redis;

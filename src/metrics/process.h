@@ -16,7 +16,8 @@ struct process_stats {
 void process_read(struct process_stats *out);
 
 /*
- * Counts the entries of a directory such as /proc/self/fd, excluding the descriptor used to read it. This is
- * the fallback before Linux 6.2. Returns a negative value on failure.
+ * Counts open file descriptors by listing a directory such as /proc/self/fd, excluding the descriptor used to
+ * read it. Needed before Linux 6.2, where stat() does not report the count. Returns a negative value on
+ * failure.
  */
 int64_t process_list_fds(const char *directory);

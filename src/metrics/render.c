@@ -72,7 +72,7 @@ static void end_sample(struct scrape *scrape, uint64_t value)
     buf_add_str(scrape->out, STR("\n"));
 }
 
-/* Ends the sample with microseconds written exactly as seconds, without trailing zeros. */
+/* Ends the sample with the value `us` converted to seconds, without rounding or trailing zeros. */
 static void end_sample_us(struct scrape *scrape, uint64_t us)
 {
     char text[40];
@@ -174,7 +174,7 @@ static void samples_requests_in_flight(struct scrape *scrape)
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         uint64_t in_flight = 0;
         for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
-            /* The reads are unordered, so `ended` can exceed `begun`. */
+            /* The worker updates both counters while they are read, so `ended` can exceed `begun`. */
             uint64_t ended = count_ended(scrape->metrics->workers[i], action);
             uint64_t begun = worker_read(&scrape->metrics->workers[i]->begun[action]);
             in_flight += begun > ended ? begun - ended : 0;
@@ -215,8 +215,8 @@ static struct str kind_label(struct scrape *scrape, unsigned index)
 }
 
 /*
- * A real kind named "other" must be merged with the overflow counters, or two series would have the same
- * labels.
+ * Returns true if a client's kind is literally named "other". Its counters must be merged with those of the
+ * overflow label "other", or two series would have the same labels.
  */
 static bool is_named_other(struct scrape *scrape, unsigned index)
 {
@@ -305,7 +305,10 @@ static bool may_view(const struct scrape *scrape, struct str kind, struct str el
     return gauges == NULL || gauges->may_view == NULL || gauges->may_view(gauges->viewer, kind, election);
 }
 
-/* Like begin_sample(), with the labels of an election. Returns false, and writes nothing, if the scraper may not see it. */
+/*
+ * Like begin_sample(), but also adds the labels `kind` and `election`. Returns false, and writes nothing, if
+ * the client may not see this election.
+ */
 static bool begin_named(struct scrape *scrape, enum metrics_id id, struct str kind, struct str election)
 {
     if (!may_view(scrape, kind, election)) {
@@ -649,7 +652,7 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
 {
     static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape * scrape) = {
 #define METRIC(id, ...) [METRICS_ID_##id] = samples_##id,
-#define NUMBER(...)     /* Written by sample_number(). */
+#define NUMBER(...)     /* NUMBER rows use sample_number(). */
 #include "metrics/metrics.def"
     };
     struct process_stats process;

@@ -15,16 +15,19 @@
 #define KUBE_EXEC_ARGS_MAX   64
 #define KUBE_KUBECONFIGS_MAX 8
 
-/* A credential plugin. */
+/* A credential plugin: the command in a kubeconfig's `exec` section, which prints a token or certificate. */
 struct kube_plugin {
     char *api_version;                  /* client.authentication.k8s.io/v1 or v1beta1. */
     char *argv[KUBE_EXEC_ARGS_MAX + 2]; /* The command and its arguments, NULL-terminated. */
-    /* NAME=value, NULL-terminated. These override the process's variables. */
+    /* Extra environment variables as NAME=value, NULL-terminated. They override those of this process. */
     char *env[KUBE_EXEC_ARGS_MAX + 1];
     bool cluster_info; /* The kubeconfig's provideClusterInfo. */
 };
 
-/* The struct owns its strings. A setting that is absent is NULL. */
+/*
+ * The address of the API server and the credentials for it. The struct owns its strings, and an absent
+ * setting is NULL.
+ */
 struct kube_access {
     char *server; /* http(s)://host[:port][/base], without a trailing slash. */
     char *ns;
@@ -38,14 +41,18 @@ struct kube_access {
     char *key_file;
     struct buf key;
     char *token;
-    char *token_file; /* Overrides `token` if it is readable. Reloaded when it changes. */
-    char *user;       /* For HTTP basic authentication. */
+    /* The path of a token file. It overrides `token` if it is readable, and is reloaded when it changes. */
+    char *token_file;
+    char *user; /* For HTTP basic authentication. */
     char *password;
     struct kube_plugin *plugin;
     json_t *exec_config; /* The cluster's extension data for credential plugins. */
 };
 
-/* Loads the configuration, with the errors of kube_open(). Call kube_access_fini() even after a failure. */
+/*
+ * Loads the cluster configuration. Returns EA_NOT_ENABLED if there is none, and EA_CONFIG if it is invalid.
+ * Call kube_access_fini() even after a failure.
+ */
 enum err kube_access_load(struct kube_access *access, const struct kube_options *options,
                           struct error *error) EA_MUST_CHECK;
 void kube_access_fini(struct kube_access *access);

@@ -12,12 +12,18 @@
 #include "kube/items.h"
 #include "kube/timestamp.h"
 
-/* A credential is refreshed this long before it expires, unless it is valid for less than twice as long. */
+/*
+ * How long before its expiry a credential is refreshed. A credential that is valid for at most twice this
+ * long is used until it expires.
+ */
 #define EXPIRY_MARGIN_US INT64_C(10000000)
-/* Use a credential at least this long, so that the plugin does not run for every request. */
+/* The minimum time for which a credential is used, so that the plugin does not run for every request. */
 #define MIN_USE_US INT64_C(1000000)
 
-/* The token is sent in an HTTP header, so it may contain only visible ASCII characters. */
+/*
+ * Returns true if the token can be sent in an HTTP header: it has only visible ASCII characters and is not
+ * too long.
+ */
 static bool is_token(struct str token)
 {
     for (size_t i = 0; i < token.n; i++) {

@@ -75,9 +75,10 @@ static void finish(struct kube_exec *exec, enum err err)
 {
     struct kube *kube = exec->kube;
     exec->kube = NULL;
-    close_pipes(exec); /* The buffers stay valid until the handles close, at the end of the loop iteration. */
+    /* The output buffers stay valid until the pipes finish closing, at the end of the loop iteration. */
+    close_pipes(exec);
     if (exec->exited) {
-        close_process(exec); /* A running process is closed in on_exit_status(), after libuv has reaped it. */
+        close_process(exec); /* If the process is still running, on_exit_status() closes its handle later. */
     }
     if (kube != NULL) {
         kube_credential_exec_done(kube, err, buf_str(&exec->streams[0].text), &exec->error);
@@ -182,7 +183,7 @@ static void add_ca(const struct kube_access *access, struct buf *out)
     }
     if (pem.n > 0) {
         buf_format(out, ",\"certificate-authority-data\":\"");
-        /* Includes the NUL that EVP_EncodeBlock() appends. */
+        /* The size is that of the base64 text, plus the NUL that EVP_EncodeBlock() appends. */
         char *dest = buf_reserve(out, pem.n / 3 * 4 + 5);
         out->n += (size_t)EVP_EncodeBlock((unsigned char *)dest, (const unsigned char *)pem.p, (int)pem.n);
         buf_format(out, "\"");
@@ -225,8 +226,8 @@ static bool same_name(const char *a, const char *b)
 }
 
 /*
- * Returns the process's environment, overridden by the plugin's variables and `info`. The caller frees the
- * array but not its strings.
+ * Returns the environment for the plugin: that of this process, overridden by the plugin's variables and by
+ * `info` (KUBERNETES_EXEC_INFO=...). The caller frees the array but not its strings.
  */
 static char **make_env(const struct kube *kube, char *info)
 {

@@ -93,8 +93,8 @@ static enum err get_bool(const struct kubeconfig_map *map, const char *key, bool
 /* --- contexts and clusters --- */
 
 /*
- * Searches the files in order for the first entry of `list` with this name, and returns its child mapping
- * `inner`.
+ * Finds the entry called `name` in a top-level list such as "clusters", and stores the entry's mapping
+ * `inner`, such as "cluster", in *out. The first file with a match is used. Returns false if there is none.
  */
 static bool find_named(struct kubeconfig_docs *docs, const char *list, struct str name, const char *inner,
                        struct kubeconfig_map *out)
@@ -235,7 +235,7 @@ static enum err add_env(struct kube_plugin *plugin, const struct kubeconfig_map 
     return EA_OK;
 }
 
-/* Rejects a plugin that requires user input, because the programs have no terminal to give it. */
+/* Rejects a credential plugin that requires user input, because plugins are run without a terminal. */
 static enum err check_interactive(const struct kubeconfig_map *map, struct error *error)
 {
     char *mode;

@@ -3,10 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
-#define NODES_MAX       20000 /* Per document. */
-#define DOCUMENTS_MAX   16
-#define DEPTH_MAX       16
-#define JSON_VALUES_MAX 4096 /* Needed because aliases can expand a short text into many values. */
+#define NODES_MAX     20000 /* The maximum number of YAML nodes in one document. */
+#define DOCUMENTS_MAX 16
+#define DEPTH_MAX     16
+/*
+ * The maximum number of values that kube_yaml_json() produces. YAML aliases can expand a short text into very
+ * many.
+ */
+#define JSON_VALUES_MAX 4096
 
 static bool is_plain(const yaml_node_t *node)
 {

@@ -1,7 +1,7 @@
 /*
  * Opens and closes the client, and runs libcurl's multi interface on the event loop with uv_poll handles and
- * a uv_timer. The only callbacks that run inside libcurl store received bytes (easy.c), so any other callback
- * can send and cancel requests.
+ * a uv_timer. Only the callbacks that receive response bytes (easy.c) run inside libcurl. All others run
+ * outside it, and can therefore send and cancel requests.
  */
 #include <assert.h>
 #include <string.h>
@@ -12,8 +12,9 @@
 extern char **environ;
 
 /*
- * Each watch occupies one connection. Requests beyond the limit wait in libcurl's queue. All connections stay
- * open between requests, because a burst would otherwise need a TLS handshake for almost every request.
+ * The maximum number of connections to the API server. Each watch occupies one, and requests beyond the limit
+ * wait in libcurl's queue. Idle connections stay open, so that a burst of requests needs no new TLS
+ * handshakes.
  */
 #define CONNECTIONS_MAX 64
 
@@ -64,7 +65,11 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     struct polled_socket *sock = handle->data;
     int what = ((events & UV_READABLE) != 0 ? CURL_CSELECT_IN : 0) |
                ((events & UV_WRITABLE) != 0 ? CURL_CSELECT_OUT : 0);
-    if (status < 0) { /* Report both events, so that libcurl reads the error from the socket. */
+    /*
+     * On a poll error, report the socket as readable and writable, so that libcurl uses it and finds the
+     * error.
+     */
+    if (status < 0) {
         what = CURL_CSELECT_IN | CURL_CSELECT_OUT;
     }
     run_curl(sock->kube, sock->fd, what);
@@ -144,7 +149,7 @@ static char **copy_env(const struct kube_options *options)
 
 static enum err set_up_curl(struct kube *kube, struct error *error)
 {
-    /* libcurl counts these calls. run_close() makes the matching curl_global_cleanup() call. */
+    /* curl_global_init() is reference-counted. run_close() makes the matching curl_global_cleanup() call. */
     if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         return error_set(error, EA_NOMEM, "cannot initialize libcurl");
     }
@@ -216,7 +221,10 @@ void kube_handle_closed(uv_handle_t *handle)
     kube_release(handle->data);
 }
 
-/* Runs at the end of the loop iteration, because libcurl may be on the stack when kube_close() is called. */
+/*
+ * Completes kube_close(). It is deferred to the end of the loop iteration, because kube_close() may be called
+ * while libcurl is on the stack.
+ */
 static void run_close(struct loop *loop, struct loop_task *task)
 {
     struct kube *kube = CONTAINER_OF(task, struct kube, close_task);

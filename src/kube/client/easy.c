@@ -9,7 +9,7 @@
 
 #define CONNECT_TIMEOUT_MS 5000L
 #define KEEPALIVE_S        15L
-/* The kernel closes the connection if sent data stays unacknowledged this long. */
+/* How long sent data can stay unacknowledged before the kernel closes the connection (TCP_USER_TIMEOUT). */
 #define UNACKED_MS       20000U
 #define ERROR_BODY_BYTES ((size_t)64 * 1024)
 
@@ -127,7 +127,10 @@ static void set_connection(struct easy_setter *s, const struct kube *kube)
     SET(s, CURLOPT_NOSIGNAL, 1L);
     SET(s, CURLOPT_PROTOCOLS_STR, "http,https");
     SET(s, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    /* An empty string also stops libcurl from reading http_proxy and similar variables. */
+    /*
+     * Without a proxy, pass an empty string, which stops libcurl from reading http_proxy and similar
+     * variables.
+     */
     SET(s, CURLOPT_PROXY, access->proxy != NULL ? access->proxy : "");
     SET(s, CURLOPT_NOPROXY, "");
     SET(s, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_TIMEOUT_MS);
@@ -169,7 +172,10 @@ static bool set_lists(struct easy_setter *s, struct kube_transfer *t)
     struct buf line = BUF_EMPTY;
     bool ok = append_line(&t->headers, "Accept: application/json") && append_line(&t->headers, "Expect:") &&
               (t->body.n == 0 || append_line(&t->headers, type));
-    /* The URL contains the TLS server name, so the Host header must carry the real host. */
+    /*
+     * With tls-server-name, the URL contains that name instead of the API server's host, so set the Host
+     * header explicitly.
+     */
     if (kube->access.server_name != NULL) {
         const char *host = strstr(kube->access.server, "://") + 3;
         buf_format(&line, "Host: %.*s", (int)strcspn(host, "/"), host);

@@ -15,11 +15,11 @@ struct kube_exec;
 
 /* The credential that requests currently use. */
 struct kube_credential {
-    struct buf bearer;     /* "Authorization: Bearer ...", NUL-terminated. Empty if there is no token. */
-    struct buf cert;       /* Client certificate from the plugin. If empty, the one in kube_access is used. */
-    struct buf key;        /* The private key of `cert`. */
-    bool is_loaded;        /* The credential has been loaded, and the server has not rejected it since. */
-    struct mono expires;   /* When to run the plugin again. MONO_NEVER: only after a 401. */
+    struct buf bearer; /* "Authorization: Bearer ...", NUL-terminated. Empty if there is no token. */
+    struct buf cert;   /* Client certificate from the plugin. If empty, the one in kube_access is used. */
+    struct buf key;    /* The private key of `cert`. */
+    bool is_loaded;    /* True if the credential has been loaded and the server has not rejected it since. */
+    struct mono expires;   /* When to run the plugin again, or MONO_NEVER to run it again only after a 401. */
     int64_t file_stamp[4]; /* The token file's mtime (s, ns), size and inode when it was last read. */
     struct kube_exec *exec; /* The running plugin, or NULL. */
 };
@@ -31,7 +31,7 @@ struct kube_resolver {
     char *host; /* The name to resolve. NULL if the URL contains an IP address. */
     uint16_t port;
     char *base;       /* The prefix of every URL. Its host is replaced by tls-server-name if that is set. */
-    char *entry_name; /* The host name that libcurl looks up in `entry`. */
+    char *entry_name; /* The host name in `entry`: tls-server-name if that is set, otherwise `host`. */
     struct buf entry; /* The value for CURLOPT_RESOLVE, NUL-terminated. Empty until resolved. */
     struct mono expires;
     struct lookup *lookup; /* The DNS lookup in progress, or NULL. */
@@ -44,12 +44,12 @@ struct kube {
     char **env; /* A copy of the environment for the credential plugin. NULL without a plugin. */
     char *user_agent;
     CURLM *multi;
-    CURL *spare;      /* An idle handle, saved for the next transfer. */
+    CURL *spare;      /* An idle libcurl easy handle, kept for the next transfer. */
     uv_timer_t timer; /* Drives libcurl's timeouts. It uses real time even if the loop has a virtual clock. */
     struct kube_credential credential;
     struct kube_resolver resolver;
     struct kube_transfer *transfers;
-    unsigned handles; /* Open libuv handles. The client is freed after the last one closes. */
+    unsigned handles; /* The number of open libuv handles. The client is freed after the last one closes. */
     bool closing;
     struct loop_task close_task;
 };
@@ -70,8 +70,9 @@ struct kube_transfer {
     struct loop_timer deadline;
     struct loop_task begin; /* Defers the first attempt, so that `done` never runs inside kube_send(). */
     unsigned attempts;
-    unsigned sends;            /* How often libcurl has sent the request during the current attempt. */
-    bool credential_refreshed; /* The request was already retried with a new credential after a 401. */
+    unsigned sends; /* How often libcurl has sent the request during the current attempt. */
+    /* True if the request was already retried with a new credential after a 401. */
+    bool credential_refreshed;
     char curl_error[CURL_ERROR_SIZE];
 };
 
@@ -83,7 +84,7 @@ extern const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES];
 /* Handles a transfer that libcurl has finished, successfully or not. */
 void kube_transfer_complete(struct kube_transfer *transfer, CURLcode code);
 
-/* Resume or fail the transfers that are waiting for a credential or a DNS lookup. */
+/* These functions resume or fail all transfers that are waiting for a credential or a DNS lookup. */
 void kube_transfers_resume(struct kube *kube);
 void kube_transfers_fail(struct kube *kube, const struct error *error);
 
@@ -132,7 +133,10 @@ void kube_exec_cancel(struct kube_exec *exec);
  */
 enum err kube_resolver_init(struct kube *kube, const struct kube_options *options,
                             struct error *error) EA_MUST_CHECK;
-/* Makes sure that the host is resolved. The results are those of kube_credential_get(). */
+/*
+ * Returns EA_OK if the host's addresses are cached. EA_AGAIN means that a DNS lookup is running and that
+ * kube_transfers_resume() or kube_transfers_fail() will be called. Any other result is a failure.
+ */
 enum err kube_resolver_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
 /* Call this after a failed connection, so that the next request resolves the host again. */
 void kube_resolver_invalidate(struct kube *kube);
@@ -152,7 +156,7 @@ char *kube_proxy_from_env(const struct kube_options *options, struct str scheme,
 
 /* Counts one libuv handle as closed. After kube_close(), the last one frees the client. */
 void kube_release(struct kube *kube);
-/* A uv_close() callback for a handle that is a member of struct kube and whose `data` points to it. */
+/* A uv_close() callback that calls kube_release(). The handle's `data` must point to the struct kube. */
 void kube_handle_closed(uv_handle_t *handle);
 
 /* --- response.c (pure logic) --- */
@@ -167,8 +171,9 @@ struct kube_status_class kube_classify_status(long status);
 void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body);
 
 /*
- * Returns the delay before the next attempt. If retry_after_us is positive, that is the delay, plus up to an
- * eighth. Otherwise it starts at 100 ms and doubles up to 10 s, and jitter removes up to half of it.
+ * Returns the delay before the next attempt. If retry_after_us is positive, the delay is that value plus up
+ * to 12.5% of jitter. Otherwise it starts at 100 ms and doubles with each attempt up to 10 s, and jitter
+ * shortens it by up to half.
  */
 int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
 /* Converts the seconds of a Retry-After header to microseconds, limited to one minute. */

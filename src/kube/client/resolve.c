@@ -219,7 +219,7 @@ enum err kube_resolver_get(struct kube *kube, struct error *error)
         return error_set_errno(error, EA_IO, -rc, "cannot look up the host %s", resolver->host);
     }
     resolver->poll.data = kube;
-    /* This can fail only on a closed handle. */
+    /* uv_poll_start() can fail only on a closed handle. */
     (void)uv_poll_start(&resolver->poll, UV_READABLE, on_lookup_done);
     kube->handles++;
     return EA_AGAIN;

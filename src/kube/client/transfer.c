@@ -143,7 +143,10 @@ static void fail_attempt(struct kube_transfer *t, const struct error *error)
     retry_or_finish(t, error->code, true);
 }
 
-/* Returns false if the transfer must keep waiting for a credential or an address. */
+/*
+ * Starts an attempt if a credential and the server's address are available, or fails the attempt if they
+ * cannot be obtained. Returns false if the transfer must keep waiting for them.
+ */
 static bool start_when_ready(struct kube_transfer *t)
 {
     struct error error = ERROR_NONE;
@@ -160,8 +163,9 @@ static bool start_when_ready(struct kube_transfer *t)
 }
 
 /*
- * Callers search from the head of the list for each transfer, because callbacks can send and cancel requests.
- * The list has at most a few hundred entries.
+ * Returns the first transfer that is waiting for a credential or an address, or NULL. Callers repeat this
+ * search instead of iterating, because callbacks can add and remove transfers. The list has at most a few
+ * hundred entries.
  */
 static struct kube_transfer *first_waiting(struct kube *kube)
 {
@@ -206,7 +210,10 @@ static void handle_response(struct kube_transfer *t, long status)
         return;
     }
     kube_set_status_error(request, result.err, status, buf_str(&t->response));
-    /* libcurl silently resends a request if a reused connection closes, so the first copy may have been applied. */
+    /*
+     * A write that failed may still have been applied, either after a 5xx or if it was sent twice. libcurl
+     * silently resends a request when a reused connection closes.
+     */
     request->maybe_applied = request->maybe_applied || (is_write(request) && (t->sends > 1 || status >= 500));
     if (status == 401 && !t->credential_refreshed) {
         t->credential_refreshed = true;

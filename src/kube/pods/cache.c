@@ -8,14 +8,17 @@
 #include "kube/client/internal.h"
 #include "kube/pods/selector.h"
 
-/* Clients choose the namespaces, so their number is limited. The least recently used one is evicted. */
+/*
+ * The maximum number of cached namespaces, which clients choose. Beyond it, the least recently used one is
+ * evicted.
+ */
 #define NAMESPACES_MAX 16
 
 struct resource_cache {
     struct kube_watch *watch;
     struct namespace_cache *ns_cache;
-    json_t *objects; /* Maps names to trimmed objects. */
-    json_t *listing; /* Collects a list in progress, and replaces `objects` when complete. */
+    json_t *objects; /* Maps names to objects, as reduced by workload_trim(). */
+    json_t *listing; /* The objects of a list in progress. They replace `objects` when it is complete. */
     bool is_synced;
 };
 

@@ -8,14 +8,17 @@
 #include "kube/pods/workload.h"
 
 /*
- * The cached objects of one namespace, as maps from name to trimmed object. Valid until the next loop
- * iteration.
+ * The cached pods, ReplicaSets and Deployments of one namespace. Each map goes from a name to the object as
+ * reduced by workload_trim(). Valid until the next loop iteration.
  */
 struct cache_view {
     json_t *objects[WORKLOADS];
 };
 
-/* Returns false if the namespace is not fully cached. The first call for a namespace starts its watches. */
+/*
+ * Fills *out with the namespace's cached objects, or returns false if they are not all in sync. The first
+ * call for a namespace starts its watches.
+ */
 bool cache_get_view(struct kube_cache *cache, const char *ns, struct cache_view *out);
 
 /*

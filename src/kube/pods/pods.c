@@ -20,9 +20,13 @@
 #include "kube/pods/selector.h"
 #include "kube/pods/workload.h"
 
-#define STATUS_GONE        410
-#define LISTS_MAX          5
-#define PODS_PER_ITERATION 128 /* Converting thousands of pods at once would delay elections. */
+#define STATUS_GONE 410
+#define LISTS_MAX   5
+/*
+ * The number of pods converted per loop iteration. Converting thousands at once would delay election
+ * requests.
+ */
+#define PODS_PER_ITERATION 128
 
 struct kube_pods {
     struct kube_pods_query *query;
@@ -33,12 +37,12 @@ struct kube_pods {
     struct buf list_path;
     struct buf selector;
     json_t *deployment;
-    json_t *pods;      /* An array of trimmed pods. */
+    json_t *pods;      /* An array of pods, as reduced by workload_trim(). */
     bool needs_filter; /* `pods` came from the cache and includes pods of other Deployments. */
-    size_t next_pod;   /* The index in `pods` of the next one to convert. */
+    size_t next_pod;   /* The index in `pods` of the next pod to convert to a result. */
     struct kube_pod *results;
     size_t n_results;
-    json_t *replica_sets; /* Maps names to trimmed ReplicaSets, or to JSON null until they are fetched. */
+    json_t *replica_sets; /* Maps names to ReplicaSets, or to JSON null for those not fetched yet. */
     unsigned next_replica_set;
     unsigned list_attempts;
 };
@@ -98,7 +102,7 @@ static bool is_selected(const struct kube_pods *s, const json_t *pod)
                             json_object_get(json_object_get(pod, "metadata"), "labels"));
 }
 
-/* Pods without a ReplicaSet are left out. */
+/* Adds the pod to the results if it matches the Deployment's selector and belongs to a ReplicaSet. */
 static void convert_pod(struct kube_pods *s, const json_t *object)
 {
     struct kube_pod *pod = &s->results[s->n_results];
@@ -238,7 +242,7 @@ static void on_list_done(struct kube_list *list)
 {
     struct kube_pods *s = list->user;
     if (list->status == STATUS_GONE &&
-        s->list_attempts < LISTS_MAX) { /* The list expired between two pages. */
+        s->list_attempts < LISTS_MAX) { /* 410 Gone: the list expired between two pages, so start again. */
         list_pods(s);
     } else if (list->err != EA_OK) {
         struct error error = list->error;
@@ -302,7 +306,10 @@ static void on_replica_set(struct kube_pods *s, json_t *replica_set)
 static void on_replica_set_response(struct kube_request *request)
 {
     struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, request);
-    /* The ReplicaSet was deleted after the list. Its pods are reported without its data. */
+    /*
+     * If the ReplicaSet was deleted after its pods were listed, report them without its revision and replica
+     * counts.
+     */
     if (request->err == EA_NOT_FOUND) {
         get_next_replica_set(s);
     } else {
@@ -354,7 +361,10 @@ static void run_start(struct loop *loop, struct loop_task *task)
     }
     const char *name;
     json_t *pod;
-    /* Take a snapshot, because the cache changes between batches. The cached objects are immutable. */
+    /*
+     * Copy the references to the pods, because the cache can change while they are converted over several
+     * loop iterations. The pod objects themselves are immutable.
+     */
     s->pods = json_array();
     json_object_foreach(view.objects[WORKLOAD_POD], name, pod)
     {

@@ -30,15 +30,18 @@ struct kube_pod {
     int32_t max_replicas;
 };
 
-/* The limit on ReplicaSets with pods in one Deployment. A rolling update normally has two. */
+/*
+ * The maximum number of ReplicaSets that can own the pods of one Deployment. A rolling update normally has
+ * two.
+ */
 #define KUBE_REPLICA_SETS_MAX 64
 
 struct kube_pods;
 struct kube_cache;
 
 /*
- * Zero the query before use, and keep it valid until `done`. `done` is called once, and never from inside
- * kube_pods_find().
+ * A GetPods request and its result. Zero it before use, and keep it valid until `done` is called. That
+ * happens once, and never from inside kube_pods_find().
  */
 struct kube_pods_query {
     struct kube *kube;

@@ -18,7 +18,7 @@
 enum err selector_text(const json_t *selector, struct buf *out, struct error *error) EA_MUST_CHECK;
 
 /*
- * Whether the selector matches these labels, which may be NULL. selector_text() must have accepted the
- * selector.
+ * Returns true if the selector matches these labels, which may be NULL. The selector must have been validated
+ * with selector_text().
  */
 bool selector_matches(const json_t *selector, const json_t *labels);

@@ -14,7 +14,10 @@ enum workload { WORKLOAD_POD, WORKLOAD_REPLICA_SET, WORKLOAD_DEPLOYMENT, WORKLOA
  */
 json_t *workload_trim(enum workload what, const json_t *object);
 
-/* Return the name of the object, or of its owner of this kind, or NULL. The string points into the object. */
+/*
+ * These functions return the name of the object, or of its owner of the given kind, or NULL. The string
+ * points into the object.
+ */
 const char *workload_name(const json_t *object);
 const char *workload_owner(const json_t *object, const char *kind);
 

@@ -1,4 +1,7 @@
-/* The record engine's back end on the Kubernetes API: one request per call, and a watch as the change feed. */
+/*
+ * Implements struct cas_backend, the compare-and-swap interface of store/record, on Lease objects. Each read
+ * or write is one request to the API server, and a watch reports changes.
+ */
 #include "base/log.h"
 #include "store/kubernetes/internal.h"
 #include "store/kubernetes/lease_record.h"

@@ -11,7 +11,7 @@
 
 #define HEADING "candidates "
 #define SEND_MS 1000
-/* The size limit of a message. Candidates that do not fit are omitted until they are reported again. */
+/* The size at which a message is full. Further candidates are left out until their next periodic report. */
 #define BYTES_MAX 16384
 
 static void send_candidates(struct loop *loop, struct loop_timer *timer)

@@ -25,17 +25,22 @@ struct permission_check {
     struct kube_lease_call call;
     struct loop_timer retry_timer;
     bool passed;
-    bool is_recheck; /* The check passed earlier, and is being repeated because a call failed. */
+    bool is_recheck; /* True if the check passed earlier and is being repeated because a request failed. */
     char failure[sizeof((struct error *)0)->text]; /* The last reported error, or empty. */
 };
 
-/* A read that detects an unreachable API server while the watch is silent. See status.c. */
+/*
+ * The state of a periodic read that detects an unreachable API server while the watch delivers no events. See
+ * status.c.
+ */
 struct reachability_probe {
     struct kube_lease_call call;
     struct loop_timer timer;
-    _Atomic bool wanted;      /* A subscriber depends on the watch. Set from any thread. */
-    struct mono last_contact; /* The last watch event or successful probe, on the system clock. */
-    struct error error;       /* Why the API server is unreachable. EA_OK while it is reachable. */
+    /* True once store_subscribe() has been called, which enables the probe. Set from any thread. */
+    _Atomic bool wanted;
+    /* When the last watch event or successful probe arrived, on the system clock. */
+    struct mono last_contact;
+    struct error error; /* Why the API server is unreachable. EA_OK while it is reachable. */
 };
 
 /* The Lease that carries messages between agents. See messages.c. */
@@ -43,9 +48,9 @@ struct message_channel {
     struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
     QUEUE(struct queued_message) queue; /* Outgoing messages, which are written one at a time. */
     unsigned n;
-    unsigned tries; /* Requests made for the first message. */
+    unsigned tries; /* The number of requests made for the message at the head of the queue. */
     bool busy;
-    bool needs_read; /* A write conflicted, so the next call reads the Lease. */
+    bool needs_read; /* True after a write conflict, when the Lease must be read before the next write. */
     struct kube_lease_call call;
 };
 
@@ -54,11 +59,11 @@ struct standby_lease {
     struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
     struct standby_state_request *request; /* The request in progress, or NULL. */
     struct mono deadline;
-    bool listed;     /* The current list of all Leases has included this one. */
-    bool needs_read; /* The copy may be stale, and must be read before the next write. */
+    bool listed;     /* True if the watch's latest list included this Lease. */
+    bool needs_read; /* True if the copy may be stale and must be read before the next write. */
     bool busy;
-    bool creating;              /* `call` creates the Lease only to establish the store ID. */
-    struct mono next_create_at; /* The earliest time for another attempt to create it. */
+    bool creating; /* True if `call` creates the Lease only because the store ID is derived from its UID. */
+    struct mono next_create_at; /* The earliest time for another attempt to create the Lease. */
     struct kube_lease_call call;
 };
 
@@ -71,12 +76,13 @@ struct kubernetes {
     struct reachability_probe probe;
     struct message_channel messages;
     struct standby_lease standby_state;
-    struct buf candidates; /* The next message that lists waiting candidates. */
+    /* The message being assembled for the other agents, which lists this agent's waiting candidates. */
+    struct buf candidates;
     struct loop_timer candidates_timer;
     uint64_t sender; /* A random ID by which the agent recognizes its own candidate messages. */
     struct kube_lease_watch *watch;
     enum store_state watch_state; /* The state of the watch, which is one input to the store's status. */
-    bool rolled_back; /* An etcd restore was detected, and the Leases have not been listed since. */
+    bool rolled_back; /* True if an etcd restore was detected and the Leases have not been listed since. */
 };
 
 static inline struct kubernetes *kubernetes_of(struct cas_store *store)
@@ -88,7 +94,7 @@ static inline struct kubernetes *kubernetes_of(struct cas_store *store)
 
 extern const struct cas_backend kubernetes_cas_backend;
 
-/* Starts the watch that feeds the engine's cache. */
+/* Starts the watch on the namespace's Leases, which keeps the cache in store->cas current. */
 void lease_feed_open(struct kubernetes *store);
 
 /* --- messages.c --- */
@@ -97,12 +103,12 @@ void lease_feed_open(struct kubernetes *store);
 
 void messages_close(struct kubernetes *store);
 
-/* Queues a copy of the message. Delivery is best effort. Any thread can call this. */
+/* Queues a copy of a message for the other agents. Delivery is best effort. Any thread can call this. */
 void messages_publish(struct kubernetes *store, unsigned worker, struct str text);
 
 /*
- * Sets an annotation on a reserved Lease. Updates `known` if it has a version, and creates the Lease
- * otherwise.
+ * Writes an annotation to the Lease `name`, which is MESSAGES_LEASE or STANDBY_STATE_LEASE. `known` is the
+ * last known copy of that Lease. If it has no version, the Lease is created instead of updated.
  */
 void write_annotation(struct kubernetes *store, struct kube_lease_call *call, const struct kube_lease *known,
                       const char *name, const char *annotation, struct str value);
@@ -116,7 +122,10 @@ void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease,
 /* --- candidates.c --- */
 
 void candidates_share(struct cas_store *cas, const struct cas_candidate *candidate);
-/* Returns false if the text is another kind of message. */
+/*
+ * Handles a message that lists another agent's waiting candidates. Returns false if `text` is another type of
+ * message.
+ */
 bool candidates_receive(struct kubernetes *store, struct str text);
 void candidates_close(struct kubernetes *store);
 
@@ -127,7 +136,7 @@ void candidates_close(struct kubernetes *store);
 /* Implements store_ops.standby_state. */
 void standby_state_submit(struct kubernetes *store, struct standby_state_request *request);
 void standby_state_close(struct kubernetes *store);
-/* Handle watch events for STANDBY_STATE_LEASE. */
+/* These functions handle watch events for STANDBY_STATE_LEASE. */
 void standby_state_on_lease(struct kubernetes *store, const struct kube_lease *lease);
 void standby_state_on_deleted(struct kubernetes *store, const struct kube_lease *lease);
 /* Called when a full list of Leases begins and when it ends. */
@@ -135,10 +144,13 @@ void standby_state_on_list(struct kubernetes *store, bool begins);
 
 /* --- status.c --- */
 
-/* Starts the probe's timer and the permission check, which is retried until it passes. */
+/*
+ * Starts the reachability probe and the check for permission to create Leases. The check is retried until it
+ * passes.
+ */
 void status_open(struct kubernetes *store);
 /* Repeats the permission check after a failed call. */
 void status_recheck(struct kubernetes *store);
 void status_close(struct kubernetes *store);
-/* Derives the status from the watch, the check and the probe. */
+/* Updates the store's status from the state of the watch, the permission check and the reachability probe. */
 void status_report(struct kubernetes *store);

@@ -50,7 +50,10 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
                              },
                              error);
     if (err != EA_OK) {
-        /* This store cannot work without a cluster configuration. */
+        /*
+         * A missing cluster configuration (EA_NOT_ENABLED) is a configuration error here, because this store
+         * cannot work without one.
+         */
         error->code = err == EA_NOT_ENABLED ? EA_CONFIG : err;
         return error_wrap(error, "driver kubernetes");
     }

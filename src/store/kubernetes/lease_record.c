@@ -7,7 +7,10 @@
 #define MS_PER_S 1000
 #define US_PER_S INT64_C(1000000)
 
-/* The tokens of a new Lease start at the seconds since 2020, so that deleting a Lease does not lower them. */
+/*
+ * The Unix time of 2020-01-01. The first fencing token of a new Lease is based on the seconds since then, so
+ * that tokens do not start again from 1 if a Lease is deleted.
+ */
 #define TOKEN_ORIGIN_S INT64_C(1577836800)
 
 static_assert(KUBE_VERSION_BYTES == CAS_VERSION_BYTES, "versions are copied whole");
@@ -128,8 +131,8 @@ void lease_from_record(const struct cas_record *record, const struct election_id
     }
     if (record->holder[0] != '\0' && record->last != read_last(out)) {
         /*
-         * Remove a former holder's pod from the owners, so that deleting that pod does not delete the new
-         * leader's Lease.
+         * The Lease has a new leader. Remove any pod from its ownerReferences, or Kubernetes would delete the
+         * Lease together with the former holder's pod.
          */
         kube_lease_set_owner(out, NULL, NULL);
     }

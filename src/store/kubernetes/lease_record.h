@@ -1,20 +1,20 @@
 /*
- * Converts between a Lease and the record engine's record. Pure logic, usable on any thread. The caller owns
- * the results.
+ * Converts between a Lease and struct cas_record, the form in which store/record handles an election. Pure
+ * logic, usable on any thread. The caller owns the results.
  *
  * The fencing token is stored as leaseTransitions. Data for which the Lease spec has no field is stored in
- * annotations. Other programs preserve annotations when they acquire a Lease, so an annotation that describes
- * one leader includes that leader's fencing token.
+ * annotations. Other programs leave annotations unchanged when they acquire a Lease. An annotation about one
+ * leader therefore includes that leader's fencing token, and is ignored once the token has changed.
  */
 #pragma once
 
 #include "kube/lease.h"
 #include "store/kubernetes/name.h"
 
-/* The last action and its token: "elected 217003041". */
+/* The annotation with the last leader change and its fencing token, such as "elected 217003041". */
 #define LEASE_LAST_ANNOTATION    "election-agent/last"
 #define LEASE_OPTIONS_ANNOTATION "election-agent/options" /* The election options: "2000 5000 0". */
-/* The token and the metadata: "217003041 TEXT". */
+/* The annotation with the leader's fencing token and metadata, such as "217003041 TEXT". */
 #define LEASE_METADATA_ANNOTATION   "election-agent/metadata"
 #define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"
 #define LEASE_TOKEN_MAX             INT32_MAX /* leaseTransitions is an int32. */

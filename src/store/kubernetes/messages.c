@@ -11,7 +11,10 @@
 
 #define MESSAGE_ANNOTATION "election-agent/words"
 
-/* Further messages are dropped, because they would be stale by the time they are written. */
+/*
+ * The maximum number of queued messages. Further ones are dropped, because they would be stale by the time
+ * they are written.
+ */
 #define QUEUE_MAX       64
 #define TRIES_MAX       4
 #define CALL_TIMEOUT_MS 1000
@@ -43,7 +46,10 @@ static void on_response(struct kube_lease_call *call)
     channel->busy = false;
     channel->needs_read = false;
     if (call->err == EA_OK) {
-        /* Accept the result of a read even if its version is older, as after an etcd restore. */
+        /*
+         * Clear the cached version, so that the result of a read is accepted even if it is older, as after an
+         * etcd restore.
+         */
         if (was_read) {
             channel->lease.version[0] = '\0';
         }
@@ -71,7 +77,7 @@ void write_annotation(struct kubernetes *store, struct kube_lease_call *call, co
     (void)snprintf(lease.ns, sizeof lease.ns, "%s", store->ns);
     (void)snprintf(lease.name, sizeof lease.name, "%s", name);
     lease.duration_s = 1;
-    /* Makes the write a change that watchers see, even if the text is the same. */
+    /* Update renewTime, so that watchers receive an event even if the annotation's value is unchanged. */
     lease.renewed = loop_wall(store->cas.loop);
     kube_lease_annotate(&lease, annotation, value);
     if (lease.version[0] != '\0') {

@@ -20,8 +20,8 @@ static bool is_plain(char c)
 }
 
 /*
- * Whether s[i] needs no escaping. '-' and '.' are literal only between letters or digits, so that they cannot
- * be confused with an escape or the separator.
+ * Returns true if s[i] needs no escaping. '-' and '.' are left unescaped only between letters or digits, so
+ * that they cannot be confused with an escape ("--") or the separator ("---").
  */
 static bool is_literal(struct str s, size_t i, bool dots)
 {
@@ -67,7 +67,11 @@ static size_t write_readable(struct str kind, struct str election, char *out)
     n += escape(election, true, body + n);
     struct str rest = str_from(body, n);
     size_t head = 0;
-    /* A leading "0--" means that the "0" was added, so escape a real one. */
+    /*
+     * A Lease name cannot begin with '-', so such a name gets the prefix "0", which decoding removes. A name
+     * that already begins with "0--" gets that prefix too, and its own "0" is escaped so that decoding keeps
+     * it.
+     */
     if (str_starts(rest, STR("0--"))) {
         out[head++] = '0';
         head += escape_byte('0', out + head);
@@ -81,7 +85,10 @@ static size_t write_readable(struct str kind, struct str election, char *out)
 
 static void write_digest(struct str kind, struct str election, char *out)
 {
-    /* A NUL separates the two, because a kind cannot contain one. */
+    /*
+     * Hash the kind and the election with a NUL between them, which is unambiguous because a kind cannot
+     * contain one.
+     */
     char text[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX];
     unsigned char digest[DIGEST_BYTES];
     unsigned length = 0;

@@ -26,7 +26,10 @@
 #define LEASE_KIND_ANNOTATION     "election-agent/kind"
 #define LEASE_ELECTION_ANNOTATION "election-agent/election"
 
-/* Returns false if the name had to be hashed. The caller must then set the kind and election annotations. */
+/*
+ * Writes the election's Lease name to `out`. Returns false if the name was too long and had to be hashed. The
+ * caller must then set the kind and election annotations.
+ */
 bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_BYTES_MAX + 1]);
 
 /*

@@ -97,7 +97,10 @@ void standby_state_on_list(struct kubernetes *store, bool begins)
     if (begins) {
         standby_state->listed = false;
     } else if (!standby_state->listed && standby_state->lease.version[0] != '\0') {
-        /* Either the Lease was deleted or the list is older than the cached copy. A read decides which. */
+        /*
+         * The list omitted the cached Lease. Either the Lease was deleted, or the list is older than the
+         * cached copy. Read the Lease to find out which.
+         */
         standby_state->needs_read = true;
         send_next(store);
     }
@@ -109,9 +112,13 @@ static void on_response(struct kube_lease_call *call)
     struct standby_lease *standby_state = &store->standby_state;
     bool was_read = call->request.method == KUBE_GET;
     standby_state->busy = false;
-    /* If a list set the flag during a write, it stays set. */
+    /*
+     * Only a completed read clears needs_read. standby_state_on_list() may have set it while a write was in
+     * progress.
+     */
     standby_state->needs_read = standby_state->needs_read && !was_read;
-    if (standby_state->creating) { /* If another agent created the Lease first, the watch reports it. */
+    /* A failed create is ignored. If another agent created the Lease first, the watch reports it. */
+    if (standby_state->creating) {
         standby_state->creating = false;
         if (call->err == EA_OK) {
             standby_state_on_lease(store, &call->lease);
@@ -122,7 +129,10 @@ static void on_response(struct kube_lease_call *call)
             complete_request(store, EA_OK, "");
         }
     } else if (call->err == EA_NOT_FOUND && (was_read || standby_state->lease.version[0] != '\0')) {
-        /* The Lease is missing. For a create, EA_NOT_FOUND would mean a missing namespace instead. */
+        /*
+         * A read or update found no Lease, so drop the cached copy. A 404 for a create means a missing
+         * namespace, and is handled as an error below.
+         */
         kube_lease_fini(&standby_state->lease);
     } else if (call->err == EA_HELD) {
         standby_state->needs_read = true; /* Another agent wrote first. Read its version, then retry. */

@@ -19,7 +19,8 @@
 #define CHECK_RETRY_MS   2000
 #define CHECK_LEASE      "election-agent-check"
 
-#define PROBE_AFTER_MS   2000 /* Send a probe after the watch has been silent this long. */
+/* How long the watch can be without events before a read probes the API server. */
+#define PROBE_AFTER_MS   2000
 #define PROBE_TIMEOUT_MS 3000
 
 static void send_check(struct kubernetes *store);
@@ -44,7 +45,7 @@ void status_report(struct kubernetes *store)
     cas_set_status(&store->cas, &status);
 }
 
-/* --- reachability probe: a read distinguishes a partitioned watch from an idle one --- */
+/* --- reachability probe: a read that checks whether a watch without events is idle or disconnected --- */
 
 static bool is_silent_for(const struct reachability_probe *probe, int64_t ms)
 {
@@ -63,7 +64,10 @@ static void on_probe_response(struct kube_lease_call *call)
     struct reachability_probe *probe = &store->probe;
     if (call->err == EA_OK || call->err == EA_NOT_FOUND) {
         if (probe->error.code != EA_OK && store->watch_state == STORE_UP) {
-            /* The watch may still be on a dead connection. The store is up again after the list. */
+            /*
+             * The API server is reachable again, but the watch may still be on a dead connection. Restart it
+             * with a new list, and report the store as up only when that list is complete.
+             */
             store->watch_state = STORE_STARTING;
             kube_lease_watch_relist(store->watch);
         }
@@ -98,7 +102,9 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     send_check(CONTAINER_OF(timer, struct kubernetes, check.retry_timer));
 }
 
-/* Whether the dry run found no reason why creating a real Lease would fail. */
+/*
+ * Returns true if the result of the dry run gives no reason to expect that creating a real Lease would fail.
+ */
 static bool is_passed(enum err err)
 {
     return err == EA_OK || err == EA_HELD /* a Lease with this name exists */ ||
@@ -120,7 +126,10 @@ static void on_check_response(struct kube_lease_call *call)
         status_report(store);
         return;
     }
-    /* Other errors of the first check mean that the API server is unreachable, which the watch reports. */
+    /*
+     * Report each new error that needs an operator, and any new error of a repeated check. Other errors at
+     * startup mean that the API server is unreachable, which the watch already reports.
+     */
     if ((needs_operator(call->err) || check->is_recheck) && strcmp(check->failure, call->error.text) != 0) {
         memcpy(check->failure, call->error.text, sizeof check->failure);
         if (needs_operator(call->err)) {
