@@ -55,12 +55,13 @@ struct inventory {
     struct arena arena;
     char after[KIND_BYTES_MAX + 1 + NAME_BYTES_MAX + 1];
     struct metrics_jobs *jobs;
-    struct buf counting; /* The counts of the listing in progress, as an array of struct inventory_kind. */
-    size_t kind;         /* The index in `pending_counts` of the kind being listed. */
+    struct buf
+        pending_counts; /* The counts of the listing in progress, as an array of struct inventory_kind. */
+    size_t kind;        /* The index in `pending_counts` of the kind being listed. */
 
-    pthread_mutex_t lock; /* Protects `counts` and `counted`. */
+    pthread_mutex_t lock; /* Protects `counts` and `has_counts`. */
     struct buf counts;
-    bool counted;
+    bool has_counts;
 };
 
 static size_t length_of(const struct buf *counts)
@@ -79,10 +80,10 @@ static void publish_counts(struct inventory *self)
 {
     pthread_mutex_lock(&self->lock);
     buf_fini(&self->counts);
-    self->counts = self->counting;
-    self->counted = true;
+    self->counts = self->pending_counts;
+    self->has_counts = true;
     pthread_mutex_unlock(&self->lock);
-    self->counting = (struct buf)BUF_EMPTY;
+    self->pending_counts = (struct buf)BUF_EMPTY;
 }
 
 static void finish(struct inventory *self, int64_t interval_ms)
@@ -90,7 +91,7 @@ static void finish(struct inventory *self, int64_t interval_ms)
     self->began.us = 0;
     metrics_jobs_free(self->jobs);
     self->jobs = NULL;
-    buf_fini(&self->counting);
+    buf_fini(&self->pending_counts);
     loop_timer_start(self->loop, &self->timer, mono_add_ms(loop_now(self->loop), interval_ms));
 }
 
@@ -128,7 +129,7 @@ static void fail(struct inventory *self, struct str reason)
             metrics_set_jobs(self->metrics, NULL);
         }
         if (self->counts_elections) {
-            buf_clear(&self->counting);
+            buf_clear(&self->pending_counts);
             publish_counts(self);
         }
         if (status.state == STORE_UP && !atomic_exchange(&self->failing, true)) {
@@ -145,11 +146,11 @@ static void process_row(struct inventory *self, const struct election_leader *ro
 {
     struct job_record record;
     if (self->op == OP_LIST) {
-        count_at(&self->counting, self->kind)->elections++;
+        count_at(&self->pending_counts, self->kind)->elections++;
     } else if (self->op == OP_KINDS) {
         struct inventory_kind count = {.elections = 0};
         (void)snprintf(count.kind, sizeof count.kind, "%.*s", STR_ARG(row->election));
-        buf_add(&self->counting, &count, sizeof count);
+        buf_add(&self->pending_counts, &count, sizeof count);
     } else if (job_record_parse(row->checkpoint, &record) && !record.forgotten) {
         metrics_jobs_add(self->jobs, row->kind, row->election, &record, row->leader.n > 0,
                          loop_wall(self->loop));
@@ -171,7 +172,7 @@ static bool next_list(struct inventory *self)
     }
     self->kind = self->op == OP_KINDS ? 0 : self->kind + 1;
     self->op = OP_LIST;
-    return self->kind < length_of(&self->counting);
+    return self->kind < length_of(&self->pending_counts);
 }
 
 static void on_page(struct election_request *request)
@@ -216,7 +217,8 @@ static void request_page(struct loop *loop, struct loop_timer *timer)
     arena_reset(&self->arena);
     self->request = (struct election_request){
         .op = self->op,
-        .kind = self->op == OP_LIST ? str_of(count_at(&self->counting, self->kind)->kind) : STR(KIND_DEFAULT),
+        .kind = self->op == OP_LIST ? str_of(count_at(&self->pending_counts, self->kind)->kind)
+                                    : STR(KIND_DEFAULT),
         .after = str_of(self->after),
         .page_size = PAGE_SIZE,
         .start = loop_now(loop),
@@ -254,13 +256,13 @@ void inventory_count(struct inventory *inventory, void (*row)(void *arg, struct 
                      void *arg)
 {
     pthread_mutex_lock(&inventory->lock);
-    bool counted = inventory->counted;
+    bool has_counts = inventory->has_counts;
     for (size_t i = 0; i < length_of(&inventory->counts); i++) {
         const struct inventory_kind *count = count_at(&inventory->counts, i);
         row(arg, str_of(count->kind), count->elections);
     }
     pthread_mutex_unlock(&inventory->lock);
-    if (!counted) {
+    if (!has_counts) {
         store_count(inventory->store, row, arg);
     }
 }
@@ -292,7 +294,7 @@ void inventory_free(struct inventory *inventory)
         return;
     }
     metrics_jobs_free(inventory->jobs);
-    buf_fini(&inventory->counting);
+    buf_fini(&inventory->pending_counts);
     buf_fini(&inventory->counts);
     arena_reset(&inventory->arena);
     pthread_mutex_destroy(&inventory->lock);

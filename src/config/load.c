@@ -463,14 +463,14 @@ static unsigned default_threads(const struct config_io *io)
 
 /*
  * Returns the default value of a setting as text, or NULL if it has none. A computed default is written to
- * `space`.
+ * `scratch`.
  */
 static const char *default_text(const struct config_loader *loader, const struct config_row *row,
-                                enum config_env env, char space[16])
+                                enum config_env env, char scratch[16])
 {
     if (row->offset == offsetof(struct config, threads)) {
-        snprintf(space, 16, "%u", default_threads(loader->io));
-        return space;
+        snprintf(scratch, 16, "%u", default_threads(loader->io));
+        return scratch;
     }
     if (row->offset == offsetof(struct config, driver)) {
         return effective_value(loader, CONFIG_SETTING_redis_urls)->text != NULL ? "redis" : row->fallback;
@@ -507,9 +507,9 @@ static enum err check_suspicious_value(const struct config_loader *loader, const
                                        const struct raw_setting *given)
 {
     struct str text = str_from(given->text, given->n);
-    const char *odd = config_value_is_odd(row, text);
-    bool typed = given->source == FROM_ENVIRONMENT || given->source == FROM_FLAG;
-    if (odd != NULL && typed && (row->flags & CONFIG_UNQUOTED) != 0) {
+    const char *warning = config_value_warning(row, text);
+    bool is_variable_or_flag = given->source == FROM_ENVIRONMENT || given->source == FROM_FLAG;
+    if (warning != NULL && is_variable_or_flag && (row->flags & CONFIG_UNQUOTED) != 0) {
         /*
          * Reject stray quotes or spaces in a value that all agents must share. `docker run --env-file` keeps
          * them while other readers of the same file remove them, so agents could end up with different
@@ -517,10 +517,10 @@ static enum err check_suspicious_value(const struct config_loader *loader, const
          */
         return error_set(loader->error, EA_CONFIG,
                          "%s %s; correct it, or set %s in the YAML file if this is intended", given->origin,
-                         odd, row->key);
+                         warning, row->key);
     }
-    if (odd != NULL) {
-        warn(loader, "%s %s", given->origin, odd);
+    if (warning != NULL) {
+        warn(loader, "%s %s", given->origin, warning);
     }
     if (given->source != FROM_DOTENV && has_reference(text)) {
         warn(
@@ -535,10 +535,10 @@ static enum err resolve(const struct config_loader *loader, const struct config_
                         struct config *config)
 {
     const struct raw_setting *given = effective_value(loader, (enum config_setting)(row - config_rows));
-    char space[16];
+    char scratch[16];
     struct str text;
     if (given->text == NULL) {
-        text = str_of(default_text(loader, row, config->env, space));
+        text = str_of(default_text(loader, row, config->env, scratch));
         return text.p != NULL ? config_value_parse(row, text, config_member(config, row), loader->error)
                               : EA_OK;
     }

@@ -82,17 +82,17 @@ static enum err parse_driver(const struct config_row *row, struct str text, char
  */
 static struct str trim_invisible(struct str s)
 {
-    static const struct str unseen[] = {STR_INIT("\xc2\xa0"), STR_INIT("\xe2\x80\x8b"),
-                                        STR_INIT("\xef\xbb\xbf")};
+    static const struct str invisible[] = {STR_INIT("\xc2\xa0"), STR_INIT("\xe2\x80\x8b"),
+                                           STR_INIT("\xef\xbb\xbf")};
     struct str before;
     do {
         before = s = str_trim(s);
-        for (size_t i = 0; i < ARRAY_LENGTH(unseen); i++) {
-            size_t n = unseen[i].n;
-            if (str_starts(s, unseen[i])) {
+        for (size_t i = 0; i < ARRAY_LENGTH(invisible); i++) {
+            size_t n = invisible[i].n;
+            if (str_starts(s, invisible[i])) {
                 s = str_from(s.p + n, s.n - n);
             }
-            if (s.n >= n && str_eq(str_from(s.p + s.n - n, n), unseen[i])) {
+            if (s.n >= n && str_eq(str_from(s.p + s.n - n, n), invisible[i])) {
                 s.n -= n;
             }
         }
@@ -279,8 +279,8 @@ static enum err parse_duration(const struct config_row *row, struct str text, in
 {
     int64_t us;
     uint64_t number;
-    char space[NUMBER_BYTES_MAX];
-    text = without_spaces(text, space);
+    char scratch[NUMBER_BYTES_MAX];
+    text = without_spaces(text, scratch);
     if (str_to_duration_us(text, &us) && us >= row->low && us <= row->high && us % CONFIG_MS_US == 0) {
         *member = us;
         return EA_OK;
@@ -344,7 +344,7 @@ struct str config_value_trim(const struct config_row *row, struct str text)
     return brackets ? str_trim(str_from(text.p + 1, text.n - 2)) : text;
 }
 
-const char *config_value_is_odd(const struct config_row *row, struct str text)
+const char *config_value_warning(const struct config_row *row, struct str text)
 {
     if (!is_free_text(row) || text.n == 0) {
         return NULL;

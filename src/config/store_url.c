@@ -64,9 +64,9 @@ static enum err set_text(struct config *config, const struct config_row *row, st
     if (origin != NULL) {
         return str_eq(text, str_of(*member)) ? EA_OK : fail_conflict(origin, error);
     }
-    const char *odd = config_value_is_odd(row, text);
-    if (odd != NULL) {
-        return error_set(error, EA_CONFIG, "%s %s", row->key, odd);
+    const char *warning = config_value_warning(row, text);
+    if (warning != NULL) {
+        return error_set(error, EA_CONFIG, "%s %s", row->key, warning);
     }
     config_value_fini(row, member);
     return config_value_parse(row, text, member, error) == EA_OK ? EA_OK : error_wrap(error, "%s", row->key);

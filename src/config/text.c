@@ -69,14 +69,14 @@ static void from_utf16(struct buf *text, enum encoding order)
 /* Converts CRLF to LF. A lone CR is treated as a line ending only if the file contains no LF. */
 static void unify_lines(struct buf *text)
 {
-    bool old = text->n > 0 && memchr(text->p, '\n', text->n) == NULL;
+    bool cr_only = text->n > 0 && memchr(text->p, '\n', text->n) == NULL;
     size_t n = 0;
     for (size_t i = 0; i < text->n; i++) {
         char c = text->p[i];
-        if (c == '\r' && !old && i + 1 < text->n && text->p[i + 1] == '\n') {
+        if (c == '\r' && !cr_only && i + 1 < text->n && text->p[i + 1] == '\n') {
             continue;
         }
-        text->p[n++] = c == '\r' && old ? '\n' : c;
+        text->p[n++] = c == '\r' && cr_only ? '\n' : c;
     }
     text->n = n;
 }

@@ -11,7 +11,7 @@
 
 /*
  * Removes surrounding newlines, which files and secrets often have. Also removes surrounding spaces and
- * quotes, except from paths and free text, where they could be intended (see config_value_is_odd()).
+ * quotes, except from paths and free text, where they could be intended (see config_value_warning()).
  */
 struct str config_value_trim(const struct config_row *row, struct str text);
 
@@ -19,7 +19,7 @@ struct str config_value_trim(const struct config_row *row, struct str text);
  * Checks a path or free text for surrounding spaces or quotes, which are usually a mistake. Returns a phrase
  * for the warning, such as "is enclosed in quotes...", or NULL if there are none.
  */
-const char *config_value_is_odd(const struct config_row *row, struct str text);
+const char *config_value_warning(const struct config_row *row, struct str text);
 
 /*
  * Parses `text` into *member, which has the row's type and must not own memory yet. On failure, returns

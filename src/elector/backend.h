@@ -21,11 +21,11 @@ struct backend_options {
 
 /* A snapshot of the election. */
 struct backend_view {
-    const char *leader; /* The leader's pod name, or empty if there is no leader. */
-    bool known;         /* True once any leader has been reported. */
-    bool unsure;        /* True if the current leader cannot be determined. */
-    bool leads;         /* True if this pod is the leader. */
-    bool ineligible;    /* True if the application is unhealthy or failing. */
+    const char *leader;  /* The leader's pod name, or empty if there is no leader. */
+    bool known;          /* True once any leader has been reported. */
+    bool leader_unknown; /* True if the current leader cannot be determined. */
+    bool leads;          /* True if this pod is the leader. */
+    bool ineligible;     /* True if the application is unhealthy or failing. */
     bool ready;
     uint64_t changes; /* How often `leader` has changed. */
     uint64_t won;

@@ -176,7 +176,7 @@ static struct backend_view get_view(void *backend)
     return (struct backend_view){
         .leader = c->leader,
         .known = c->known,
-        .unsure = c->unsure,
+        .leader_unknown = c->leader_unknown,
         .leads = c->leads,
         .ineligible = c->unhealthy,
         .ready = c->known,

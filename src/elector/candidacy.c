@@ -88,17 +88,17 @@ static void update_state(struct candidacy *c, struct mono now)
     bool expired = sm_now(&c->state) == CANDIDACY_HOLDING && c->has_led;
     bool is_stale = c->disconnected_since.us != MONO_NEVER.us &&
                     !mono_before(now, mono_add_us(c->disconnected_since, STALE_AFTER_US));
-    c->unsure = !leads && (expired || is_stale);
+    c->leader_unknown = !leads && (expired || is_stale);
     if (leads) {
         report_leader(c, str_of(c->pod));
-    } else if (c->unsure || was_leader) {
+    } else if (c->leader_unknown || was_leader) {
         /*
          * This pod has stopped leading, or the leader cannot be determined. Clear the reported name
          * immediately, without the usual vacancy delay.
          */
         report_leader(c, STR(""));
     }
-    if (!leads && !c->unsure) {
+    if (!leads && !c->leader_unknown) {
         struct str name = reported_name(c);
         if (name.n > 0 || !mono_before(now, c->vacant_from)) {
             report_leader(c, name);

@@ -96,7 +96,7 @@ struct candidacy {
      * True if the leader cannot be determined: the agent has been unreachable for too long, or this pod's
      * lease expired without a response to its renewal.
      */
-    bool unsure;
+    bool leader_unknown;
     uint64_t changes;
     uint64_t won;
     uint64_t lost;

@@ -251,7 +251,7 @@ bool lease_election_observe(struct lease_election *c, const struct lease_snapsho
  * Called when the known Lease disappears. Its holder may not have noticed and may still lead, so this pod
  * must not acquire a new Lease until the old one would have expired.
  */
-static void wait_out_holder(struct lease_election *c)
+static void delay_until_holder_expires(struct lease_election *c)
 {
     if (lease_exists(c) && !lease_is_ours(c) && c->lease.holder[0] != '\0') {
         c->free_at = mono_max(c->free_at, mono_add_us(c->observed, c->lease.duration_us));
@@ -272,7 +272,7 @@ static bool accept_read(struct lease_election *c, const struct lease_snapshot *l
     if (mono_before(sent, c->confirmed_at)) {
         return false;
     }
-    wait_out_holder(c);
+    delay_until_holder_expires(c);
     c->rollbacks++;
     c->deleted_uid[0] = '\0';
     c->lease.version[0] = '\0'; /* Makes accept_if_current() accept any version. */
@@ -281,7 +281,7 @@ static bool accept_read(struct lease_election *c, const struct lease_snapshot *l
 
 static void forget_lease(struct lease_election *c, struct mono now)
 {
-    wait_out_holder(c);
+    delay_until_holder_expires(c);
     COPY(c->deleted_uid, c->lease.uid);
     c->lease = (struct lease_snapshot){.uid = ""};
     c->confirmed_at = now;
@@ -392,11 +392,11 @@ static enum lease_election_action renew_action(struct lease_election *c, struct 
     if (c->unhealthy) {
         return LEASE_ELECTION_NOTHING;
     }
-    bool may_take = !mono_before(now, c->free_at);
+    bool may_acquire = !mono_before(now, c->free_at);
     switch ((enum lease_election_state)sm_now(&c->state)) {
     case LEASE_ELECTION_FREE:
         *write = make_write(c, c->settings.candidate, true, wall);
-        return !may_take        ? LEASE_ELECTION_NOTHING
+        return !may_acquire     ? LEASE_ELECTION_NOTHING
                : c->pod_checked ? LEASE_ELECTION_CREATE
                                 : LEASE_ELECTION_GET_POD;
     case LEASE_ELECTION_LEADING:
@@ -411,8 +411,8 @@ static enum lease_election_action renew_action(struct lease_election *c, struct 
         if (lease_is_ours(c)) {
             return LEASE_ELECTION_UPDATE;
         }
-        may_take = may_take && lease_is_free(c, now);
-        return !may_take        ? LEASE_ELECTION_NOTHING
+        may_acquire = may_acquire && lease_is_free(c, now);
+        return !may_acquire     ? LEASE_ELECTION_NOTHING
                : c->pod_checked ? LEASE_ELECTION_UPDATE
                                 : LEASE_ELECTION_GET_POD;
     case LEASE_ELECTION_STARTING:
@@ -536,7 +536,7 @@ static void confirm_write(struct lease_election *c, struct mono sent)
  * Returns true if the Lease contains exactly what the last write sent. No other pod writes this pod's name as
  * the holder, so that write must have been applied.
  */
-static bool lease_is_what_we_wrote(const struct lease_election *c)
+static bool lease_matches_last_write(const struct lease_election *c)
 {
     return strcmp(c->lease.holder, c->write.holder) == 0 && c->lease.transitions == c->write.transitions &&
            c->lease.acquired.us == c->write.acquired.us && c->lease.renewed.us == c->write.renewed.us;
@@ -584,7 +584,7 @@ static void complete_read(struct lease_election *c, enum lease_election_outcome 
     case LEASE_ELECTION_DONE:
         c->failures = 0;
         c->read_needed = false;
-        if (accept_read(c, lease, c->sent, now) && c->write_unconfirmed && lease_is_what_we_wrote(c)) {
+        if (accept_read(c, lease, c->sent, now) && c->write_unconfirmed && lease_matches_last_write(c)) {
             confirm_write(c, c->unconfirmed_sent);
         }
         c->write_unconfirmed = false;

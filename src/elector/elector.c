@@ -55,7 +55,7 @@ static struct http_api_view get_view(void *user)
     return (struct http_api_view){
         .leader = view.leader,
         .known = view.known,
-        .unsure = view.unsure,
+        .leader_unknown = view.leader_unknown,
         .leads = view.leads,
         .ineligible = view.ineligible,
         .ready = view.ready && !e->stopping,

@@ -18,7 +18,7 @@
 enum route_group { GROUP_LEADER, GROUP_PROBES, GROUP_METRICS, GROUPS };
 
 /* The server for one group of routes. */
-struct api_listener {
+struct route_group_server {
     struct http_api *api;
     enum route_group group;
     struct http_server *server;
@@ -35,7 +35,7 @@ struct sse_subscriber {
 
 struct http_api {
     struct http_api_options options;
-    struct api_listener sites[GROUPS];
+    struct route_group_server servers[GROUPS];
     struct list subscribers;
     struct loop_timer keepalive_timer;
     unsigned undrained;
@@ -77,7 +77,7 @@ static void serve_leader(struct http_api *api, struct exchange *ex)
      * Return 503 while the current leader cannot be determined. /sse subscribers receive an empty name in
      * that case.
      */
-    view.known = view.known && !view.unsure;
+    view.known = view.known && !view.leader_unknown;
     encode_leader(&view, &body);
     respond(ex, view.known ? 200 : 503, STR("application/json"), buf_str(&body));
     buf_fini(&body);
@@ -244,13 +244,13 @@ static enum http_intake on_head(struct exchange *ex, void *user)
 
 static void on_request(struct exchange *ex, void *user)
 {
-    struct api_listener *site = user;
+    struct route_group_server *group_server = user;
     for (size_t i = 0; i < ARRAY_LENGTH(routes); i++) {
-        if (routes[i].group != site->group || !str_eq(ex->path, str_of(routes[i].path))) {
+        if (routes[i].group != group_server->group || !str_eq(ex->path, str_of(routes[i].path))) {
             continue;
         }
         if (ex->method == HTTP_METHOD_GET || ex->method == HTTP_METHOD_HEAD) {
-            routes[i].serve(site->api, ex);
+            routes[i].serve(group_server->api, ex);
             return;
         }
         const struct http_field allow = {STR("allow"), STR("GET, HEAD")};
@@ -264,8 +264,8 @@ static const struct http_handler handler = {.on_head = on_head, .on_request = on
 
 static bool admit(void *user, const struct stream *stream)
 {
-    const struct api_listener *site = user;
-    const struct http_counts *counts = http_server_counts(site->server);
+    const struct route_group_server *group_server = user;
+    const struct http_counts *counts = http_server_counts(group_server->server);
     uint64_t open = 0;
     for (size_t i = 0; i < 4; i++) {
         open += atomic_load_explicit(&counts->connections[i / 2][i % 2], memory_order_relaxed);
@@ -275,43 +275,44 @@ static bool admit(void *user, const struct stream *stream)
 
 static void on_accept(struct stream *stream, void *user)
 {
-    struct api_listener *site = user;
-    http_server_accept(site->server, stream);
+    struct route_group_server *group_server = user;
+    http_server_accept(group_server->server, stream);
 }
 
-static enum err site_open(struct api_listener *site, const struct address *address, struct error *error)
+static enum err open_group_server(struct route_group_server *group_server, const struct address *address,
+                                  struct error *error)
 {
     static const char *const names[GROUPS] = {"leader", "probes", "metrics"};
-    struct loop *loop = site->api->options.loop;
+    struct loop *loop = group_server->api->options.loop;
     struct http_limits limits = http_limits_default;
     limits.body_bytes = 1024;
     limits.age_us = 0; /* Disable the maximum connection age, which would close /sse streams. */
-    site->server = http_server_new(
-        &(struct http_server_options){.loop = loop, .limits = limits, .handler = &handler, .user = site});
+    group_server->server = http_server_new(&(struct http_server_options){
+        .loop = loop, .limits = limits, .handler = &handler, .user = group_server});
     struct listener_options listen = {
         .address = str_of(address->host),
         .port = address->port,
         .admit = admit,
         .on_accept = on_accept,
-        .user = site,
+        .user = group_server,
     };
-    enum err err = listener_open(&site->listener, loop, &listen, error);
+    enum err err = listener_open(&group_server->listener, loop, &listen, error);
     if (err == EA_OK) {
-        log_info("http", "listening", LOG_TEXT("pages", names[site->group]),
-                 LOG_TEXT("address", address->host), LOG_UINT("port", listener_port(site->listener)));
+        log_info("http", "listening", LOG_TEXT("pages", names[group_server->group]),
+                 LOG_TEXT("address", address->host), LOG_UINT("port", listener_port(group_server->listener)));
     }
     return err;
 }
 
-static void sites_close(struct http_api *api)
+static void close_group_servers(struct http_api *api)
 {
     for (int i = 0; i < GROUPS; i++) {
-        struct api_listener *site = &api->sites[i];
-        if (site->listener != NULL) {
-            listener_close(site->listener);
+        struct route_group_server *group_server = &api->servers[i];
+        if (group_server->listener != NULL) {
+            listener_close(group_server->listener);
         }
-        if (site->server != NULL) {
-            http_server_free(site->server);
+        if (group_server->server != NULL) {
+            http_server_free(group_server->server);
         }
     }
 }
@@ -324,21 +325,21 @@ enum err http_api_open(struct http_api **out, const struct http_api_options *opt
     api->options = *options;
     list_init(&api->subscribers);
     for (int i = 0; i < GROUPS; i++) {
-        api->sites[i].api = api;
-        api->sites[i].group = (enum route_group)i;
+        api->servers[i].api = api;
+        api->servers[i].group = (enum route_group)i;
         if (addresses[i]->host[0] == '\0') {
             continue; /* This group of routes is disabled. */
         }
-        enum err err = site_open(&api->sites[i], addresses[i], error);
+        enum err err = open_group_server(&api->servers[i], addresses[i], error);
         if (err == EA_BUSY && i == GROUP_METRICS && !options->options->metrics_address_given) {
             log_warning("http", "metrics are disabled: the default address is in use; set --metrics-address",
                         LOG_TEXT("why", error->text));
-            http_server_free(api->sites[i].server);
-            api->sites[i].server = NULL;
+            http_server_free(api->servers[i].server);
+            api->servers[i].server = NULL;
             continue;
         }
         if (err != EA_OK) {
-            sites_close(api);
+            close_group_servers(api);
             mem_free(api);
             return err;
         }
@@ -357,8 +358,8 @@ static void on_drained(void *user)
         return;
     }
     for (int i = 0; i < GROUPS; i++) {
-        if (api->sites[i].server != NULL) {
-            http_server_free(api->sites[i].server);
+        if (api->servers[i].server != NULL) {
+            http_server_free(api->servers[i].server);
         }
     }
     void (*closed)(void *) = api->closed;
@@ -383,16 +384,16 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
     /* Start at 1, so that `api` cannot be freed before the on_drained() call at the end of this function. */
     api->undrained = 1;
     for (int i = 0; i < GROUPS; i++) {
-        if (api->sites[i].server != NULL) {
-            listener_close(api->sites[i].listener);
-            api->sites[i].listener = NULL;
+        if (api->servers[i].server != NULL) {
+            listener_close(api->servers[i].listener);
+            api->servers[i].listener = NULL;
             api->undrained++;
         }
     }
     struct mono deadline = mono_add_us(loop_now(loop), CLOSE_TIMEOUT_US);
     for (int i = 0; i < GROUPS; i++) {
-        if (api->sites[i].server != NULL) {
-            http_server_drain(api->sites[i].server, deadline, on_drained, api);
+        if (api->servers[i].server != NULL) {
+            http_server_drain(api->servers[i].server, deadline, on_drained, api);
         }
     }
     on_drained(api);

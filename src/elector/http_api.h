@@ -13,11 +13,11 @@ struct http_api;
 
 /* A snapshot of the election. */
 struct http_api_view {
-    const char *leader; /* Empty if there is no leader. */
-    bool known;         /* True once any leader has been reported. */
-    bool unsure;        /* True if the current leader cannot be determined. */
-    bool leads;         /* True if this pod is the leader. */
-    bool ineligible;    /* True if the application is unhealthy or failing. */
+    const char *leader;  /* Empty if there is no leader. */
+    bool known;          /* True once any leader has been reported. */
+    bool leader_unknown; /* True if the current leader cannot be determined. */
+    bool leads;          /* True if this pod is the leader. */
+    bool ineligible;     /* True if the application is unhealthy or failing. */
     bool ready;
     struct wall changed; /* When the leader last changed. Unique for each change. */
     uint64_t won;

@@ -249,7 +249,7 @@ static enum err read_value(struct options *options, const struct flag_row *row,
                            const struct value_source *source, struct error *error)
 {
     void *member = (char *)options + row->offset;
-    int word = 0;
+    int choice = 0;
     enum err err = EA_OK;
     switch (row->type) {
     case TEXT:
@@ -264,21 +264,21 @@ static enum err read_value(struct options *options, const struct flag_row *row,
     case SECONDS:
         return read_seconds(member, source, error);
     case STRATEGY:
-        err = read_choice(&word, "owner", "renew", source, error);
-        *(enum contest_strategy *)member = word ? CONTEST_RENEW : CONTEST_OWNER;
+        err = read_choice(&choice, "owner", "renew", source, error);
+        *(enum contest_strategy *)member = choice ? CONTEST_RENEW : CONTEST_OWNER;
         return err;
     case BACKEND:
-        err = read_choice(&word, "kubernetes", "agent", source, error);
-        *(enum backend *)member = word ? BACKEND_AGENT : BACKEND_KUBERNETES;
+        err = read_choice(&choice, "kubernetes", "agent", source, error);
+        *(enum backend *)member = choice ? BACKEND_AGENT : BACKEND_KUBERNETES;
         return err;
     case LOG_FORMAT:
-        err = read_choice(&word, "text", "json", source, error);
-        *(enum log_format *)member = word ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
+        err = read_choice(&choice, "text", "json", source, error);
+        *(enum log_format *)member = choice ? LOG_FORMAT_JSON : LOG_FORMAT_TEXT;
         return err;
     case LOG_LEVEL:
         /* Accept "trace", which other electors use, as debug. */
-        word = str_eq_nocase(str_of(source->value), STR("trace"));
-        return log_level_parse(word ? STR("debug") : str_of(source->value), member)
+        choice = str_eq_nocase(str_of(source->value), STR("trace"));
+        return log_level_parse(choice ? STR("debug") : str_of(source->value), member)
                    ? EA_OK
                    : bad_value(error, source, "expected debug, info, warning, error, panic or fatal");
     }
@@ -315,17 +315,17 @@ static enum err read_flags(const char **given, int argc, char *const *argv, enum
                            struct error *error)
 {
     for (int i = 1; i < argc; i++) {
-        struct str word = str_of(argv[i]);
-        if (str_eq(word, STR("--help")) || str_eq(word, STR("-h"))) {
+        struct str argument = str_of(argv[i]);
+        if (str_eq(argument, STR("--help")) || str_eq(argument, STR("-h"))) {
             *action = OPTIONS_HELP;
             return EA_OK;
         }
-        if (str_eq(word, STR("--version"))) {
+        if (str_eq(argument, STR("--version"))) {
             *action = OPTIONS_VERSION;
             return EA_OK;
         }
-        if (!str_starts(word, STR("--"))) {
-            return error_set_str(error, EA_CONFIG, "unexpected argument (flags begin with --)", word);
+        if (!str_starts(argument, STR("--"))) {
+            return error_set_str(error, EA_CONFIG, "unexpected argument (flags begin with --)", argument);
         }
         struct str name;
         const char *value = option_split(argv[i] + 2, &name);
@@ -351,13 +351,13 @@ static enum err trim_and_read_value(struct options *options, const struct flag_r
                                     struct value_source source, struct error *error)
 {
     static const struct config_row free_text = {.type = CONFIG_TYPE_TEXT};
-    static const struct config_row word = {.type = CONFIG_TYPE_PORT};
-    const struct config_row *kind = row->type == TEXT ? &free_text : &word;
+    static const struct config_row trimmed_text = {.type = CONFIG_TYPE_PORT};
+    const struct config_row *kind = row->type == TEXT ? &free_text : &trimmed_text;
     char text[OPTIONS_SECRET_BYTES];
     struct str value = config_value_trim(kind, str_of(source.value));
-    const char *odd = config_value_is_odd(kind, value);
-    if (odd != NULL) {
-        warn(options, "%s %s", source.name, odd);
+    const char *warning = config_value_warning(kind, value);
+    if (warning != NULL) {
+        warn(options, "%s %s", source.name, warning);
     }
     /* A value too long for `text` stays untrimmed, and read_value() rejects it. */
     if (value.n < sizeof text) {

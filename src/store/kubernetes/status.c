@@ -105,7 +105,7 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 /*
  * Returns true if the result of the dry run gives no reason to expect that creating a real Lease would fail.
  */
-static bool is_passed(enum err err)
+static bool dry_run_passed(enum err err)
 {
     return err == EA_OK || err == EA_HELD /* a Lease with this name exists */ ||
            err == EA_INVALID; /* An admission webhook may not support dry runs. */
@@ -120,7 +120,7 @@ static void on_check_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
     struct permission_check *check = &store->check;
-    if (is_passed(call->err)) {
+    if (dry_run_passed(call->err)) {
         check->passed = true;
         check->is_recheck = false;
         status_report(store);

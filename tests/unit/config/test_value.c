@@ -264,7 +264,7 @@ static void check_trimmed(const char *key, const char *text, const char *meant, 
     struct str trimmed = config_value_trim(row, str_of(text));
     assert_int_equal(trimmed.n, strlen(meant));
     assert_memory_equal(trimmed.p, meant, trimmed.n);
-    const char *words = config_value_is_odd(row, trimmed);
+    const char *words = config_value_warning(row, trimmed);
     assert_true((words == NULL) == (odd == NULL));
     if (odd != NULL) {
         assert_non_null(strstr(words, odd));

@@ -81,10 +81,10 @@ static void it_leads_for_what_was_granted_counted_from_before_it_asked(void **st
     wants(CANDIDACY_RENEW);
     pass(1967);
     shows("pod-a");
-    assert_false(c.unsure);
+    assert_false(c.leader_unknown);
     pass(1);
     shows("");
-    assert_true(c.unsure); /* the agent has not said who leads */
+    assert_true(c.leader_unknown); /* the agent has not said who leads */
     answer(CANDIDACY_DONE, "", 5, 2968);
     shows("pod-a");
     assert_int_equal(c.won, 2);
@@ -238,7 +238,7 @@ static void old_news_are_none(void **state)
     answer(CANDIDACY_LOST, "d", 7, 0);
     pass(1000);
     shows("");
-    assert_false(c.unsure);                        /* it is known that nobody leads */
+    assert_false(c.leader_unknown);                /* it is known that nobody leads */
     candidacy_observe_state(&c, STR("b"), 3, now); /* the agent's memory is an older one */
     shows("b");
 }
@@ -249,7 +249,7 @@ static void who_hears_nothing_knows_nothing(void **state)
     candidacy_tick(&c, now);
     assert_false(c.known);
     candidacy_observe_state(&c, STR("b"), 5, now);
-    assert_true(c.known && !c.unsure);
+    assert_true(c.known && !c.leader_unknown);
     pass(3600000);
     shows("b"); /* the stream lives */
     candidacy_observe_disconnect(&c, now);
@@ -258,11 +258,11 @@ static void who_hears_nothing_knows_nothing(void **state)
     shows("b");
     pass(1);
     shows("");
-    assert_true(c.unsure);
+    assert_true(c.leader_unknown);
     wants(CANDIDACY_CAMPAIGN);
     answer(CANDIDACY_LOST, "b", 5, 1000); /* an answer tells, too */
     shows("b");
-    assert_false(c.unsure);
+    assert_false(c.leader_unknown);
 }
 
 /* --- many of them --- */
