@@ -33,22 +33,16 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
     struct redis_store *store = worker->store;
     struct redis_lineage *lineage = NULL; /* clusters and Sentinels report the primary themselves */
     if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
-        size_t shard = (size_t)(address - store->urls[node].servers);
-        lineage = &store->health[(size_t)node * store->shards + shard].lineage;
+        size_t shard = (size_t)(address - store->deployment.urls[node].servers);
+        lineage = &store->health[(size_t)node * store->deployment.shards + shard].lineage;
     }
-    return (struct redis_conn_options){
-        .lineage = lineage,
-        .lineage_lock = &store->lock,
-        .resolver = store->resolvers[node],
-        .loop = worker->loop,
-        .address = address,
-        .url = &store->urls[node],
-        .tls = store->urls[node].tls ? store->tls : NULL,
-        .server_name = str_of(store->redis.tls_server_name),
-        .timeout_ms = store->redis.operation_timeout_ms,
-        .cluster = store->redis.mode == REDIS_CLUSTER,
-        .old = store->redis.old_servers,
-    };
+    struct redis_conn_options options =
+        deployment_conn_options(&store->deployment, &store->redis, node, address);
+    options.loop = worker->loop;
+    options.resolver = store->resolvers[node];
+    options.lineage = lineage;
+    options.lineage_lock = &store->lock;
+    return options;
 }
 
 /* --- requests --- */
@@ -81,7 +75,7 @@ void redis_submit(struct redis_worker *worker, struct election_request *request)
         redis_list_submit(worker, request);
         return;
     }
-    if (redis_keys_check_name(&self->keys, request->kind, request->election, &error) != EA_OK) {
+    if (redis_keys_check_name(&self->deployment.keys, request->kind, request->election, &error) != EA_OK) {
         redis_request_fail(request, EA_INVALID, arena_format(request->arena, "%s", error.text));
         return;
     }
@@ -180,7 +174,7 @@ static void report_counters(struct store *store, uint64_t *out)
 static void report_nodes(struct store *store, void (*row)(void *arg, const char *node, int state), void *arg)
 {
     struct redis_store *self = redis_of(store);
-    for (size_t i = 0; i < self->n_nodes * self->shards; i++) {
+    for (size_t i = 0; i < self->deployment.n_nodes * self->deployment.shards; i++) {
         uv_mutex_lock(&self->lock);
         enum quorum_node_state state = self->health[i].state;
         bool rejects_writes = self->health[i].rejects_writes;
@@ -207,8 +201,8 @@ static void metrics(struct store *store, const struct store_metrics *out)
 static void reload(struct store *store)
 {
     struct redis_store *self = redis_of(store);
-    if (self->tls != NULL) {
-        identity_reload(self->tls);
+    if (self->deployment.tls != NULL) {
+        identity_reload(self->deployment.tls);
     }
 }
 
@@ -249,36 +243,12 @@ static void step_loops(struct redis_store *self)
 
 /* --- open --- */
 
-static char *join(const char *a, const char *b)
-{
-    struct buf text = BUF_EMPTY;
-    buf_format(&text, "%s%s", a, b);
-    buf_add(&text, "", 1);
-    return text.p;
-}
-
-static enum err make_tls(struct redis_store *self, struct error *error)
-{
-    bool wanted = false;
-    for (size_t i = 0; i < self->n_nodes; i++) {
-        wanted = wanted || self->urls[i].tls || self->urls[i].sentinel_tls;
-    }
-    if (!wanted) {
-        return EA_OK;
-    }
-    const struct tls_options files = {.ca_file = self->redis.tls_ca,
-                                      .cert_file = self->redis.tls_cert,
-                                      .key_file = self->redis.tls_key,
-                                      .skip_verify = redis_urls_skip_verify(self->urls, self->n_nodes)};
-    return identity_new(&self->tls, &files, "redis.tls", error);
-}
-
 static void init_health(struct redis_store *self)
 {
-    for (unsigned i = 0; i < self->n_nodes * self->shards; i++) {
+    for (unsigned i = 0; i < self->deployment.n_nodes * self->deployment.shards; i++) {
         struct redis_health *health = &self->health[i];
-        const struct redis_url *url = &self->urls[i / self->shards];
-        health->name = redis_url_name(url, &url->servers[i % self->shards]);
+        const struct redis_url *url = &self->deployment.urls[i / self->deployment.shards];
+        health->name = redis_url_name(url, &url->servers[i % self->deployment.shards]);
         health->state = QUORUM_NODE_DOWN;
         (void)snprintf(health->reason, sizeof health->reason, "not connected yet");
     }
@@ -287,33 +257,16 @@ static void init_health(struct redis_store *self)
 static enum err configure(struct redis_store *self, struct error *error)
 {
     const struct redis_options *redis = &self->redis;
-    enum err err =
-        redis_urls_parse(self->urls, &self->n_nodes, redis->urls, redis->n_urls, redis->mode, error);
-    if (err == EA_OK) {
-        err = redis_keys_check_prefix(str_of(redis->prefix), redis->mode == REDIS_CLUSTER, error);
-    }
-    if (err == EA_OK) {
-        err = make_tls(self, error);
-    }
+    enum err err = deployment_init(&self->deployment, redis, error);
     if (err != EA_OK) {
         return err;
     }
     self->topology = redis->mode == REDIS_CLUSTER ? &redis_topology_cluster : &redis_topology_static;
-    self->shards = redis->mode == REDIS_SHARDING ? (unsigned)self->urls[0].n_servers : 1;
-    self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->shards;
-    self->prefix = join(redis->prefix, "");
-    self->channel = join(redis->prefix, "/events");
-    self->shard_position_key = join(redis->prefix, "/info/shards");
-    self->keys = (struct redis_keys){str_of(self->prefix), redis->layout, redis->mode == REDIS_CLUSTER};
-    self->wire = (struct wire){.keys = &self->keys,
-                               .channel = str_of(self->channel),
-                               .single = self->n_nodes == 1,
+    self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->deployment.shards;
+    self->wire = (struct wire){.keys = &self->deployment.keys,
+                               .channel = str_of(self->deployment.channel),
+                               .single = self->deployment.n_nodes == 1,
                                .allow_eviction = redis->allow_eviction};
-    if (redis->mode == REDIS_CLUSTER) {
-        self->slot_tags = mem_alloc(REDIS_SLOTS * sizeof *self->slot_tags);
-        redis_slot_tags(self->slot_tags);
-        self->keys.slot_tags = self->slot_tags;
-    }
     init_health(self);
     return EA_OK;
 }
@@ -363,22 +316,10 @@ static void start_worker(struct loop *loop, struct loop_message *message)
     atomic_fetch_sub_explicit(&self->pending_starts, 1, memory_order_release);
 }
 
-/* A server is told its place, and refuses agents that would put it elsewhere; those that do not know the layout, too. */
-static void format_shard_positions(struct redis_store *self)
-{
-    self->shard_positions = mem_zalloc(self->shards * sizeof(char *));
-    for (unsigned i = 0; i < self->shards; i++) {
-        char text[32];
-        int n = snprintf(text, sizeof text, self->keys.layout == REDIS_SHARED ? "%u of %u kind" : "%u of %u",
-                         i + 1, self->shards);
-        self->shard_positions[i] = mem_dup(text, (size_t)n + 1);
-    }
-}
-
 void open_workers(struct redis_store *store, enum redis_layout layout)
 {
-    store->keys.layout = layout;
-    format_shard_positions(store);
+    deployment_set_layout(&store->deployment, layout);
+    store->layout_known = true;
     for (unsigned i = 0; i < store->n_workers; i++) {
         loop_post(store->workers[i].loop, &store->workers[i].start);
     }
@@ -386,21 +327,12 @@ void open_workers(struct redis_store *store, enum redis_layout layout)
 
 static void free_store(struct redis_store *self)
 {
-    for (unsigned i = 0; self->shard_positions != NULL && i < self->shards; i++) {
-        mem_free(self->shard_positions[i]);
-    }
-    mem_free(self->shard_positions);
-    mem_free(self->slot_tags);
-    mem_free(self->shard_position_key);
-    mem_free(self->channel);
-    mem_free(self->prefix);
-    if (self->tls != NULL) {
-        identity_free(self->tls);
-    }
-    for (size_t i = 0; i < self->n_nodes; i++) {
+    for (size_t i = 0; i < self->deployment.n_nodes; i++) {
         resolver_free(self->resolvers[i]);
     }
-    redis_urls_fini(self->urls, self->n_nodes);
+    deployment_fini(&self->deployment);
+    mem_free(self->standby_state);
+    mem_free(self->id);
     uv_mutex_destroy(&self->lock);
     mem_free(self);
 }
@@ -408,12 +340,13 @@ static void free_store(struct redis_store *self)
 static void log_start(const struct redis_store *self)
 {
     static const char *const modes[] = {"single", "sharding", "cluster"};
-    log_info("redis", "opened", LOG_TEXT("mode", modes[self->redis.mode]), LOG_UINT("nodes", self->n_nodes),
-             LOG_UINT("shards", self->shards), LOG_TEXT("prefix", self->prefix));
-    if (redis_urls_skip_verify(self->urls, self->n_nodes)) {
+    log_info("redis", "opened", LOG_TEXT("mode", modes[self->redis.mode]),
+             LOG_UINT("nodes", self->deployment.n_nodes), LOG_UINT("shards", self->deployment.shards),
+             LOG_TEXT("prefix", self->deployment.prefix));
+    if (redis_urls_skip_verify(self->deployment.urls, self->deployment.n_nodes)) {
         log_warning("redis", REDIS_SKIP_VERIFY_WARNING);
     }
-    if (self->n_nodes == 1) {
+    if (self->deployment.n_nodes == 1) {
         log_warning("redis", "only one Redis node is configured; no leader can be elected while it is down "
                              "or during the hold-off that follows (docs/stores/redis-hosted.md)");
     }
@@ -421,15 +354,10 @@ static void log_start(const struct redis_store *self)
 
 static enum err check_options(const struct store_options *options, struct error *error)
 {
-    struct redis_store *self = mem_zalloc(sizeof *self);
-    self->redis = *(const struct redis_options *)options->own;
-    int failed = uv_mutex_init(&self->lock);
-    if (failed != 0) {
-        mem_free(self);
-        return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
-    }
-    enum err err = configure(self, error);
-    free_store(self);
+    struct redis_deployment *deployment = mem_zalloc(sizeof *deployment);
+    enum err err = deployment_init(deployment, options->own, error);
+    deployment_fini(deployment);
+    mem_free(deployment);
     return err;
 }
 
@@ -438,8 +366,7 @@ static void find_layout(struct redis_store *self)
     /* Outside cluster mode, every handshake verifies the flat layout. */
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {
-        self->keys.layout = self->redis.layout;
-        format_shard_positions(self);
+        deployment_set_layout(&self->deployment, self->redis.layout);
         for (unsigned i = 0; i < self->n_workers; i++) {
             open_worker(&self->workers[i]);
         }
@@ -463,7 +390,6 @@ static enum err open_store(struct store **out, const struct store_options *optio
     self->options = *options;
     self->redis = *(const struct redis_options *)options->own;
     self->n_workers = options->n_workers;
-    self->standby_state.store = self;
     self->status_message.deliver = health_on_status_message;
     self->subscribe_message.deliver = subscribe_message;
     int failed = uv_mutex_init(&self->lock);
@@ -471,6 +397,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
         mem_free(self);
         return error_set(error, EA_IO, "cannot create a mutex: %s", uv_strerror(failed));
     }
+    self->id = redis_store_id_new(self);
     enum err err = configure(self, error);
     if (err == EA_OK) {
         self->catalog = catalog_new(self);
@@ -484,9 +411,9 @@ static enum err open_store(struct store **out, const struct store_options *optio
     for (unsigned i = 0; i < self->n_workers; i++) {
         prepare_worker(self, i);
     }
-    for (size_t i = 0; i < self->n_nodes; i++) {
-        self->resolvers[i] = resolver_new(self->workers[0].loop, &self->urls[i], self->tls,
-                                          str_of(self->redis.tls_server_name));
+    for (size_t i = 0; i < self->deployment.n_nodes; i++) {
+        self->resolvers[i] = resolver_new(self->workers[0].loop, &self->deployment.urls[i],
+                                          self->deployment.tls, str_of(self->redis.tls_server_name));
     }
     find_layout(self);
     self->store.operation_timeout_ms = self->redis.operation_timeout_ms;
@@ -515,8 +442,7 @@ static bool is_idle(const struct redis_store *self)
 /* Messages are on their way to lanes. */
 static bool is_starting(const struct redis_store *self)
 {
-    return self->shard_positions != NULL &&
-           atomic_load_explicit(&self->pending_starts, memory_order_acquire) > 0;
+    return self->layout_known && atomic_load_explicit(&self->pending_starts, memory_order_acquire) > 0;
 }
 
 static bool is_closed(struct redis_store *self)
@@ -529,7 +455,7 @@ static bool is_closed(struct redis_store *self)
             }
         }
     }
-    for (size_t i = 0; i < self->n_nodes; i++) {
+    for (size_t i = 0; i < self->deployment.n_nodes; i++) {
         if (!resolver_is_closed(self->resolvers[i])) {
             return false;
         }
@@ -601,7 +527,7 @@ static void close_store(struct store *store)
             feed_close(server);
         }
     }
-    for (size_t i = 0; i < self->n_nodes; i++) {
+    for (size_t i = 0; i < self->deployment.n_nodes; i++) {
         resolver_close(self->resolvers[i]);
     }
     identity_probes_close(&self->workers[0]);

@@ -14,9 +14,9 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/redis/worker/scan.h"
 #include "store/redis/worker/state.h"
 
-#define SCAN_COUNT            1000
 #define SCAN_COUNT_BACKGROUND 100            /* where nobody waits: it holds the server up for less */
 #define TICK_MS               INT64_C(5)     /* between the steps of a sweep */
 #define SUBSCRIBE_WAIT_MS     INT64_C(250)   /* for the listeners to connect, before the first scan */
@@ -29,10 +29,9 @@
 static const char scan_command_name[] = "scan";
 
 struct catalog_scan {
-    struct redis_call call;
+    struct redis_scan keys;
     struct redis_catalog *catalog;
     struct redis_server *server;
-    char cursor[24];
 };
 
 struct redis_catalog {
@@ -87,7 +86,7 @@ static void update_completeness(struct redis_catalog *catalog)
     struct mono all = MONO_NEVER;
     for (unsigned group = 0; group < store->groups && catalog->active; group++) {
         bool changed = group == 0;
-        for (unsigned node = 0; node < store->n_nodes; node++) {
+        for (unsigned node = 0; node < store->deployment.n_nodes; node++) {
             const struct redis_server *owner = worker_server(catalog->worker, node, group);
             if (owner != owners[node]) {
                 owners[node] = owner;
@@ -96,7 +95,7 @@ static void update_completeness(struct redis_catalog *catalog)
             }
         }
         if (changed) {
-            all = mono_min(all, majority_complete_until(until, store->n_nodes));
+            all = mono_min(all, majority_complete_until(until, store->deployment.n_nodes));
         }
     }
     atomic_store_explicit(&catalog->complete_until_us, catalog->active ? all.us : 0, memory_order_release);
@@ -152,16 +151,36 @@ static void add_name(struct redis_catalog *catalog, struct str kind, struct str 
     }
 }
 
-static void finish_scan(struct catalog_scan *scan, bool complete)
+static unsigned next_scan_count(struct redis_scan *keys)
 {
+    const struct catalog_scan *scan = CONTAINER_OF(keys, struct catalog_scan, keys);
+    return has_waiting_list(scan->catalog) ? WIRE_SCAN_COUNT : SCAN_COUNT_BACKGROUND;
+}
+
+static void on_key(struct redis_scan *keys, struct str key)
+{
+    struct redis_catalog *catalog = CONTAINER_OF(keys, struct catalog_scan, keys)->catalog;
+    struct str kind;
+    struct str election;
+    if (redis_key_names(&catalog->store->deployment.keys, key, &kind, &election)) {
+        add_name(catalog, kind, election);
+    }
+}
+
+static void on_scan_done(struct redis_scan *keys, bool complete, struct str error)
+{
+    const struct catalog_scan *scan = CONTAINER_OF(keys, struct catalog_scan, keys);
     struct redis_catalog *catalog = scan->catalog;
-    scan->server->scanned = complete ? catalog->began : scan->server->scanned;
-    scan->server = NULL;
+    if (complete) {
+        scan->server->scanned = catalog->began;
+        write_probe_note_accepted(scan->server, scan_command_name);
+    } else if (error.n > 0) {
+        write_probe_note_error(scan->server, scan_command_name, error);
+    }
+    update_completeness(catalog); /* a majority of the servers may already be enough */
     if (--catalog->pending_scans > 0) {
-        update_completeness(catalog); /* a majority may do */
         return;
     }
-    update_completeness(catalog);
     catalog->ended = loop_now(catalog->worker->loop);
     mem_free(catalog->scans);
     catalog->scans = NULL;
@@ -170,65 +189,6 @@ static void finish_scan(struct catalog_scan *scan, bool complete)
         atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >= catalog->began.us;
     catalog->sweep_cursor = (struct redis_names_cursor){.kind_n = 0};
     schedule_within(catalog, TICK_MS);
-}
-
-static void scan_on(struct catalog_scan *scan)
-{
-    char pattern[REDIS_PATTERN_BYTES_MAX];
-    if (!conn_is_ready(&scan->server->conn)) {
-        finish_scan(scan, false);
-        return;
-    }
-    size_t n = redis_key_write_names_pattern(&scan->catalog->store->keys, pattern);
-    scan->call.replies = 1;
-    struct buf *out = server_call(scan->server, &scan->call);
-    resp_begin(out, 6);
-    resp_add(out, STR("SCAN"));
-    resp_add(out, str_of(scan->cursor));
-    resp_add(out, STR("MATCH"));
-    resp_add(out, (struct str){pattern, n});
-    resp_add(out, STR("COUNT"));
-    resp_add_u64(out, has_waiting_list(scan->catalog) ? SCAN_COUNT : SCAN_COUNT_BACKGROUND);
-}
-
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    struct catalog_scan *scan = CONTAINER_OF(call, struct catalog_scan, call);
-    struct redis_catalog *catalog = scan->catalog;
-    const struct resp_value *items = value->items;
-    if (value->type == RESP_ERROR) {
-        char message[REDIS_MESSAGE_BYTES];
-        redis_error_message(value->str, message);
-        write_probe_note_rejected(scan->server, scan_command_name, redis_error_of(value->str), message);
-        finish_scan(scan, false);
-        return EA_OK;
-    }
-    if (value->type != RESP_ARRAY || value->n != 2 || items[0].type != RESP_STRING ||
-        items[0].str.n >= sizeof scan->cursor || items[1].type != RESP_ARRAY) {
-        finish_scan(scan, false);
-        return EA_PROTOCOL;
-    }
-    write_probe_note_accepted(scan->server, scan_command_name);
-    for (size_t i = 0; i < items[1].n; i++) {
-        struct str kind;
-        struct str election;
-        if (items[1].items[i].type == RESP_STRING &&
-            redis_key_names(&catalog->store->keys, items[1].items[i].str, &kind, &election)) {
-            add_name(catalog, kind, election);
-        }
-    }
-    (void)snprintf(scan->cursor, sizeof scan->cursor, "%.*s", STR_ARG(items[0].str));
-    if (strcmp(scan->cursor, "0") == 0) {
-        finish_scan(scan, true);
-    } else {
-        scan_on(scan);
-    }
-    return EA_OK;
-}
-
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    finish_scan(CONTAINER_OF(call, struct catalog_scan, call), false);
 }
 
 /* Whom a round would ask. */
@@ -256,11 +216,16 @@ static void start_round(struct redis_catalog *catalog)
     catalog->pending_scans = (unsigned)n;
     while ((server = worker_next_server(catalog->worker, server)) != NULL && i < n) {
         if (is_scannable(server)) {
-            catalog->scans[i] = (struct catalog_scan){.call = {.reply = on_reply, .lost = on_lost},
-                                                      .catalog = catalog,
-                                                      .server = server,
-                                                      .cursor = "0"};
-            scan_on(&catalog->scans[i++]);
+            struct catalog_scan *scan = &catalog->scans[i++];
+            *scan = (struct catalog_scan){.keys = {.conn = &server->conn,
+                                                   .next_count = next_scan_count,
+                                                   .on_key = on_key,
+                                                   .done = on_scan_done},
+                                          .catalog = catalog,
+                                          .server = server};
+            scan->keys.pattern_bytes =
+                redis_key_write_names_pattern(&catalog->store->deployment.keys, scan->keys.pattern);
+            redis_scan_start(&scan->keys);
         }
     }
 }

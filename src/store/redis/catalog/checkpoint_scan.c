@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
+#include "store/redis/worker/scan.h"
 #include "store/redis/worker/state.h"
 
 /* SCAN visits every key of the database. If that is slow, its result is reused, which keeps the scans below 2% of the time. */
@@ -14,7 +15,7 @@
 #define PAGING_MS    10000 /* later pages of a list reuse the scan of the first */
 
 struct server_scan {
-    struct redis_call call;
+    struct redis_scan keys;
     struct checkpoint_scan *scan;
     struct redis_server *server;
     bool complete;
@@ -77,10 +78,10 @@ static bool covers_all_groups(const struct checkpoint_scan *scan)
     const struct redis_store *store = scan->worker->store;
     for (unsigned group = 0; group < store->groups; group++) {
         size_t scanned = 0;
-        for (unsigned node = 0; node < store->n_nodes; node++) {
+        for (unsigned node = 0; node < store->deployment.n_nodes; node++) {
             scanned += was_scanned(scan, worker_server(scan->worker, node, group));
         }
-        if (scanned <= store->n_nodes / 2) {
+        if (scanned <= store->deployment.n_nodes / 2) {
             return false;
         }
     }
@@ -106,52 +107,28 @@ static void release(struct checkpoint_scan *scan)
     scan->servers = NULL;
 }
 
-static void send_scan(struct server_scan *one, struct str cursor)
+static unsigned next_scan_count(struct redis_scan *keys)
 {
-    char pattern[REDIS_PATTERN_BYTES_MAX];
-    size_t n = redis_key_write_checkpoints_pattern(&one->scan->worker->store->keys, pattern);
-    one->call.replies = 1;
-    struct buf *out = server_call(one->server, &one->call);
-    resp_begin(out, 6);
-    resp_add(out, STR("SCAN"));
-    resp_add(out, cursor);
-    resp_add(out, STR("MATCH"));
-    resp_add(out, str_from(pattern, n));
-    resp_add(out, STR("COUNT"));
-    resp_add(out, STR("1000"));
+    const struct checkpoint_scan *scan = CONTAINER_OF(keys, struct server_scan, keys)->scan;
+    return scan->worker->store->closing ? 0 : WIRE_SCAN_COUNT;
 }
 
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static void on_key(struct redis_scan *keys, struct str key)
 {
-    struct server_scan *one = CONTAINER_OF(call, struct server_scan, call);
-    struct checkpoint_scan *scan = one->scan;
-    const struct resp_value *items = value->items;
-    if (value->type != RESP_ARRAY || value->n != 2 || items[0].type != RESP_STRING ||
-        items[1].type != RESP_ARRAY) {
-        release(scan);
-        return value->type == RESP_ERROR ? EA_OK : EA_PROTOCOL;
+    struct checkpoint_scan *scan = CONTAINER_OF(keys, struct server_scan, keys)->scan;
+    struct str kind;
+    struct str election;
+    if (redis_key_checkpoint_names(&scan->worker->store->deployment.keys, key, &kind, &election)) {
+        buf_format(&scan->found, "%.*s/%.*s", STR_ARG(kind), STR_ARG(election));
+        buf_add(&scan->found, "", 1);
     }
-    for (size_t i = 0; i < items[1].n; i++) {
-        struct str kind;
-        struct str election;
-        if (items[1].items[i].type == RESP_STRING &&
-            redis_key_checkpoint_names(&scan->worker->store->keys, items[1].items[i].str, &kind, &election)) {
-            buf_format(&scan->found, "%.*s/%.*s", STR_ARG(kind), STR_ARG(election));
-            buf_add(&scan->found, "", 1);
-        }
-    }
-    one->complete = str_eq(items[0].str, STR("0"));
-    if (one->complete || scan->worker->store->closing || !conn_is_ready(conn)) {
-        release(scan);
-    } else {
-        send_scan(one, items[0].str);
-    }
-    return EA_OK;
 }
 
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
+static void on_scan_done(struct redis_scan *keys, bool complete, struct str error)
 {
-    release(CONTAINER_OF(call, struct server_scan, call)->scan);
+    struct server_scan *one = CONTAINER_OF(keys, struct server_scan, keys);
+    one->complete = complete;
+    release(one->scan);
 }
 
 static void start(struct checkpoint_scan *scan)
@@ -168,10 +145,16 @@ static void start(struct checkpoint_scan *scan)
     while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
             struct server_scan *one = &scan->servers[scan->n_servers++];
-            *one = (struct server_scan){
-                .call = {.reply = on_reply, .lost = on_lost}, .scan = scan, .server = server};
+            *one = (struct server_scan){.keys = {.conn = &server->conn,
+                                                 .next_count = next_scan_count,
+                                                 .on_key = on_key,
+                                                 .done = on_scan_done},
+                                        .scan = scan,
+                                        .server = server};
             scan->pending++;
-            send_scan(one, STR("0"));
+            one->keys.pattern_bytes =
+                redis_key_write_checkpoints_pattern(&scan->worker->store->deployment.keys, one->keys.pattern);
+            redis_scan_start(&one->keys);
         }
     }
     release(scan);

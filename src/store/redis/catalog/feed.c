@@ -9,7 +9,6 @@
 struct redis_feed {
     struct redis_conn conn;
     struct redis_server *server;
-    struct redis_call ping;
     struct mono ping_sent_at;   /* the ping under way */
     struct mono subscribed_at;  /* since when; 0: it is deaf */
     struct mono complete_until; /* all that was published before */
@@ -55,21 +54,19 @@ static void on_down(struct redis_conn *conn, const char *reason) /* the server's
 
 static void ping(struct redis_feed *feed);
 
-static enum err on_pong(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_pong(void *user, const struct resp_value *value)
 {
-    struct redis_feed *feed = conn->options.user;
+    struct redis_feed *feed = user;
     feed->ping_pending = false;
+    if (value == NULL) {
+        return EA_OK;
+    }
     feed->complete_until = feed->ping_sent_at;
     catalog_on_feed_changed(catalog_of(feed), false);
     if (feed->ping_again) {
         ping(feed);
     }
     return EA_OK;
-}
-
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    ((struct redis_feed *)conn->options.user)->ping_pending = false;
 }
 
 static void ping(struct redis_feed *feed)
@@ -80,10 +77,7 @@ static void ping(struct redis_feed *feed)
     }
     feed->ping_pending = true;
     feed->ping_sent_at = now_of(feed);
-    feed->ping = (struct redis_call){.replies = 1, .reply = on_pong, .lost = on_lost};
-    resp_begin(&feed->conn.output, 1);
-    resp_add(&feed->conn.output, STR("PING"));
-    conn_sent(&feed->conn, &feed->ping);
+    redis_command(&feed->conn, RESP_ARGV(STR("PING")), on_pong, feed);
     conn_flush(&feed->conn);
 }
 
@@ -94,7 +88,7 @@ void feed_sync(struct redis_server *server)
         struct redis_conn_options options = redis_conn_options(server->worker, server->node, server->address);
         feed->server = server;
         server->feed = feed;
-        options.channel = str_of(server->worker->store->channel);
+        options.channel = str_of(server->worker->store->deployment.channel);
         options.message = on_message;
         options.up = on_up;
         options.down = on_down;

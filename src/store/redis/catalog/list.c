@@ -225,7 +225,7 @@ static void list_kinds(struct redis_list *list)
 static bool has_connected_majority(const struct redis_worker *worker)
 {
     size_t ready = 0;
-    size_t n = worker->store->n_nodes;
+    size_t n = worker->store->deployment.n_nodes;
     for (unsigned node = 0; node < n; node++) {
         const struct redis_server *server = worker_server(worker, node, 0);
         ready += server != NULL && conn_is_ready(&server->conn);

@@ -146,12 +146,9 @@ void conn_use_edition_6(struct redis_conn *conn)
 
 static void fail_calls(struct redis_conn *conn)
 {
-    while (conn->first != NULL) {
-        struct redis_call *call = conn->first;
-        conn->first = call->next;
-        if (conn->first == NULL) {
-            conn->end = &conn->first;
-        }
+    while (conn->calls.head != NULL) {
+        struct redis_call *call = conn->calls.head;
+        QUEUE_REMOVE_HEAD(&conn->calls, next);
         call->lost(conn, call);
     }
 }
@@ -254,7 +251,7 @@ static bool handle_message(struct redis_conn *conn, const struct resp_value *val
 
 static enum err handle_reply(struct redis_conn *conn, const struct resp_value *value)
 {
-    struct redis_call *call = conn->first;
+    struct redis_call *call = conn->calls.head;
     if (handle_message(conn, value)) {
         return EA_OK;
     }
@@ -263,10 +260,7 @@ static enum err handle_reply(struct redis_conn *conn, const struct resp_value *v
         return EA_PROTOCOL;
     }
     if (--call->replies == 0) {
-        conn->first = call->next;
-        if (conn->first == NULL) {
-            conn->end = &conn->first;
-        }
+        QUEUE_REMOVE_HEAD(&conn->calls, next);
     }
     enum err err = call->reply(conn, call, value);
     if (err != EA_OK) {
@@ -301,12 +295,10 @@ static const struct stream_handler handler = {.on_data = on_data, .on_closed = o
 void conn_sent(struct redis_conn *conn, struct redis_call *call)
 {
     assert(is_open(conn) && call->replies > 0);
-    if (conn->first == NULL) {
+    if (conn->calls.head == NULL) {
         conn->last_received = loop_now(conn->options.loop);
     }
-    call->next = NULL;
-    *conn->end = call;
-    conn->end = &call->next;
+    QUEUE_PUSH(&conn->calls, call, next);
 }
 
 void conn_flush(struct redis_conn *conn)
@@ -425,14 +417,13 @@ static void check_liveness(struct redis_conn *conn)
     if (!stays_on_primary(conn, false)) {
         return;
     }
-    if (conn->first != NULL && quiet_ms >= conn->options.timeout_ms) {
+    if (conn->calls.head != NULL && quiet_ms >= conn->options.timeout_ms) {
         drop(conn, "no response for redis.operation_timeout");
         return;
     }
-    if (conn->first == NULL && quiet_ms >= conn->options.timeout_ms && !conn->ping_sent) {
+    if (conn->calls.head == NULL && quiet_ms >= conn->options.timeout_ms && !conn->ping_sent) {
         conn->ping = (struct redis_call){.replies = 1, .reply = ping_reply, .lost = on_internal_call_lost};
-        resp_begin(&conn->output, 1);
-        resp_add(&conn->output, STR("PING"));
+        resp_command(&conn->output, RESP_ARGV(STR("PING")));
         conn->ping_sent = true;
         conn_sent(conn, &conn->ping);
         conn_flush(conn);
@@ -636,7 +627,6 @@ void conn_init(struct redis_conn *conn, const struct redis_conn_options *options
 {
     memset(conn, 0, sizeof *conn);
     conn->options = *options;
-    conn->end = &conn->first;
     conn->backoff_ms = BACKOFF_MIN_MS;
     conn->timer.fire = on_timer;
     sm_init(&conn->sm, states, STATES, WAITING);
@@ -664,7 +654,7 @@ bool conn_is_closed(const struct redis_conn *conn)
 
 void conn_fini(struct redis_conn *conn)
 {
-    assert(conn->stream == NULL && conn->connect == NULL && conn->first == NULL);
+    assert(conn->stream == NULL && conn->connect == NULL && conn->calls.head == NULL);
     redis_address_free(conn->primary);
     resp_reader_fini(&conn->reader);
     buf_fini(&conn->output);

@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "base/queue.h"
 #include "base/sm.h"
 #include "net/connect.h"
 #include "net/loop.h"
@@ -85,9 +86,8 @@ struct redis_conn {
     struct mono last_received; /* the last byte, or when the first of the unanswered calls was sent */
     int64_t backoff_ms;
     struct resp_reader reader;
-    struct buf output; /* of this turn */
-    struct redis_call *first;
-    struct redis_call **end;
+    struct buf output;              /* of this turn */
+    QUEUE(struct redis_call) calls; /* sent and awaiting a reply, oldest first */
     struct redis_call handshake;
     struct redis_call loading;
     struct redis_call ping;

@@ -37,13 +37,10 @@ unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
     resp_add(out, STR("SETNAME"));
     resp_add(out, STR(CLIENT_NAME));
     if (url->db != 0) {
-        resp_begin(out, 2);
-        resp_add(out, STR("SELECT"));
-        resp_add_u64(out, url->db);
+        resp_command(out, RESP_ARGV(STR("SELECT"), RESP_U64(url->db)));
         replies++;
     }
-    resp_begin(out, 1);
-    resp_add(out, STR("INFO"));
+    resp_command(out, RESP_ARGV(STR("INFO")));
     return replies;
 }
 
@@ -238,8 +235,7 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
 /* Without a section, since before 7.0 only one can be named: it costs a server some 20 microseconds. */
 void handshake_write_recheck(struct buf *out)
 {
-    resp_begin(out, 1);
-    resp_add(out, STR("INFO"));
+    resp_command(out, RESP_ARGV(STR("INFO")));
 }
 
 bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_value *value)
@@ -294,10 +290,7 @@ enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const
 unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
 {
     for (unsigned i = 0; i < REDIS_SCRIPT_COUNT; i++) {
-        resp_begin(out, 3);
-        resp_add(out, STR("SCRIPT"));
-        resp_add(out, STR("LOAD"));
-        resp_add(out, redis_scripts[i].edition[edition].text);
+        resp_command(out, RESP_ARGV(STR("SCRIPT"), STR("LOAD"), redis_scripts[i].edition[edition].text));
     }
     return REDIS_SCRIPT_COUNT;
 }
@@ -313,31 +306,20 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
     unsigned replies = 0;
     if (can_kill_previous(
             conn)) { /* optional: a late command can delay an election, but cannot make it unsafe */
-        resp_begin(out, 4);
-        resp_add(out, STR("CLIENT"));
-        resp_add(out, STR("KILL"));
-        resp_add(out, STR("ID"));
-        resp_add_u64(out, conn->client_id);
+        resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->client_id)));
         replies++;
     }
     if (conn->options.channel.n > 0) {
-        resp_begin(out, 2);
-        resp_add(out, STR("SUBSCRIBE"));
-        resp_add(out, conn->options.channel);
+        resp_command(out, RESP_ARGV(STR("SUBSCRIBE"), conn->options.channel));
         return replies + 1;
     }
     if (conn->options.shards.n > 0) {
         if (conn->hello.master && !conn->options.read_only) {
-            resp_begin(out, 4);
-            resp_add(out, STR("SET"));
-            resp_add(out, conn->options.shard_position_key);
-            resp_add(out, conn->options.shards);
-            resp_add(out, STR("NX"));
+            resp_command(out, RESP_ARGV(STR("SET"), conn->options.shard_position_key, conn->options.shards,
+                                        STR("NX")));
             replies++;
         }
-        resp_begin(out, 2);
-        resp_add(out, STR("GET"));
-        resp_add(out, conn->options.shard_position_key);
+        resp_command(out, RESP_ARGV(STR("GET"), conn->options.shard_position_key));
         replies++;
     }
     return replies + handshake_write_scripts(conn->edition, out);

@@ -252,18 +252,37 @@ void resp_add(struct buf *out, struct str arg)
     out->n += (size_t)(at - p);
 }
 
+struct str resp_format_u64(uint64_t number, char out[RESP_NUMBER_BYTES])
+{
+    return (struct str){out, str_from_u64(number, out)};
+}
+
+struct str resp_format_i64(int64_t number, char out[RESP_NUMBER_BYTES])
+{
+    uint64_t magnitude = number < 0 ? 0 - (uint64_t)number : (uint64_t)number;
+    size_t sign = number < 0;
+    out[0] = '-';
+    return (struct str){out, sign + str_from_u64(magnitude, out + sign)};
+}
+
 void resp_add_u64(struct buf *out, uint64_t arg)
 {
-    char digits[20];
-    resp_add(out, (struct str){digits, str_from_u64(arg, digits)});
+    char digits[RESP_NUMBER_BYTES];
+    resp_add(out, resp_format_u64(arg, digits));
 }
 
 void resp_add_i64(struct buf *out, int64_t arg)
 {
-    char digits[21] = "-";
-    uint64_t magnitude = arg < 0 ? 0 - (uint64_t)arg : (uint64_t)arg;
-    size_t sign = arg < 0;
-    resp_add(out, (struct str){digits, sign + str_from_u64(magnitude, digits + sign)});
+    char digits[RESP_NUMBER_BYTES];
+    resp_add(out, resp_format_i64(arg, digits));
+}
+
+void resp_command(struct buf *out, struct resp_argv argv)
+{
+    resp_begin(out, argv.n);
+    for (size_t i = 0; i < argv.n; i++) {
+        resp_add(out, argv.items[i]);
+    }
 }
 
 /* --- values --- */

@@ -61,6 +61,27 @@ void resp_add(struct buf *out, struct str arg);
 void resp_add_u64(struct buf *out, uint64_t arg);
 void resp_add_i64(struct buf *out, int64_t arg);
 
+/* A command and its arguments. */
+struct resp_argv {
+    const struct str *items;
+    size_t n;
+};
+
+/* Makes a struct resp_argv from a list of struct str. Like the numbers below, it is valid in the enclosing block. */
+#define RESP_ARGV(...)                                     \
+    ((struct resp_argv){(const struct str[]){__VA_ARGS__}, \
+                        sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str)})
+
+/* Format a number as an argument for RESP_ARGV(). */
+#define RESP_NUMBER_BYTES 21
+#define RESP_U64(number)  resp_format_u64(number, (char[RESP_NUMBER_BYTES]){0})
+#define RESP_I64(number)  resp_format_i64(number, (char[RESP_NUMBER_BYTES]){0})
+struct str resp_format_u64(uint64_t number, char out[RESP_NUMBER_BYTES]);
+struct str resp_format_i64(int64_t number, char out[RESP_NUMBER_BYTES]);
+
+/* Appends a whole command. */
+void resp_command(struct buf *out, struct resp_argv argv);
+
 /* --- values --- */
 
 /* A number as digits in a string, or an integer. */

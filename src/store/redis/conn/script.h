@@ -52,3 +52,9 @@ struct redis_script {
 };
 
 extern const struct redis_script redis_scripts[REDIS_SCRIPT_COUNT];
+
+/* Returns the source of a script for EVAL. Use it only for scripts that are the same in every edition. */
+static inline struct str redis_script_source(enum redis_script_name name)
+{
+    return redis_scripts[name].edition[REDIS_EDITION_6].text;
+}

@@ -10,15 +10,11 @@ unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, st
     authenticate = authenticate && url->sentinel_password != NULL;
     /* AUTH may fail: often only the data servers have a password. */
     if (authenticate) {
-        resp_begin(out, 3);
-        resp_add(out, STR("AUTH"));
-        resp_add(out, url->sentinel_user != NULL ? str_of(url->sentinel_user) : STR("default"));
-        resp_add(out, str_of(url->sentinel_password));
+        resp_command(out, RESP_ARGV(STR("AUTH"),
+                                    url->sentinel_user != NULL ? str_of(url->sentinel_user) : STR("default"),
+                                    str_of(url->sentinel_password)));
     }
-    resp_begin(out, 3);
-    resp_add(out, STR("SENTINEL"));
-    resp_add(out, STR("get-master-addr-by-name"));
-    resp_add(out, str_of(url->master_name));
+    resp_command(out, RESP_ARGV(STR("SENTINEL"), STR("get-master-addr-by-name"), str_of(url->master_name)));
     return authenticate ? 2 : 1;
 }
 

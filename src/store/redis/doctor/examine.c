@@ -11,6 +11,8 @@
 #include "base/mem.h"
 #include "store/redis/doctor/findings.h"
 #include "store/redis/doctor/sentinels.h"
+#include "store/redis/schema/wire.h"
+#include "store/redis/worker/deployment.h"
 #include "store/redis/worker/state.h"
 
 #define TICK_MS    INT64_C(50)
@@ -26,7 +28,6 @@ struct trial_handshake {
     struct redis_conn conn;
     bool begun;
     bool finished;
-    bool succeeded; /* it got as far as being used */
     bool subscribes;
 };
 
@@ -37,7 +38,6 @@ struct examined_server {
     struct sentinel_facts *sentinels;
     char primary[sizeof((struct error *)0)->text]; /* the name of the server that they report */
     struct redis_conn conn;
-    struct redis_call call;
     unsigned step;
     bool failed; /* it has failed once */
     int64_t sent_us;
@@ -47,23 +47,14 @@ struct examined_server {
 
 struct redis_examination {
     struct redis_examine_options options;
-    struct redis_url *urls;
-    size_t n_nodes;
-    struct redis_keys keys;
-    char *prefix;
-    char *channel;
-    char *shard_position_key;
-    uint32_t *slot_tags;
-    struct identity *tls;
+    struct redis_deployment deployment;
     struct loop_timer timer;
     struct mono began;
     struct mono trials_began; /* 0: the greeters are not out yet */
     bool closing;
-    char shard_positions[REDIS_SERVERS_MAX][32];
-    size_t shards;
     size_t n;
     struct server_facts *facts; /* of each visit */
-    struct examined_server servers[];
+    struct examined_server *servers;
 };
 
 /* --- questions, one after the other --- */
@@ -142,8 +133,8 @@ static const struct quorum_command node_read = {.verb = QUORUM_NODE_READ};
 
 static struct wire wire_of(const struct redis_examination *exam)
 {
-    return (struct wire){.keys = &exam->keys,
-                         .single = exam->n_nodes == 1,
+    return (struct wire){.keys = &exam->deployment.keys,
+                         .single = exam->deployment.n_nodes == 1,
                          .allow_eviction = exam->options.redis.allow_eviction,
                          .dry = true};
 }
@@ -164,9 +155,12 @@ static void read_node(struct examined_server *server, const struct resp_value *v
 
 static void send_step(struct examined_server *server);
 
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_reply(void *user, const struct resp_value *value)
 {
-    struct examined_server *server = CONTAINER_OF(call, struct examined_server, call);
+    if (value == NULL) {
+        return EA_OK; /* on_down() records the failure */
+    }
+    struct examined_server *server = user;
     struct server_facts *facts = server->facts;
     unsigned step = server->step++;
     if (step == STEP_MIN_REPLICAS) { /* optional: many services block CONFIG */
@@ -179,9 +173,7 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     } else if (step == STEP_PROBE) {
         read_probe(facts, value);
     } else if (step == STEP_LAYOUT && value->type == RESP_STRING) {
-        facts->layout = value->str.n == 0                 ? LAYOUT_NONE
-                        : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
-                                                          : LAYOUT_FLAT;
+        facts->layout = layout_parse(value->str);
     } else if (step == STEP_NODE) {
         read_node(server, value);
     } else if (step > STEP_PAUSE) {
@@ -193,56 +185,33 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     return EA_OK;
 }
 
-static void on_lost(struct redis_conn *conn, struct redis_call *call) {} /* `down` follows */
-
 static void send_step(struct examined_server *server)
 {
-    const struct redis_examination *exam = server->examination;
-    struct buf *out = &server->conn.output;
-    char key[REDIS_KEY_BYTES_MAX];
-    uint32_t tag = is_cluster(server) ? exam->slot_tags[0] : 0;
+    const struct redis_deployment *deployment = &server->examination->deployment;
     if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
         server->step++;
     }
     if (server->step == STEP_PAUSE || server->step >= STEP_COUNT) {
         return;
     }
+    struct buf *out = redis_command_begin(&server->conn, on_reply, server);
     if (server->step == STEP_INFO) {
-        resp_begin(out, 1);
-        resp_add(out, STR("INFO"));
+        resp_command(out, RESP_ARGV(STR("INFO")));
     } else if (server->step == STEP_PROBE) {
-        resp_begin(out, 4);
-        resp_add(out, STR("EVALSHA"));
-        resp_add(out, redis_scripts[REDIS_SCRIPT_PROBE].edition[server->conn.edition].sha);
-        resp_add(out, STR("1"));
-        resp_add(out, str_from(key, redis_key_write_probe(&exam->keys, tag, key)));
+        deployment_write_probe(deployment, &server->conn, 0, out);
     } else if (server->step == STEP_LAYOUT) {
-        resp_begin(out, is_cluster(server) ? 5 : 6);
-        resp_add(out, STR("EVAL"));
-        resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[server->conn.edition].text);
-        resp_add_u64(out, is_cluster(server) ? 1 : 2);
-        resp_add(out, str_from(key, redis_key_write_node(&exam->keys, tag, key)));
-        if (!is_cluster(server)) {
-            resp_add(out, str_of(exam->shard_position_key));
-        }
-        resp_add(out, STR("")); /* only to know */
+        deployment_write_layout(deployment, LAYOUT_NONE, out);
     } else if (server->step == STEP_MIN_REPLICAS) {
-        resp_begin(out, 3);
-        resp_add(out, STR("CONFIG"));
-        resp_add(out, STR("GET"));
-        resp_add(out, STR("min-replicas-to-write"));
+        resp_command(out, RESP_ARGV(STR("CONFIG"), STR("GET"), STR("min-replicas-to-write")));
     } else if (server->step == STEP_NODE) {
-        struct wire wire = wire_of(exam);
+        struct wire wire = wire_of(server->examination);
         struct wire_node node;
-        wire_node_init(&node, server->conn.edition, &server->conn.hello, tag);
+        wire_node_init(&node, server->conn.edition, &server->conn.hello, deployment_slot_tag(deployment, 0));
         (void)wire_write(&wire, &node, &node_read, out);
     } else {
-        resp_begin(out, 1);
-        resp_add(out, STR("TIME"));
+        resp_command(out, RESP_ARGV(STR("TIME")));
     }
-    server->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
     server->sent_us = now_us(server);
-    conn_sent(&server->conn, &server->call);
     conn_flush(&server->conn);
 }
 
@@ -275,7 +244,6 @@ static void on_trial_up(struct redis_conn *conn)
 {
     struct trial_handshake *trial = conn->options.user;
     struct server_facts *facts = trial->server->facts;
-    trial->succeeded = true;
     trial->finished = true;
     /* The first connection is still there, and so is whom it has met. */
     facts->multiple_servers |= !is_cluster(trial->server) && !trial->subscribes &&
@@ -301,18 +269,12 @@ static void ignore_message(struct redis_conn *conn, struct str text) {}
 static struct redis_conn_options options_of(const struct examined_server *server)
 {
     const struct redis_examination *exam = server->examination;
-    const struct redis_url *url = &exam->urls[server->facts->node];
-    return (struct redis_conn_options){
-        .loop = exam->options.loop,
-        .address = server->address,
-        .url = url,
-        .resolver = server->resolver,
-        .tls = url->tls ? exam->tls : NULL,
-        .server_name = str_of(exam->options.redis.tls_server_name),
-        .timeout_ms = exam->options.redis.operation_timeout_ms,
-        .cluster = is_cluster(server),
-        .read_only = true,
-    };
+    struct redis_conn_options options = deployment_conn_options(
+        &exam->deployment, &exam->options.redis, (unsigned)server->facts->node, server->address);
+    options.loop = exam->options.loop;
+    options.resolver = server->resolver;
+    options.read_only = true;
+    return options;
 }
 
 /* As an agent of the layout that most servers have. */
@@ -329,11 +291,11 @@ static void start_trials(struct examined_server *server)
         options.down = on_trial_down;
         options.user = trial;
         if (trial->subscribes) {
-            options.channel = str_of(exam->channel);
+            options.channel = str_of(exam->deployment.channel);
             options.message = ignore_message;
         } else if (!is_cluster(server)) {
-            options.shard_position_key = str_of(exam->shard_position_key);
-            options.shards = str_of(exam->shard_positions[server->facts->position]);
+            options.shard_position_key = str_of(exam->deployment.shard_position_key);
+            options.shards = str_of(exam->deployment.shard_positions[server->facts->position]);
         }
         conn_init(&trial->conn, &options);
     }
@@ -357,10 +319,7 @@ static void begin_second_phase(struct redis_examination *exam, struct mono now)
 {
     bool kind = findings_layout(exam->facts, exam->n) == LAYOUT_KIND;
     exam->trials_began = now;
-    for (size_t i = 0; i < exam->shards; i++) {
-        (void)snprintf(exam->shard_positions[i], sizeof exam->shard_positions[i],
-                       kind ? "%zu of %zu kind" : "%zu of %zu", i + 1, exam->shards);
-    }
+    deployment_set_layout(&exam->deployment, kind ? REDIS_SHARED : REDIS_FLAT);
     for (size_t i = 0; i < exam->n; i++) {
         if (exam->facts[i].responds) {
             start_trials(&exam->servers[i]);
@@ -420,7 +379,7 @@ static void report(const struct redis_examination *exam)
                              &exam->options);
         }
     }
-    findings_report(exam->facts, exam->n, exam->shards, &exam->options);
+    findings_report(exam->facts, exam->n, exam->deployment.shards, &exam->options);
 }
 
 static void tick(struct loop *loop, struct loop_timer *timer)
@@ -442,27 +401,18 @@ static void tick(struct loop *loop, struct loop_timer *timer)
 
 /* --- life --- */
 
-static char *join(const char *a, const char *b)
-{
-    struct buf out = BUF_EMPTY;
-    buf_format(&out, "%s%s", a, b);
-    char *text = mem_text(buf_str(&out));
-    buf_fini(&out);
-    return text;
-}
-
 static void connect_servers(struct redis_examination *exam)
 {
     for (size_t i = 0; i < exam->n; i++) {
         struct examined_server *server = &exam->servers[i];
         server->examination = exam;
         server->facts = &exam->facts[i];
-        server->facts->node = i / exam->shards;
-        server->facts->position = i % exam->shards;
-        const struct redis_url *url = &exam->urls[server->facts->node];
+        server->facts->node = i / exam->deployment.shards;
+        server->facts->position = i % exam->deployment.shards;
+        const struct redis_url *url = &exam->deployment.urls[server->facts->node];
         server->address = &url->servers[server->facts->position];
-        server->resolver =
-            resolver_new(exam->options.loop, url, exam->tls, str_of(exam->options.redis.tls_server_name));
+        server->resolver = resolver_new(exam->options.loop, url, exam->deployment.tls,
+                                        str_of(exam->options.redis.tls_server_name));
         if (server->resolver != NULL) {
             resolver_disable_logging(server->resolver);
             server->sentinels = mem_zalloc(url->n_servers * sizeof *server->sentinels);
@@ -481,44 +431,17 @@ static void connect_servers(struct redis_examination *exam)
 enum err redis_examine(struct redis_examination **out, const struct redis_examine_options *options,
                        struct error *error)
 {
-    const struct redis_options *redis = &options->redis;
-    struct redis_url *urls = mem_zalloc(REDIS_NODES_MAX * sizeof *urls);
-    size_t n = 0;
-    struct identity *tls = NULL;
-    enum err err = redis_urls_parse(urls, &n, redis->urls, redis->n_urls, redis->mode, error);
-    if (err == EA_OK) {
-        err = redis_keys_check_prefix(str_of(redis->prefix), redis->mode == REDIS_CLUSTER, error);
-    }
-    if (err == EA_OK) {
-        const struct tls_options files = {.ca_file = redis->tls_ca,
-                                          .cert_file = redis->tls_cert,
-                                          .key_file = redis->tls_key,
-                                          .skip_verify = redis_urls_skip_verify(urls, n)};
-        err = identity_new(&tls, &files, "redis.tls", error);
-    }
+    struct redis_examination *exam = mem_zalloc(sizeof *exam);
+    enum err err = deployment_init(&exam->deployment, &options->redis, error);
     if (err != EA_OK) {
-        redis_urls_fini(urls, n);
-        mem_free(urls);
+        redis_examination_free(exam);
         return err;
     }
-    size_t shards = redis->mode == REDIS_SHARDING ? urls[0].n_servers : 1; /* of a cluster one tells of all */
-    struct redis_examination *exam = mem_zalloc(sizeof *exam + n * shards * sizeof exam->servers[0]);
     exam->options = *options;
-    exam->urls = urls;
-    exam->n_nodes = n;
-    exam->shards = shards;
-    exam->n = n * shards;
+    exam->n = exam->deployment.n_nodes *
+              exam->deployment.shards; /* in cluster mode, only the first seed of each URL is examined */
+    exam->servers = mem_zalloc(exam->n * sizeof *exam->servers);
     exam->facts = mem_zalloc(exam->n * sizeof *exam->facts);
-    exam->prefix = mem_text(str_of(redis->prefix));
-    exam->channel = join(redis->prefix, "/events");
-    exam->shard_position_key = join(redis->prefix, "/info/shards");
-    exam->slot_tags = mem_zalloc(REDIS_SLOTS * sizeof *exam->slot_tags);
-    redis_slot_tags(exam->slot_tags);
-    exam->keys = (struct redis_keys){.prefix = str_of(exam->prefix),
-                                     .layout = REDIS_FLAT,
-                                     .tags = redis->mode == REDIS_CLUSTER,
-                                     .slot_tags = exam->slot_tags};
-    exam->tls = tls;
     exam->began = loop_now(options->loop);
     exam->timer.fire = tick;
     connect_servers(exam);
@@ -537,13 +460,8 @@ void redis_examination_free(struct redis_examination *exam)
             conn_fini(&exam->servers[i].trials[j].conn);
         }
     }
-    redis_urls_fini(exam->urls, exam->n_nodes);
-    mem_free(exam->urls);
-    identity_free(exam->tls);
+    deployment_fini(&exam->deployment);
+    mem_free(exam->servers);
     mem_free(exam->facts);
-    mem_free(exam->slot_tags);
-    mem_free(exam->shard_position_key);
-    mem_free(exam->channel);
-    mem_free(exam->prefix);
     mem_free(exam);
 }

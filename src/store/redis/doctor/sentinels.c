@@ -48,16 +48,6 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
     CONTAINER_OF(call, struct sentinel_facts, call)->queried = false;
 }
 
-static void write_command(struct buf *out, const char *subcommand, const char *master_name)
-{
-    resp_begin(out, master_name != NULL ? 3 : 2);
-    resp_add(out, STR("SENTINEL"));
-    resp_add(out, str_of(subcommand));
-    if (master_name != NULL) {
-        resp_add(out, str_of(master_name));
-    }
-}
-
 bool sentinels_examine(struct sentinel_facts *facts, size_t n, struct redis_resolver *resolver)
 {
     bool done = true;
@@ -66,9 +56,10 @@ bool sentinels_examine(struct sentinel_facts *facts, size_t n, struct redis_reso
         if (!facts[i].queried && conn_is_ready(conn)) {
             facts[i] = (struct sentinel_facts){
                 .call = {.replies = REPLIES, .reply = on_reply, .lost = on_lost}, .queried = true};
-            write_command(&conn->output, "MASTER", conn->options.url->master_name);
-            write_command(&conn->output, "CKQUORUM", conn->options.url->master_name);
-            write_command(&conn->output, "MYID", NULL);
+            struct str master = str_of(conn->options.url->master_name);
+            resp_command(&conn->output, RESP_ARGV(STR("SENTINEL"), STR("MASTER"), master));
+            resp_command(&conn->output, RESP_ARGV(STR("SENTINEL"), STR("CKQUORUM"), master));
+            resp_command(&conn->output, RESP_ARGV(STR("SENTINEL"), STR("MYID")));
             conn_sent(conn, &facts[i].call);
             conn_flush(conn);
         }

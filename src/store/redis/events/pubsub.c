@@ -178,7 +178,7 @@ static void note_progress(struct redis_pubsub *pubsub)
         missing += !ready;
         untried += !ready && !pubsub->subscriptions[i].loss_logged;
     }
-    if (untried == 0 || missing <= pubsub->store->n_nodes / 2) {
+    if (untried == 0 || missing <= pubsub->store->deployment.n_nodes / 2) {
         atomic_store_explicit(&pubsub->store->subscribed, true, memory_order_release);
     }
 }
@@ -192,7 +192,7 @@ static bool ends_gap(const struct node_subscription *subscription)
         missing +=
             &pubsub->subscriptions[i] != subscription && !conn_is_ready(&pubsub->subscriptions[i].conn);
     }
-    return atomic_load(&pubsub->store->subscribed) && missing > pubsub->store->n_nodes / 2;
+    return atomic_load(&pubsub->store->subscribed) && missing > pubsub->store->deployment.n_nodes / 2;
 }
 
 static void on_up(struct redis_conn *conn)
@@ -223,7 +223,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
     }
     note_progress(subscription->pubsub);
     if (store->redis.mode == REDIS_CLUSTER) { /* any server of it will do */
-        const struct redis_url *url = &store->urls[subscription->node];
+        const struct redis_url *url = &store->deployment.urls[subscription->node];
         subscription->address = (subscription->address + 1) % url->n_servers;
         conn->options.address = &url->servers[subscription->address];
     }
@@ -235,8 +235,8 @@ static void open_subscription(struct redis_pubsub *pubsub, size_t index, unsigne
     struct node_subscription *subscription = &pubsub->subscriptions[index];
     *subscription = (struct node_subscription){.pubsub = pubsub, .node = node};
     struct redis_conn_options options =
-        redis_conn_options(pubsub->worker, node, &store->urls[node].servers[position]);
-    options.channel = str_of(store->channel);
+        redis_conn_options(pubsub->worker, node, &store->deployment.urls[node].servers[position]);
+    options.channel = str_of(store->deployment.channel);
     options.message = on_message;
     options.up = on_up;
     options.down = on_down;
@@ -295,7 +295,7 @@ bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
 
 struct redis_pubsub *pubsub_new(struct redis_store *store)
 {
-    size_t n = store->n_nodes * store->shards;
+    size_t n = store->deployment.n_nodes * store->deployment.shards;
     struct redis_pubsub *pubsub = mem_zalloc(sizeof *pubsub + n * sizeof pubsub->subscriptions[0]);
     struct redis_worker *worker = &store->workers[0];
     pubsub->store = store;
@@ -309,10 +309,10 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
                                       .valid_until = lease_valid_until,
                                       .lagged = on_lagged,
                                       .arg = pubsub};
-    merge_init(&pubsub->merge, (unsigned)store->n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
+    merge_init(&pubsub->merge, (unsigned)store->deployment.n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
                loop_now(worker->loop));
     for (unsigned i = 0; i < n; i++) {
-        open_subscription(pubsub, i, i / store->shards, i % store->shards);
+        open_subscription(pubsub, i, i / store->deployment.shards, i % store->deployment.shards);
     }
     return pubsub;
 }
@@ -397,14 +397,9 @@ void pubsub_free(struct redis_pubsub *pubsub)
 
 void pubsub_publish(struct redis_group *group, struct str text)
 {
-    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
-        struct buf *out = server_send(group->members[i].server);
-        if (out == NULL) {
-            continue;
-        }
-        resp_begin(out, 3);
-        resp_add(out, STR("PUBLISH"));
-        resp_add(out, str_of(group->worker->store->channel));
-        resp_add(out, text);
+    for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
+        (void)server_command(
+            group->members[i].server,
+            RESP_ARGV(STR("PUBLISH"), str_of(group->worker->store->deployment.channel), text), NULL, NULL);
     }
 }

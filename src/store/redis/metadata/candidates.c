@@ -16,10 +16,10 @@
 #define TTL_REFRESH_MS INT64_C(21600000)   /* of a day */
 #define WEEK_MS        INT64_C(604800000)
 
-/* NULL: not now. */
-static struct buf *begin(struct redis_server *server)
+/* Best-effort writes skip a server that is unknown or already has much unsent output. */
+static bool has_capacity(const struct redis_server *server)
 {
-    return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX ? server_send(server) : NULL;
+    return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX;
 }
 
 /* --- those that lost --- */
@@ -32,8 +32,8 @@ void redis_candidates_add(struct redis_group *group, const struct quorum_names *
         return;
     }
     char text[NAME_BYTES_MAX + REDIS_KEY_BYTES_MAX];
-    size_t n =
-        redis_key_write(&worker->store->keys, REDIS_KEY_CANDIDATES, names->kind, names->election, text);
+    size_t n = redis_key_write(&worker->store->deployment.keys, REDIS_KEY_CANDIDATES, names->kind,
+                               names->election, text);
     resp_add(&group->lost_keys, (struct str){text, n});
     memcpy(text, names->candidate.p, names->candidate.n);
     n = names->candidate.n;
@@ -44,13 +44,13 @@ void redis_candidates_add(struct redis_group *group, const struct quorum_names *
 
 void redis_candidates_flush(struct redis_group *group)
 {
-    for (unsigned i = 0; group->n_lost > 0 && i < group->worker->store->n_nodes; i++) {
+    for (unsigned i = 0; group->n_lost > 0 && i < group->worker->store->deployment.n_nodes; i++) {
         struct redis_server *server = group->members[i].server;
-        struct buf *out = begin(server);
+        struct buf *out = has_capacity(server) ? server_begin_command(server, NULL, NULL) : NULL;
         if (out != NULL) {
             resp_begin(out, 3 + 2 * group->n_lost);
             resp_add(out, STR("EVALSHA"));
-            resp_add(out, redis_scripts[REDIS_SCRIPT_CANDIDATES].edition[server->conn.edition].sha);
+            resp_add(out, redis_script_sha(&server->conn, REDIS_SCRIPT_CANDIDATES));
             resp_add_u64(out, group->n_lost);
             buf_add_str(out, buf_str(&group->lost_keys));
             buf_add_str(out, buf_str(&group->lost_candidates));
@@ -69,15 +69,14 @@ void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_com
 {
     struct redis_worker *worker = server->worker;
     uint64_t terms = command->term_ms < TTL_REFRESH_MS ? (uint64_t)(TTL_REFRESH_MS / command->term_ms) : 1;
-    struct buf *out = rng_below(loop_rng(worker->loop), terms) == 0 ? begin(server) : NULL;
-    if (out != NULL) {
-        char key[REDIS_KEY_BYTES_MAX];
-        size_t n = redis_key_write(&worker->store->keys, REDIS_KEY_META, command->names->kind,
-                                   command->names->election, key);
-        resp_begin(out, 3);
-        resp_add(out, STR("PEXPIRE"));
-        resp_add(out, (struct str){key, n});
-        resp_add_i64(out, WEEK_MS + command->term_ms);
+    if (rng_below(loop_rng(worker->loop), terms) != 0 || !has_capacity(server)) {
+        return;
+    }
+    char key[REDIS_KEY_BYTES_MAX];
+    struct str meta = redis_key_str(&worker->store->deployment.keys, REDIS_KEY_META, command->names->kind,
+                                    command->names->election, key);
+    if (server_command(server, RESP_ARGV(STR("PEXPIRE"), meta, RESP_I64(WEEK_MS + command->term_ms)), NULL,
+                       NULL)) {
         layout_guard_write(server, command);
     }
 }
@@ -90,12 +89,6 @@ struct heartbeat_round {
     void (*done)(void *user);
     void *user;
     unsigned pending;
-};
-
-struct ask {
-    struct redis_call call;
-    struct redis_server *server;
-    struct heartbeat_round *round;
 };
 
 static void release_round(struct heartbeat_round *round)
@@ -122,15 +115,8 @@ static bool parse_candidate(struct str text, struct str *name, int32_t *priority
     return name_check("candidate", *name, &ignored) == EA_OK;
 }
 
-static enum err take(const struct ask *ask, const struct resp_value *value)
+static enum err report_candidates(const struct heartbeat_round *round, const struct resp_value *value)
 {
-    if (value->type == RESP_ERROR) {
-        /* NOSCRIPT: the cache was flushed; the next beat finds it again. */
-        if (str_starts(value->str, STR("NOSCRIPT"))) {
-            conn_load_scripts(&ask->server->conn);
-        }
-        return EA_OK;
-    }
     if (value->type != RESP_ARRAY || value->n % 2 != 0) {
         return EA_PROTOCOL;
     }
@@ -140,50 +126,32 @@ static enum err take(const struct ask *ask, const struct resp_value *value)
         int64_t age_us;
         if (value->items[i].type == RESP_STRING && parse_candidate(value->items[i].str, &name, &priority) &&
             resp_to_i64(&value->items[i + 1], &age_us) && age_us >= 0) {
-            ask->round->seen(ask->round->user, name, priority, age_us);
+            round->seen(round->user, name, priority, age_us);
         }
     }
     return EA_OK;
 }
 
-static enum err on_heartbeat_reply(struct redis_conn *conn, struct redis_call *call,
-                                   const struct resp_value *value)
+static enum err on_heartbeat_reply(void *user, const struct resp_value *value)
 {
-    struct ask *ask = CONTAINER_OF(call, struct ask, call);
-    enum err err = take(ask, value);
-    release_round(ask->round);
-    mem_free(ask);
+    enum err err = value != NULL && value->type != RESP_ERROR ? report_candidates(user, value) : EA_OK;
+    release_round(user);
     return err;
-}
-
-static void on_heartbeat_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    struct ask *ask = CONTAINER_OF(call, struct ask, call);
-    release_round(ask->round);
-    mem_free(ask);
 }
 
 static void send_heartbeat(struct redis_server *server, const struct election_heartbeat *heartbeat,
                            struct heartbeat_round *round)
 {
     char key[REDIS_KEY_BYTES_MAX];
-    struct ask *ask = mem_zalloc(sizeof *ask);
-    ask->call = (struct redis_call){.replies = 1, .reply = on_heartbeat_reply, .lost = on_heartbeat_lost};
-    ask->server = server;
-    ask->round = round;
-    round->pending++;
-    struct buf *out = server_call(server, &ask->call);
-    size_t n = redis_key_write(&server->worker->store->keys, REDIS_KEY_CANDIDATES, heartbeat->kind,
-                               heartbeat->election, key);
-    resp_begin(out, 8);
-    resp_add(out, STR("EVALSHA"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_HEARTBEAT].edition[server->conn.edition].sha);
-    resp_add(out, STR("1"));
-    resp_add(out, (struct str){key, n});
-    resp_add(out, heartbeat->candidate);
-    resp_add_i64(out, heartbeat->priority);
-    resp_add(out, heartbeat->stands ? STR("1") : STR("0"));
-    resp_add_i64(out, heartbeat->live_us);
+    struct resp_argv script =
+        RESP_ARGV(STR("EVALSHA"), redis_script_sha(&server->conn, REDIS_SCRIPT_HEARTBEAT), STR("1"),
+                  redis_key_str(&server->worker->store->deployment.keys, REDIS_KEY_CANDIDATES,
+                                heartbeat->kind, heartbeat->election, key),
+                  heartbeat->candidate, RESP_I64(heartbeat->priority),
+                  heartbeat->stands ? STR("1") : STR("0"), RESP_I64(heartbeat->live_us));
+    if (server_command(server, script, on_heartbeat_reply, round)) {
+        round->pending++;
+    }
 }
 
 void redis_candidates_heartbeat(struct redis_group *group, const struct election_heartbeat *heartbeat)
@@ -191,9 +159,9 @@ void redis_candidates_heartbeat(struct redis_group *group, const struct election
     struct heartbeat_round *round = mem_alloc(sizeof *round);
     *round = (struct heartbeat_round){
         .seen = heartbeat->seen, .done = heartbeat->done, .user = heartbeat->user, .pending = 1};
-    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
+    for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         struct redis_server *server = group->members[i].server;
-        if (server != NULL && conn_is_ready(&server->conn)) {
+        if (server != NULL) {
             send_heartbeat(server, heartbeat, round);
         }
     }

@@ -125,7 +125,7 @@ static void on_lost(struct redis_conn *conn, struct redis_call *call)
 static void add_key(const struct info *info, enum redis_key which, struct buf *out)
 {
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&info->group->worker->store->keys, which, info->outer->kind,
+    size_t n = redis_key_write(&info->group->worker->store->deployment.keys, which, info->outer->kind,
                                info->outer->election, key);
     resp_add(out, (struct str){key, n});
 }
@@ -160,7 +160,7 @@ static void decided(struct election_request *inner)
     inner->lease.leader = keep(info, inner->lease.leader);
     inner->lease.metadata = keep(info, inner->lease.metadata);
     if (inner->err == EA_OK || inner->err == EA_NOT_FOUND || is_holding_off(group)) {
-        for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
+        for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
             struct redis_server *server = group->members[i].server;
             if (server != NULL && conn_is_ready(&server->conn)) {
                 ask(info, i, server);
@@ -178,7 +178,7 @@ static void decided(struct election_request *inner)
 
 void redis_info_submit(struct redis_group *group, struct election_request *request)
 {
-    size_t nodes = group->worker->store->n_nodes;
+    size_t nodes = group->worker->store->deployment.n_nodes;
     struct info *info = mem_zalloc(sizeof *info + nodes * sizeof info->questions[0]);
     info->inner = *request;
     info->inner.done = decided;

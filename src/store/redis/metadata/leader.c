@@ -115,9 +115,10 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
         (void)snprintf(message, sizeof message, ANNOUNCEMENT "%" PRIu64 " %" PRIu64 " %.*s",
                        redis_hash(names->kind, names->election), lease_id(names->candidate, command->token),
                        STR_ARG(names->metadata));
-        const struct str publish[] = {STR("PUBLISH"), str_of(server->worker->store->channel),
-                                      str_of(message)};
-        broadcast_post(server, publish, ARRAY_LENGTH(publish));
+        (void)server_command(
+            server,
+            RESP_ARGV(STR("PUBLISH"), str_of(server->worker->store->deployment.channel), str_of(message)),
+            NULL, NULL);
     }
 }
 
@@ -138,22 +139,16 @@ bool leader_metadata_receive(struct redis_worker *worker, struct str message)
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command)
 {
     const struct quorum_names *names = command->names;
-    const struct redis_keys *keys = &server->worker->store->keys;
+    const struct redis_keys *keys = &server->worker->store->deployment.keys;
     char grant[REDIS_KEY_BYTES_MAX];
     char meta[REDIS_KEY_BYTES_MAX];
-    char token[24];
     if (begins_lease(command) || command->verb == QUORUM_LOOK) {
-        const struct str script[] = {
-            STR("EVAL"),
-            broadcast_script(REDIS_SCRIPT_METADATA),
-            STR("2"),
-            {grant, redis_key_write(keys, REDIS_KEY_GRANT, names->kind, names->election, grant)},
-            {meta, redis_key_write(keys, REDIS_KEY_META, names->kind, names->election, meta)},
-            names->candidate,
-            {token, str_from_u64(begins_lease(command) ? command->token : 0, token)},
-            names->metadata,
-        };
-        broadcast_post(server, script, ARRAY_LENGTH(script));
+        struct resp_argv script = RESP_ARGV(
+            STR("EVAL"), redis_script_source(REDIS_SCRIPT_METADATA), STR("2"),
+            redis_key_str(keys, REDIS_KEY_GRANT, names->kind, names->election, grant),
+            redis_key_str(keys, REDIS_KEY_META, names->kind, names->election, meta), names->candidate,
+            RESP_U64(begins_lease(command) ? command->token : 0), names->metadata);
+        (void)server_command(server, script, NULL, NULL);
     }
 }
 
@@ -228,8 +223,8 @@ void leader_metadata_fill(struct redis_worker *worker, struct election_request *
     fetch->entry = (struct leader_entry){.hash = hash, .lease = id, .at = now, .fetched = true};
     lease->leader.p = memcpy(fetch->leader, lease->leader.p, lease->leader.n);
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
-    const struct str command[] = {STR("HMGET"), {key, n}, STR("options"), STR("metadata")};
+    struct str meta =
+        redis_key_str(&worker->store->deployment.keys, REDIS_KEY_META, request->kind, request->election, key);
     const struct broadcast broadcast = {
         .group = group_of(worker, request->kind, request->election),
         .deadline = mono_min(request->deadline, mono_add_ms(now, FETCH_MS)),
@@ -237,5 +232,5 @@ void leader_metadata_fill(struct redis_worker *worker, struct election_request *
         .done = on_fetched,
         .user = fetch,
     };
-    broadcast_send(&broadcast, command, ARRAY_LENGTH(command));
+    broadcast_send(&broadcast, RESP_ARGV(STR("HMGET"), meta, STR("options"), STR("metadata")));
 }

@@ -11,8 +11,7 @@
 #include "store/redis/metadata/leader.h"
 #include "store/redis/worker/state.h"
 
-struct tell {
-    struct redis_call call;
+struct options_call {
     struct redis_worker *worker;
     uint64_t hash;
 };
@@ -54,38 +53,15 @@ struct election_options redis_options_cached(const struct redis_worker *worker, 
 
 /* --- telling the nodes --- */
 
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_reply(void *user, const struct resp_value *value)
 {
-    struct tell *tell = CONTAINER_OF(call, struct tell, call);
+    struct options_call *call = user;
     struct stored_options stored;
-    if (value->type == RESP_STRING && stored_options_read(value->str, &stored)) {
-        redis_options_remember(tell->worker, tell->hash, &stored);
-    } else if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
-        conn_load_scripts(conn);
+    if (value != NULL && value->type == RESP_STRING && stored_options_read(value->str, &stored)) {
+        redis_options_remember(call->worker, call->hash, &stored);
     }
-    mem_free(tell);
+    mem_free(call);
     return EA_OK;
-}
-
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    mem_free(CONTAINER_OF(call, struct tell, call));
-}
-
-static void tell(struct redis_server *server, struct str key, struct str text, bool known, uint64_t hash)
-{
-    struct tell *tell = mem_zalloc(sizeof *tell);
-    tell->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    tell->worker = server->worker;
-    tell->hash = hash;
-    struct buf *out = server_call(server, &tell->call);
-    resp_begin(out, 6);
-    resp_add(out, STR("EVALSHA"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_OPTIONS].edition[server->conn.edition].sha);
-    resp_add(out, STR("1"));
-    resp_add(out, key);
-    resp_add(out, text);
-    resp_add(out, known ? STR("1") : STR("0"));
 }
 
 static void tell_nodes(struct redis_group *group, const struct election_request *request)
@@ -104,13 +80,19 @@ static void tell_nodes(struct redis_group *group, const struct election_request 
         int64_t wall_us = loop_wall(worker->loop).us;
         stored = (struct stored_options){wall_us > 0 ? (uint64_t)wall_us : 1, request->options};
     }
-    size_t key_bytes =
-        redis_key_write(&worker->store->keys, REDIS_KEY_META, request->kind, request->election, key);
-    size_t text_bytes = stored_options_write(&stored, text);
-    for (unsigned i = 0; i < worker->store->n_nodes; i++) {
+    struct str meta =
+        redis_key_str(&worker->store->deployment.keys, REDIS_KEY_META, request->kind, request->election, key);
+    struct str value = {text, stored_options_write(&stored, text)};
+    for (unsigned i = 0; i < worker->store->deployment.n_nodes; i++) {
         struct redis_server *server = group->members[i].server;
         if (server != NULL && conn_is_ready(&server->conn)) {
-            tell(server, (struct str){key, key_bytes}, (struct str){text, text_bytes}, known, hash);
+            struct options_call *call = mem_alloc(sizeof *call);
+            *call = (struct options_call){worker, hash};
+            (void)server_command(server,
+                                 RESP_ARGV(STR("EVALSHA"),
+                                           redis_script_sha(&server->conn, REDIS_SCRIPT_OPTIONS), STR("1"),
+                                           meta, value, known ? STR("1") : STR("0")),
+                                 on_reply, call);
         }
     }
 }

@@ -72,10 +72,11 @@ static void finish(void *user, const char *failure)
     request->done(request);
 }
 
-static void write_register(struct register_operation *op, const struct str *command, size_t n)
+static void write_register(struct register_operation *op, struct resp_argv argv)
 {
-    broadcast_send(&(struct broadcast){op->group, op->request->deadline, 0, on_reply, finish, op}, command,
-                   n);
+    const struct broadcast broadcast = {
+        .group = op->group, .deadline = op->request->deadline, .reply = on_reply, .done = finish, .user = op};
+    broadcast_send(&broadcast, argv);
 }
 
 static uint64_t random_step(const struct register_operation *op)
@@ -88,7 +89,7 @@ static void write_checkpoint(struct register_operation *op)
     const struct election_request *request = op->request;
     struct stored_checkpoint *checkpoint = &op->checkpoint;
     char grant[REDIS_KEY_BYTES_MAX];
-    struct str command[7] = {STR("EVAL"), broadcast_script(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
+    struct str command[7] = {STR("EVAL"), redis_script_source(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
     size_t n = 4;
     if (request->op == OP_SET_CHECKPOINT) {
         /* The stored token is higher than the lease's if a host with a wrong clock wrote it and the fence has expired since. */
@@ -97,15 +98,15 @@ static void write_checkpoint(struct register_operation *op)
         *checkpoint =
             (struct stored_checkpoint){token, checkpoint->sequence + random_step(op), request->checkpoint};
         command[2] = STR("2");
-        command[n++] = str_from(grant, redis_key_write(&op->group->worker->store->keys, REDIS_KEY_GRANT,
-                                                       request->kind, request->election, grant));
+        command[n++] = redis_key_str(&op->group->worker->store->deployment.keys, REDIS_KEY_GRANT,
+                                     request->kind, request->election, grant);
     }
     command[n++] = arena_format(request->arena, "%" PRIu64 " %" PRIu64 " %.*s", checkpoint->token,
                                 checkpoint->sequence, STR_ARG(checkpoint->text));
     if (request->op == OP_SET_CHECKPOINT) {
         command[n++] = arena_format(request->arena, "%" PRIu64, op->lease.lease.token);
     }
-    write_register(op, command, n);
+    write_register(op, (struct resp_argv){command, n});
 }
 
 static void write_options(struct register_operation *op)
@@ -120,9 +121,8 @@ static void write_options(struct register_operation *op)
     }
     since -= since > UINT32_MAX ? random_step(op) : 1;
     size_t n = stored_options_write(&(struct stored_options){since, op->request->options}, text);
-    const struct str command[] = {
-        STR("EVAL"), broadcast_script(REDIS_SCRIPT_OPTIONS), STR("1"), op->key, {text, n}, STR("1")};
-    write_register(op, command, ARRAY_LENGTH(command));
+    write_register(op, RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_OPTIONS), STR("1"), op->key,
+                                 str_from(text, n), STR("1")));
 }
 
 static void on_register_read(void *user, const char *failure)
@@ -153,11 +153,15 @@ static void on_lease_read(struct election_request *lease)
         request->done(request);
     } else {
         op->leader = arena_str(request->arena, lease->err == EA_OK ? lease->lease.leader : STR(""));
-        bool in_hash = request->op == OP_SET_OPTIONS;
-        const struct str command[] = {in_hash ? STR("HGET") : STR("GET"), op->key, STR("options")};
-        const struct broadcast broadcast = {op->group, request->deadline, READ_LINGER_MS,
-                                            on_reply,  on_register_read,  op};
-        broadcast_send(&broadcast, command, in_hash ? 3 : 2);
+        const struct broadcast broadcast = {.group = op->group,
+                                            .deadline = request->deadline,
+                                            .linger_ms = READ_LINGER_MS,
+                                            .reply = on_reply,
+                                            .done = on_register_read,
+                                            .user = op};
+        broadcast_send(&broadcast, request->op == OP_SET_OPTIONS
+                                       ? RESP_ARGV(STR("HGET"), op->key, STR("options"))
+                                       : RESP_ARGV(STR("GET"), op->key));
     }
 }
 
@@ -166,8 +170,8 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
     struct register_operation *op = arena_zalloc(request->arena, sizeof *op);
     char *key = arena_alloc(request->arena, REDIS_KEY_BYTES_MAX);
     enum redis_key which = request->op == OP_SET_OPTIONS ? REDIS_KEY_META : REDIS_KEY_CHECKPOINT;
-    op->key = str_from(
-        key, redis_key_write(&group->worker->store->keys, which, request->kind, request->election, key));
+    op->key =
+        redis_key_str(&group->worker->store->deployment.keys, which, request->kind, request->election, key);
     op->request = request;
     op->group = group;
     op->lease = (struct election_request){

@@ -1,130 +1,54 @@
-/*
- * Stores the agents' shared memo (store.h) as a versioned field on each node. Every read also writes the
- * newest known version, which repairs nodes that missed a write or lost data. The memo is on the first
- * shard, or in slot 0 of a Redis Cluster. Runs on lane 0.
- */
+/* Stores the standby state that all agents with the same name share, as a versioned field. Runs on worker 0. */
 #include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/metadata/versioned_field.h"
 
-#define FIELD    "status "
-#define AGAIN_MS 1000
+#define FIELD_PREFIX "status "
+#define POLL_MS      1000 /* how often the agent checks whether another agent has changed the state */
 
-/* "<version> <text>" */
-static void learn(struct redis_standby_state *self, struct str kept)
+struct redis_standby_state {
+    struct versioned_field field;
+    struct standby_state_request *request; /* NULL unless a request is in progress */
+};
+
+static void on_exchanged(void *user, bool ok)
 {
-    struct str version;
-    uint64_t number;
-    if (str_split(&kept, ' ', &version) && str_to_u64(version, &number) && number > self->version &&
-        kept.n < sizeof self->text) {
-        self->version = number;
-        (void)snprintf(self->text, sizeof self->text, "%.*s", STR_ARG(kept));
-    }
-}
-
-static void settle(struct redis_standby_state *self)
-{
-    struct redis_store *store = self->store;
-    struct standby_state_request *standby_state = self->standby_state;
-    if (standby_state == NULL || (self->good <= store->n_nodes / 2 && self->pending > 0)) {
+    struct redis_standby_state *self = user;
+    struct standby_state_request *request = self->request;
+    if (request == NULL) {
         return;
     }
-    self->standby_state = NULL;
-    standby_state->again_ms = AGAIN_MS;
-    if (self->good <= store->n_nodes / 2) {
-        standby_state->err = EA_UNAVAILABLE;
-        (void)snprintf(standby_state->reason, sizeof standby_state->reason,
-                       "no response from a majority of Redis nodes");
+    self->request = NULL;
+    request->again_ms = POLL_MS;
+    if (ok) {
+        request->err = EA_OK;
+        memcpy(request->text, self->field.text, sizeof request->text);
     } else {
-        standby_state->err = EA_OK;
-        memcpy(standby_state->text, self->text, sizeof standby_state->text);
+        request->err = EA_UNAVAILABLE;
+        (void)snprintf(request->reason, sizeof request->reason, "no response from a majority of Redis nodes");
     }
-    standby_state->done(standby_state);
+    request->done(request);
 }
 
-static void answered(struct redis_call *call, bool good)
+void redis_standby_state(struct store *store, struct standby_state_request *request)
 {
-    struct redis_standby_state_call *one = CONTAINER_OF(call, struct redis_standby_state_call, call);
-    struct redis_standby_state *self = one->standby_state;
-    one->out = false;
-    if (one->round == self->round) { /* else it is of a question that is over */
-        self->pending--;
-        self->good += good ? 1 : 0;
-        settle(self);
+    struct redis_store *redis = CONTAINER_OF(store, struct redis_store, store);
+    if (redis->standby_state == NULL) {
+        redis->standby_state = mem_zalloc(sizeof *redis->standby_state);
+        redis->standby_state->field =
+            (struct versioned_field){.done = on_exchanged, .user = redis->standby_state};
     }
-}
-
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    struct redis_standby_state_call *one = CONTAINER_OF(call, struct redis_standby_state_call, call);
-    if (value->type != RESP_ERROR && value->type != RESP_STRING) {
-        return EA_PROTOCOL;
-    }
-    if (value->type == RESP_STRING) {
-        learn(one->standby_state, value->str);
-    }
-    answered(call, value->type == RESP_STRING);
-    return EA_OK;
-}
-
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    answered(call, false);
-}
-
-static void ask(struct redis_standby_state *self, struct redis_standby_state_call *one,
-                struct redis_server *server)
-{
-    const struct redis_store *store = self->store;
-    char key[REDIS_KEY_BYTES_MAX];
-    char field[sizeof FIELD + NAME_BYTES_MAX];
-    size_t n = redis_key_write_node(&store->keys, store->slot_tags != NULL ? store->slot_tags[0] : 0, key);
-    (void)snprintf(field, sizeof field, FIELD "%s", self->standby_state->name);
-    one->call = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    one->standby_state = self;
-    one->round = self->round;
-    one->out = true;
-    struct buf *out = server_call(server, &one->call);
-    resp_begin(out, 7);
-    resp_add(out, STR("EVAL"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_VERSIONED_FIELD].edition[server->conn.edition].text);
-    resp_add(out, STR("1"));
-    resp_add(out, (struct str){key, n});
-    resp_add(out, str_of(self->field != NULL ? self->field : field));
-    resp_add_u64(out, self->version);
-    resp_add(out, str_of(self->text));
-}
-
-void redis_standby_state_exchange(struct redis_standby_state *self,
-                                  struct standby_state_request *standby_state)
-{
-    const struct redis_worker *worker = &self->store->workers[0];
-    self->standby_state = standby_state;
-    self->round++;
-    self->good = 0;
-    self->pending = 1; /* until all are asked */
-    for (unsigned i = 0; worker->open && !self->store->closing && i < self->store->n_nodes; i++) {
-        struct redis_server *server = worker_server(worker, i, 0);
-        if (server != NULL && conn_is_ready(&server->conn) && server->conn.hello.master &&
-            !self->calls[i].out) {
-            self->pending++;
-            ask(self, &self->calls[i], server);
-        }
-    }
-    self->pending--;
-    settle(self);
-}
-
-void redis_standby_state(struct store *store, struct standby_state_request *standby_state)
-{
-    struct redis_standby_state *self = &CONTAINER_OF(store, struct redis_store, store)->standby_state;
-    if (standby_state->write) {
-        int64_t now_us = loop_wall(self->store->workers[0].loop).us;
+    struct versioned_field *field = &redis->standby_state->field;
+    if (request->write) {
+        int64_t now_us = loop_wall(redis->workers[0].loop).us;
         uint64_t now = now_us > 0 ? (uint64_t)now_us : 0;
-        self->version = now > self->version ? now : self->version + 1;
-        memcpy(self->text, standby_state->text, sizeof self->text);
+        field->version = now > field->version ? now : field->version + 1;
+        memcpy(field->text, request->text, sizeof field->text);
     }
-    redis_standby_state_exchange(self, standby_state);
+    char name[sizeof FIELD_PREFIX + NAME_BYTES_MAX];
+    (void)snprintf(name, sizeof name, FIELD_PREFIX "%s", request->name);
+    redis->standby_state->request = request;
+    versioned_field_exchange(redis, field, str_of(name));
 }

@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
 
 #define VERSION_MAX (INT64_C(1) << 53) /* Lua numbers are doubles */
@@ -13,15 +14,18 @@
 #define SOON_MS     1000 /* after a failure, and in case another process has created an ID at the same time */
 #define REFRESH_MS  30000
 
-static void exchange(struct redis_store *store)
-{
-    redis_standby_state_exchange(&store->id.replicas, &store->id.exchange);
-}
+struct redis_store_id {
+    struct redis_store *store;
+    struct versioned_field field;
+    struct loop_timer timer;
+    unsigned confirmations;    /* how many exchanges in a row have returned `text` */
+    char text[STORE_ID_BYTES]; /* guarded by the store's lock */
+};
 
 static void schedule(struct redis_store *store, int64_t ms)
 {
     struct loop *loop = store->workers[0].loop;
-    loop_timer_start(loop, &store->id.timer, mono_add_ms(loop_now(loop), ms));
+    loop_timer_start(loop, &store->id->timer, mono_add_ms(loop_now(loop), ms));
 }
 
 static void on_other_lease(void *user, const struct resp_value *value)
@@ -31,7 +35,7 @@ static void on_other_lease(void *user, const struct resp_value *value)
         log_warning("redis",
                     "split brain: this election also has a leader under another key prefix; configure the "
                     "same prefix everywhere",
-                    LOG_STR("prefix", store->keys.prefix),
+                    LOG_STR("prefix", store->deployment.keys.prefix),
                     LOG_TEXT("other_prefix", store->redis.other_prefix));
         store->redis.other_prefix = NULL;
     }
@@ -45,30 +49,30 @@ static void check_other_prefix(struct redis_store *store)
     struct redis_worker *worker = &store->workers[0];
     struct str kind = str_of(store->redis.kind);
     struct str election = str_of(store->redis.election);
-    struct redis_keys keys = store->keys;
+    struct redis_keys keys = store->deployment.keys;
     char key[REDIS_KEY_BYTES_MAX];
     keys.prefix = str_of(store->redis.other_prefix);
     if (keys.prefix.n == 0 || redis_keys_check_prefix(keys.prefix, keys.tags, NULL) != EA_OK) {
         return;
     }
-    const struct str command[] = {STR("GET"),
-                                  {key, redis_key_write(&keys, REDIS_KEY_GRANT, kind, election, key)}};
+    struct str grant = redis_key_str(&keys, REDIS_KEY_GRANT, kind, election, key);
     broadcast_send(&(struct broadcast){.group = group_of(worker, kind, election),
                                        .deadline = mono_add_ms(loop_now(worker->loop), SOON_MS),
                                        .reply = on_other_lease,
                                        .done = ignore_outcome,
                                        .user = store},
-                   command, ARRAY_LENGTH(command));
+                   RESP_ARGV(STR("GET"), grant));
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    exchange(CONTAINER_OF(timer, struct redis_store, id.timer));
+    struct redis_store_id *id = CONTAINER_OF(timer, struct redis_store_id, timer);
+    versioned_field_exchange(id->store, &id->field, STR("id"));
 }
 
 static void publish(struct redis_store *store, struct str text)
 {
-    struct redis_store_id *id = &store->id;
+    struct redis_store_id *id = store->id;
     if (str_eq(text, str_of(id->text))) {
         id->confirmations++;
         return;
@@ -82,42 +86,47 @@ static void publish(struct redis_store *store, struct str text)
     }
 }
 
-static void on_exchanged(struct standby_state_request *request)
+static void on_exchanged(void *user, bool ok)
 {
-    struct redis_store *store = request->user;
-    struct redis_store_id *id = &store->id;
+    struct redis_store *store = user;
+    struct redis_store_id *id = store->id;
     if (store->closing) {
         return;
     }
-    if (request->err != EA_OK) {
+    if (!ok) {
         schedule(store, store->workers[0].was_up ? SOON_MS : CONNECT_MS);
-    } else if (id->replicas.version == 0 && !store->options.read_only) {
-        id->replicas.version = (uint64_t)(VERSION_MAX - loop_wall(store->workers[0].loop).us);
-        store_id_generate(id->replicas.text);
+    } else if (id->field.version == 0 && !store->options.read_only) {
+        id->field.version = (uint64_t)(VERSION_MAX - loop_wall(store->workers[0].loop).us);
+        store_id_generate(id->field.text);
         schedule(store, 0);
     } else {
-        publish(store, str_of(request->text));
+        publish(store, str_of(id->field.text));
         check_other_prefix(store);
         schedule(store, id->confirmations == 0 ? SOON_MS : REFRESH_MS);
     }
 }
 
+struct redis_store_id *redis_store_id_new(struct redis_store *store)
+{
+    struct redis_store_id *id = mem_alloc(sizeof *id);
+    *id = (struct redis_store_id){
+        .store = store, .field = {.done = on_exchanged, .user = store}, .timer.fire = on_timer};
+    return id;
+}
+
 void redis_store_id_start(struct redis_store *store)
 {
-    store->id.replicas = (struct redis_standby_state){.store = store, .field = "id"};
-    store->id.exchange = (struct standby_state_request){.name = "", .done = on_exchanged, .user = store};
-    store->id.timer.fire = on_timer;
     schedule(store, 0);
 }
 
 void redis_store_id_stop(struct redis_store *store)
 {
-    loop_timer_stop(store->workers[0].loop, &store->id.timer);
+    loop_timer_stop(store->workers[0].loop, &store->id->timer);
 }
 
 void redis_store_id_get(struct redis_store *store, char out[STORE_ID_BYTES])
 {
     uv_mutex_lock(&store->lock);
-    memcpy(out, store->id.text, STORE_ID_BYTES);
+    memcpy(out, store->id->text, STORE_ID_BYTES);
     uv_mutex_unlock(&store->lock);
 }

@@ -64,6 +64,13 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
 size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, struct str kind,
                        struct str election, char *out);
 
+/* Like redis_key_write(), but returns the key as a slice of `out`. */
+static inline struct str redis_key_str(const struct redis_keys *keys, enum redis_key which, struct str kind,
+                                       struct str election, char *out)
+{
+    return (struct str){out, redis_key_write(keys, which, kind, election, out)};
+}
+
 /* The key of a node's facts. `tag`: see redis_slot_tag(); not looked at without tags. */
 size_t redis_key_write_node(const struct redis_keys *keys, uint32_t tag, char *out);
 

@@ -52,3 +52,11 @@ bool layout_is_foreign(struct str key)
 {
     return str_starts(key, STR("lease/")) || (str_starts(key, STR("info/")) && ends_with(key, STR("/state")));
 }
+
+enum layout_value layout_parse(struct str reply)
+{
+    if (reply.n == 0) {
+        return LAYOUT_NONE;
+    }
+    return str_eq(reply, STR("kind")) ? LAYOUT_KIND : LAYOUT_FLAT;
+}

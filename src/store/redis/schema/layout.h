@@ -38,3 +38,6 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
 /* Whether a key, without the prefix and its slash, is what another election agent leaves: a lease with its kind, or the agent's
  * state. Of a deployment without anything of ours. */
 bool layout_is_foreign(struct str key);
+
+/* Converts the reply of layout.lua. */
+enum layout_value layout_parse(struct str reply);

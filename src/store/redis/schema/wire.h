@@ -54,6 +54,12 @@ size_t wire_batch_max(const struct quorum_command *command);
 unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *const *commands, size_t n, struct buf *out);
 
+/* Encodes one step of a SCAN, which examines about `count` keys. */
+void wire_write_scan(uint64_t cursor, struct str pattern, unsigned count, struct buf *out);
+
+/* Decodes a SCAN reply. Returns the array of keys and sets the next cursor, or returns NULL if it is malformed. */
+const struct resp_value *wire_read_scan(const struct resp_value *value, uint64_t *cursor);
+
 /*
  * A reply to a command, `remaining` more follow: what is known is kept until the last one tells the rest. An error reply is
  * QUORUM_FAILED with its row in *failure. What does not fit the command is EA_PROTOCOL.

@@ -366,6 +366,13 @@ static enum err read_fence_and_grant(const struct resp_value *value, struct wire
 
 /* --- a scan --- */
 
+const struct resp_value *wire_read_scan(const struct resp_value *value, uint64_t *cursor)
+{
+    bool valid = value->type == RESP_ARRAY && value->n == 2 && resp_to_u64(&value->items[0], cursor) &&
+                 value->items[1].type == RESP_ARRAY;
+    return valid ? &value->items[1] : NULL;
+}
+
 void wire_fini(struct wire_partial *partial)
 {
     mem_free(partial->elections);
@@ -381,14 +388,8 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
     if (value->type == RESP_ERROR) {
         return read_error(value, reply, failure);
     }
-    const struct resp_value *found = value;
-    if (!wire->keys->tags) {
-        if (value->type != RESP_ARRAY || value->n != 2 || !resp_to_u64(&value->items[0], &reply->cursor)) {
-            return EA_PROTOCOL;
-        }
-        found = &value->items[1];
-    }
-    if (found->type != RESP_ARRAY) {
+    const struct resp_value *found = wire->keys->tags ? value : wire_read_scan(value, &reply->cursor);
+    if (found == NULL || found->type != RESP_ARRAY) {
         return EA_PROTOCOL;
     }
     if (wire->keys->tags && found->n >= WIRE_SLOT_KEYS_MAX) {

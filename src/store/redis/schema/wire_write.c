@@ -366,21 +366,18 @@ static void write_scan(const struct wire *wire, const struct wire_node *node,
     if (wire->keys->tags) {
         char key[REDIS_KEY_BYTES_MAX];
         size_t n = redis_key_write_node(wire->keys, node->tag, key);
-        resp_begin(out, 4);
-        resp_add(out, STR("CLUSTER"));
-        resp_add(out, STR("GETKEYSINSLOT"));
-        resp_add_u64(out, redis_slot((struct str){key, n}));
-        resp_add_u64(out, WIRE_SLOT_KEYS_MAX);
+        resp_command(out, RESP_ARGV(STR("CLUSTER"), STR("GETKEYSINSLOT"),
+                                    RESP_U64(redis_slot(str_from(key, n))), RESP_U64(WIRE_SLOT_KEYS_MAX)));
         return;
     }
     size_t n = redis_key_write_names_pattern(wire->keys, pattern);
-    resp_begin(out, 6);
-    resp_add(out, STR("SCAN"));
-    resp_add_u64(out, command->cursor);
-    resp_add(out, STR("MATCH"));
-    resp_add(out, (struct str){pattern, n});
-    resp_add(out, STR("COUNT"));
-    resp_add_u64(out, WIRE_SCAN_COUNT);
+    wire_write_scan(command->cursor, str_from(pattern, n), WIRE_SCAN_COUNT, out);
+}
+
+void wire_write_scan(uint64_t cursor, struct str pattern, unsigned count, struct buf *out)
+{
+    resp_command(
+        out, RESP_ARGV(STR("SCAN"), RESP_U64(cursor), STR("MATCH"), pattern, STR("COUNT"), RESP_U64(count)));
 }
 
 unsigned wire_write(const struct wire *wire, const struct wire_node *node,

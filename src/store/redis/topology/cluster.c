@@ -19,7 +19,6 @@ struct redis_cluster {
     unsigned node;
     struct redis_server *servers; /* seeds first; later ones are added in front */
     struct redis_server **owners; /* by slot; NULL: nobody known */
-    struct redis_call call;
     bool refreshing;
     bool has_map;
     bool source_suspect; /* the map of `source`: another server is asked next */
@@ -50,31 +49,41 @@ static struct redis_server *add_server(struct redis_cluster *cluster, struct str
     return server;
 }
 
-/* [first, last, [host, port, ...], replicas...]; an empty or missing host is the one that was asked. */
-static bool apply_range(struct redis_cluster *cluster, const struct resp_value *range,
-                        struct redis_server **owners)
+void cluster_request_slots(struct redis_conn *conn, redis_reply_fn *callback, void *user)
+{
+    redis_command(conn, RESP_ARGV(STR("CLUSTER"), STR("SLOTS")), callback, user);
+    conn_flush(conn);
+}
+
+/* An item has the form [first slot, last slot, [host, port, ...], replicas...]. */
+bool cluster_read_range(const struct resp_value *item, struct slot_range *out)
 {
     int64_t first;
     int64_t last;
     uint64_t port;
-    if (range->type != RESP_ARRAY || range->n < 3 || !resp_to_i64(&range->items[0], &first) ||
-        !resp_to_i64(&range->items[1], &last) || first < 0 || last < first || last >= REDIS_SLOTS) {
+    if (item->type != RESP_ARRAY || item->n < 3 || !resp_to_i64(&item->items[0], &first) ||
+        !resp_to_i64(&item->items[1], &last) || first < 0 || last < first || last >= REDIS_SLOTS) {
         return false;
     }
-    const struct resp_value *master = &range->items[2];
-    if (master->type != RESP_ARRAY || master->n < 2 || !resp_to_u64(&master->items[1], &port) || port == 0 ||
-        port > UINT16_MAX || master->items[0].str.n > 253) {
+    const struct resp_value *primary = &item->items[2];
+    if (primary->type != RESP_ARRAY || primary->n < 2 || !resp_to_u64(&primary->items[1], &port) ||
+        port == 0 || port > UINT16_MAX || primary->items[0].str.n > 253) {
         return false;
     }
-    struct str host = master->items[0].type == RESP_STRING ? master->items[0].str : (struct str){NULL, 0};
-    if (host.n == 0) {
-        host = str_of(cluster->source->address->host);
-    }
-    if (host.n == 0 || str_plain(host) != host.n) {
+    struct str host = primary->items[0].type == RESP_STRING ? primary->items[0].str : STR("");
+    *out = (struct slot_range){(unsigned)first, (unsigned)last, host, (uint16_t)port};
+    return str_plain(host) == host.n;
+}
+
+static bool apply_range(struct redis_cluster *cluster, const struct resp_value *item,
+                        struct redis_server **owners)
+{
+    struct slot_range range;
+    if (!cluster_read_range(item, &range)) {
         return false;
     }
-    struct redis_server *server = cluster_server(cluster->source, host, port);
-    for (int64_t slot = first; slot <= last; slot++) {
+    struct redis_server *server = cluster_server(cluster->source, range.host, range.port);
+    for (unsigned slot = range.first; slot <= range.last; slot++) {
         owners[slot] = server;
     }
     return true;
@@ -147,16 +156,16 @@ static void handle_empty_map(struct redis_cluster *cluster)
 
 static const char slots_command_name[] = "cluster slots";
 
-static enum err on_slots_reply(struct redis_conn *conn, struct redis_call *call,
-                               const struct resp_value *value)
+static enum err on_slots_reply(void *user, const struct resp_value *value)
 {
-    struct redis_cluster *cluster = CONTAINER_OF(call, struct redis_cluster, call);
+    struct redis_cluster *cluster = user;
     cluster->refreshing = false;
+    if (value == NULL) {
+        return EA_OK;
+    }
     if (value->type == RESP_ERROR) {
         cluster->source_suspect = true;
-        char message[REDIS_MESSAGE_BYTES];
-        redis_error_message(value->str, message);
-        write_probe_note_rejected(cluster->source, slots_command_name, redis_error_of(value->str), message);
+        write_probe_note_error(cluster->source, slots_command_name, value->str);
         return EA_OK;
     }
     if (value->type != RESP_ARRAY) {
@@ -180,12 +189,6 @@ static enum err on_slots_reply(struct redis_conn *conn, struct redis_call *call,
     assign_members(cluster);
     close_unused_servers(cluster);
     return EA_OK;
-}
-
-static void map_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    struct redis_cluster *cluster = CONTAINER_OF(call, struct redis_cluster, call);
-    cluster->refreshing = false;
 }
 
 /* The same one as before, so that servers that see different things (one is cut off from the rest) do not take turns;
@@ -216,11 +219,7 @@ static void request_slot_map(struct redis_cluster *cluster)
     cluster->source_suspect = false;
     cluster->refreshing = true;
     cluster->source = server;
-    cluster->call = (struct redis_call){.replies = 1, .reply = on_slots_reply, .lost = map_lost};
-    struct buf *out = server_call(server, &cluster->call);
-    resp_begin(out, 2);
-    resp_add(out, STR("CLUSTER"));
-    resp_add(out, STR("SLOTS"));
+    cluster_request_slots(&server->conn, on_slots_reply, cluster);
 }
 
 static void schedule_refresh(struct redis_cluster *cluster, int64_t ms)
@@ -312,7 +311,7 @@ static struct redis_server *server_for(const struct redis_worker *worker, unsign
 /* Some slot will have a quorum once the first connections are established. */
 static bool has_connecting_majority(const struct redis_worker *worker)
 {
-    unsigned n = (unsigned)worker->store->n_nodes;
+    unsigned n = (unsigned)worker->store->deployment.n_nodes;
     for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
         unsigned ready = 0;
         unsigned connecting = 0;
@@ -340,15 +339,15 @@ static bool is_up(const struct redis_worker *worker)
 static void open_worker(struct redis_worker *worker)
 {
     struct redis_store *store = worker->store;
-    worker->clusters = mem_zalloc(store->n_nodes * sizeof *worker->clusters);
-    for (unsigned i = 0; i < store->n_nodes; i++) {
+    worker->clusters = mem_zalloc(store->deployment.n_nodes * sizeof *worker->clusters);
+    for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         struct redis_cluster *cluster = &worker->clusters[i];
         struct redis_server **end = &cluster->servers;
         cluster->worker = worker;
         cluster->node = i;
         cluster->refresh.fire = refresh;
-        for (size_t j = 0; j < store->urls[i].n_servers; j++) {
-            *end = server_new(worker, i, 0, &store->urls[i].servers[j]);
+        for (size_t j = 0; j < store->deployment.urls[i].n_servers; j++) {
+            *end = server_new(worker, i, 0, &store->deployment.urls[i].servers[j]);
             end = &(*end)->next;
         }
         schedule_refresh(cluster, 5 * REFRESH_MIN_MS);
@@ -358,7 +357,7 @@ static void open_worker(struct redis_worker *worker)
 
 static void close_worker(struct redis_worker *worker)
 {
-    for (unsigned i = 0; worker->clusters != NULL && i < worker->store->n_nodes; i++) {
+    for (unsigned i = 0; worker->clusters != NULL && i < worker->store->deployment.n_nodes; i++) {
         loop_timer_stop(worker->loop, &worker->clusters[i].refresh);
         mem_free(worker->clusters[i].owners);
     }
@@ -372,7 +371,7 @@ static struct redis_server *next_server(const struct redis_worker *worker, const
         return server->next;
     }
     unsigned next = server == NULL ? 0 : server->node + 1;
-    return next < store->n_nodes ? worker->clusters[next].servers : NULL;
+    return next < store->deployment.n_nodes ? worker->clusters[next].servers : NULL;
 }
 
 const struct redis_topology_ops redis_topology_cluster = {

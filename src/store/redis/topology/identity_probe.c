@@ -61,7 +61,7 @@ static void on_probe_down(struct redis_conn *conn, const char *reason) {
 void identity_probes_open(struct redis_worker *worker)
 {
     struct redis_store *store = worker->store;
-    size_t n = store->n_nodes * store->shards;
+    size_t n = store->deployment.n_nodes * store->deployment.shards;
     worker->identity_probes = mem_zalloc(n * sizeof *worker->identity_probes);
     for (size_t i = 0; i < n; i++) {
         struct redis_conn_options options =

@@ -12,21 +12,17 @@
 
 void layout_guard_write(struct redis_server *server, const struct quorum_command *command)
 {
-    struct redis_keys keys = server->worker->store->keys;
+    struct redis_keys keys = server->worker->store->deployment.keys;
     if (!keys.tags || keys.layout != REDIS_SHARED) {
         return;
     }
     keys.layout = REDIS_KIND; /* FLAT has the same fence */
     char text[REDIS_KEY_BYTES_MAX];
-    struct str key = {
-        text, redis_key_write(&keys, REDIS_KEY_FENCE, command->names->kind, command->names->election, text)};
-    struct buf *out = server_send(worker_server(server->worker, server->node, redis_slot(key)));
-    if (out != NULL) {
-        resp_begin(out, 5);
-        resp_add(out, STR("SET"));
-        resp_add(out, key);
-        resp_add_u64(out, HLC_LIMIT);
-        resp_add(out, STR("PX"));
-        resp_add_i64(out, WEEK_MS + command->term_ms);
-    }
+    struct str key =
+        redis_key_str(&keys, REDIS_KEY_FENCE, command->names->kind, command->names->election, text);
+    struct redis_server *owner = worker_server(server->worker, server->node, redis_slot(key));
+    (void)server_command(
+        owner,
+        RESP_ARGV(STR("SET"), key, RESP_U64(HLC_LIMIT), STR("PX"), RESP_I64(WEEK_MS + command->term_ms)),
+        NULL, NULL);
 }

@@ -9,11 +9,12 @@
 #include "base/mem.h"
 #include "store/redis/conn/handshake.h"
 #include "store/redis/schema/layout.h"
+#include "store/redis/topology/cluster.h"
+#include "store/redis/worker/scan.h"
 #include "store/redis/worker/state.h"
 
 #define UNREACHABLE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
 #define RETRY_MS       200
-#define SCAN_COUNT     1000
 
 struct probed_server {
     struct redis_layout_probe *probe;
@@ -28,7 +29,7 @@ struct probed_server {
     bool paused;  /* until the timer fires */
     bool scanned;
     struct redis_conn conn;
-    struct redis_call call;
+    struct redis_scan scan;
 };
 
 struct redis_layout_probe {
@@ -80,7 +81,7 @@ static void on_up(struct redis_conn *conn)
 /* Any server of a cluster knows who keeps the word. */
 static void try_next_seed(struct probed_server *server)
 {
-    const struct redis_url *url = &server->probe->store->urls[server->node];
+    const struct redis_url *url = &server->probe->store->deployment.urls[server->node];
     struct probed_server *seed = server->probe->servers;
     while (seed->node != server->node || seed->owns_address) {
         seed = seed->next;
@@ -144,20 +145,6 @@ static struct probed_server *find_or_add_server(struct probed_server *from, stru
 
 /* --- questions --- */
 
-static void lost(struct redis_conn *conn, struct redis_call *call)
-{
-    CONTAINER_OF(call, struct probed_server, call)->pending = false;
-}
-
-static struct buf *ask(struct probed_server *server,
-                       enum err (*reply)(struct redis_conn *, struct redis_call *, const struct resp_value *))
-{
-    server->call = (struct redis_call){.replies = 1, .reply = reply, .lost = lost};
-    server->pending = true;
-    conn_sent(&server->conn, &server->call);
-    return &server->conn.output;
-}
-
 /* The word is kept by another server of the cluster. What else is refused is asked again, since it may pass. */
 static void handle_rejection(struct probed_server *server, struct str error)
 {
@@ -179,17 +166,19 @@ static void handle_rejection(struct probed_server *server, struct str error)
     report_rejection(server, failure, message);
     /* It may have been taken out of its cluster, which the others know. */
     if (is_cluster(server->probe) && redis_error_is(failure, "CLUSTERDOWN") &&
-        server->probe->store->urls[server->node].n_servers > 1) {
+        server->probe->store->deployment.urls[server->node].n_servers > 1) {
         conn_abort(&server->conn, failure->advice);
     }
 }
 
-static enum err on_layout_reply(struct redis_conn *conn, struct redis_call *call,
-                                const struct resp_value *value)
+static enum err on_layout_reply(void *user, const struct resp_value *value)
 {
-    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
+    struct probed_server *server = user;
     struct redis_layout_probe *probe = server->probe;
     server->pending = false;
+    if (value == NULL) {
+        return EA_OK;
+    }
     if (value->type == RESP_ERROR) {
         handle_rejection(server, value->str);
     } else if (value->type != RESP_STRING) {
@@ -198,9 +187,7 @@ static enum err on_layout_reply(struct redis_conn *conn, struct redis_call *call
         server->failed = false;
         report_rejection(server, NULL, NULL);
         probe->flat_leases += str_eq(value->str, STR("flat leases"));
-        probe->values[server->node] = value->str.n == 0                 ? LAYOUT_NONE
-                                      : str_eq(value->str, STR("kind")) ? LAYOUT_KIND
-                                                                        : LAYOUT_FLAT;
+        probe->values[server->node] = layout_parse(value->str);
     }
     schedule_evaluation(probe);
     return EA_OK;
@@ -208,100 +195,75 @@ static enum err on_layout_reply(struct redis_conn *conn, struct redis_call *call
 
 static void send_layout_script(struct probed_server *server, enum layout_value layout)
 {
-    const struct redis_store *store = server->probe->store;
-    bool cluster = is_cluster(server->probe);
-    char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write_node(&store->keys, cluster ? store->slot_tags[0] : 0, key);
-    struct buf *out = ask(server, on_layout_reply);
-    resp_begin(out, cluster ? 5 : 6);
-    resp_add(out, STR("EVAL"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_LAYOUT].edition[server->conn.edition].text);
-    resp_add_u64(out, cluster ? 1 : 2);
-    resp_add(out, (struct str){key, n});
-    if (!cluster) {
-        resp_add(out, str_of(store->shard_position_key));
-    }
-    resp_add(out, layout == LAYOUT_KIND ? STR("kind") : layout == LAYOUT_FLAT ? STR("flat") : STR(""));
+    server->pending = true;
+    deployment_write_layout(&server->probe->store->deployment, layout,
+                            redis_command_begin(&server->conn, on_layout_reply, server));
     conn_flush(&server->conn);
 }
 
-static enum err take_keys(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value);
-
-static void scan(struct probed_server *server, struct str cursor)
+/* One key of another election agent is enough, so all scans stop when any of them finds one. */
+static unsigned next_scan_count(struct redis_scan *scan)
 {
-    char pattern[REDIS_PATTERN_BYTES_MAX];
-    size_t n = redis_key_write_any(&server->probe->store->keys, pattern);
-    struct buf *out = ask(server, take_keys);
-    resp_begin(out, 6);
-    resp_add(out, STR("SCAN"));
-    resp_add(out, cursor);
-    resp_add(out, STR("MATCH"));
-    resp_add(out, (struct str){pattern, n});
-    resp_add(out, STR("COUNT"));
-    resp_add_u64(out, SCAN_COUNT);
-    conn_flush(&server->conn);
+    return CONTAINER_OF(scan, struct probed_server, scan)->probe->foreign ? 0 : WIRE_SCAN_COUNT;
 }
 
-static enum err take_keys(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static void on_key(struct redis_scan *scan, struct str key)
 {
-    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
-    struct redis_layout_probe *probe = server->probe;
-    size_t prefix = probe->store->keys.prefix.n + 1;
+    struct redis_layout_probe *probe = CONTAINER_OF(scan, struct probed_server, scan)->probe;
+    size_t prefix = probe->store->deployment.keys.prefix.n + 1;
+    probe->foreign |= key.n > prefix && layout_is_foreign(str_from(key.p + prefix, key.n - prefix));
+}
+
+static void on_scan_done(struct redis_scan *scan, bool complete, struct str error)
+{
+    struct probed_server *server = CONTAINER_OF(scan, struct probed_server, scan);
     server->pending = false;
-    schedule_evaluation(probe);
-    if (value->type == RESP_ERROR) {
-        handle_rejection(server, value->str);
+    server->scanned = complete || server->probe->foreign;
+    if (error.n > 0) {
+        handle_rejection(server, error);
+    }
+    schedule_evaluation(server->probe);
+}
+
+static void scan_keys(struct probed_server *server)
+{
+    server->scan = (struct redis_scan){
+        .conn = &server->conn, .next_count = next_scan_count, .on_key = on_key, .done = on_scan_done};
+    server->scan.pattern_bytes =
+        redis_key_write_any(&server->probe->store->deployment.keys, server->scan.pattern);
+    server->pending = true;
+    redis_scan_start(&server->scan);
+}
+
+/* Each primary of a cluster holds some of the elections, so all of them must be scanned. */
+static enum err on_slots_reply(void *user, const struct resp_value *value)
+{
+    struct probed_server *server = user;
+    server->pending = false;
+    if (value == NULL) {
         return EA_OK;
     }
-    if (value->type != RESP_ARRAY || value->n != 2 || value->items[0].type != RESP_STRING ||
-        value->items[1].type != RESP_ARRAY) {
-        return EA_PROTOCOL;
-    }
-    for (size_t i = 0; i < value->items[1].n; i++) {
-        struct str key = value->items[1].items[i].str;
-        probe->foreign |= key.n > prefix && layout_is_foreign((struct str){key.p + prefix, key.n - prefix});
-    }
-    server->scanned = probe->foreign || str_eq(value->items[0].str, STR("0"));
-    if (!server->scanned) {
-        scan(server, value->items[0].str);
-    }
-    return EA_OK;
-}
-
-/* [first slot, last, [host, port, ...], ...]: every master has a part of the elections. */
-static enum err on_slots_reply(struct redis_conn *conn, struct redis_call *call,
-                               const struct resp_value *value)
-{
-    struct probed_server *server = CONTAINER_OF(call, struct probed_server, call);
-    server->pending = false;
     if (value->type == RESP_ERROR) {
         handle_rejection(server, value->str);
         return EA_OK;
     }
     for (size_t i = 0; value->type == RESP_ARRAY && i < value->n; i++) {
-        const struct resp_value *range = &value->items[i];
-        const struct resp_value *master = range->type == RESP_ARRAY && range->n > 2 ? &range->items[2] : NULL;
-        uint64_t port;
-        if (master != NULL && master->type == RESP_ARRAY && master->n > 1 &&
-            resp_to_u64(&master->items[1], &port)) {
-            bool named = master->items[0].type == RESP_STRING;
-            (void)find_or_add_server(server, named ? master->items[0].str : STR(""), port);
+        struct slot_range range;
+        if (cluster_read_range(&value->items[i], &range)) {
+            (void)find_or_add_server(server, range.host, range.port);
         }
     }
-    scan(server, STR("0"));
+    scan_keys(server);
     return EA_OK;
 }
 
 static void start_scan(struct probed_server *server)
 {
     if (is_cluster(server->probe) && server->stores_layout) {
-        struct buf *out = ask(server, on_slots_reply);
-        resp_begin(out, 2);
-        resp_add(out, STR("CLUSTER"));
-        resp_add(out, STR("SLOTS"));
-        conn_flush(&server->conn);
+        server->pending = true;
+        cluster_request_slots(&server->conn, on_slots_reply, server);
     } else {
-        scan(server, STR("0"));
+        scan_keys(server);
     }
 }
 
@@ -311,9 +273,9 @@ static void scan_all_shards(struct redis_layout_probe *probe)
 {
     const struct redis_store *store = probe->store;
     probe->scanning = true;
-    for (unsigned i = 0; i < store->n_nodes; i++) {
-        for (unsigned j = 1; j < store->shards; j++) {
-            (void)add_server(probe, i, j, &store->urls[i].servers[j]);
+    for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
+        for (unsigned j = 1; j < store->deployment.shards; j++) {
+            (void)add_server(probe, i, j, &store->deployment.urls[i].servers[j]);
         }
     }
 }
@@ -381,7 +343,7 @@ static void finish(struct redis_layout_probe *probe, bool kind)
         conn_close(&server->conn);
     }
     if (kind ? wanted == REDIS_FLAT
-             : wanted == REDIS_SHARED && probe->flat_leases > probe->store->n_nodes / 2) {
+             : wanted == REDIS_SHARED && probe->flat_leases > probe->store->deployment.n_nodes / 2) {
         reject(probe, kind);
         return;
     }
@@ -401,7 +363,7 @@ static void finish(struct redis_layout_probe *probe, bool kind)
 static void evaluate(struct loop *loop, struct loop_task *task)
 {
     struct redis_layout_probe *probe = CONTAINER_OF(task, struct redis_layout_probe, evaluate);
-    unsigned n = (unsigned)probe->store->n_nodes;
+    unsigned n = (unsigned)probe->store->deployment.n_nodes;
     if (probe->finished || probe->store->closing) {
         return;
     }
@@ -439,8 +401,8 @@ struct redis_layout_probe *layout_probe_new(struct redis_store *store)
     probe->evaluate.run = evaluate;
     probe->timer.fire = on_timer;
     loop_timer_start(loop, &probe->timer, mono_add_ms(loop_now(loop), UNREACHABLE_MS));
-    for (unsigned i = 0; i < store->n_nodes; i++) {
-        add_server(probe, i, 0, &store->urls[i].servers[0])->stores_layout = true;
+    for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
+        add_server(probe, i, 0, &store->deployment.urls[i].servers[0])->stores_layout = true;
     }
     return probe;
 }
@@ -451,7 +413,7 @@ bool layout_probe_can_succeed(const struct redis_layout_probe *probe)
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         reachable += server->stores_layout && may_respond(server) ? 1 : 0;
     }
-    return probe->finished ? !probe->rejected : reachable > probe->store->n_nodes / 2;
+    return probe->finished ? !probe->rejected : reachable > probe->store->deployment.n_nodes / 2;
 }
 
 void layout_probe_close(struct redis_layout_probe *probe)

@@ -5,14 +5,15 @@
 static void open_worker(struct redis_worker *worker)
 {
     struct redis_store *store = worker->store;
-    worker->servers = mem_zalloc(store->n_nodes * store->shards * sizeof(struct redis_server *));
-    for (unsigned shard = 0; shard < store->shards; shard++) {
+    worker->servers =
+        mem_zalloc(store->deployment.n_nodes * store->deployment.shards * sizeof(struct redis_server *));
+    for (unsigned shard = 0; shard < store->deployment.shards; shard++) {
         worker->groups[shard] = group_new(worker, shard);
     }
-    for (unsigned i = 0; i < store->n_nodes * store->shards; i++) {
-        unsigned node = i / store->shards;
-        unsigned shard = i % store->shards;
-        worker->servers[i] = server_new(worker, node, shard, &store->urls[node].servers[shard]);
+    for (unsigned i = 0; i < store->deployment.n_nodes * store->deployment.shards; i++) {
+        unsigned node = i / store->deployment.shards;
+        unsigned shard = i % store->deployment.shards;
+        worker->servers[i] = server_new(worker, node, shard, &store->deployment.urls[node].servers[shard]);
         member_move(&worker->groups[shard]->members[node], worker->servers[i]);
     }
     if (worker->index == 0) {
@@ -28,14 +29,14 @@ static void close_worker(struct redis_worker *worker)
 
 static struct redis_server *server_for(const struct redis_worker *worker, unsigned node, unsigned group)
 {
-    return worker->servers[node * worker->store->shards + group];
+    return worker->servers[node * worker->store->deployment.shards + group];
 }
 
 static struct redis_server *next_server(const struct redis_worker *worker, const struct redis_server *server)
 {
     const struct redis_store *store = worker->store;
-    unsigned next = server == NULL ? 0 : server->node * store->shards + server->position + 1;
-    return next < store->n_nodes * store->shards ? worker->servers[next] : NULL;
+    unsigned next = server == NULL ? 0 : server->node * store->deployment.shards + server->position + 1;
+    return next < store->deployment.n_nodes * store->deployment.shards ? worker->servers[next] : NULL;
 }
 
 static bool is_up(const struct redis_worker *worker)

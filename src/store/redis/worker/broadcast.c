@@ -4,11 +4,6 @@
 
 #include "base/mem.h"
 
-struct broadcast_call {
-    struct redis_call call;
-    struct broadcast_round *round;
-};
-
 struct broadcast_round {
     struct broadcast broadcast;
     struct loop *loop;
@@ -18,7 +13,6 @@ struct broadcast_round {
     size_t replies;
     bool finished;
     char cause[160];
-    struct broadcast_call calls[];
 };
 
 static void finish(struct broadcast_round *round)
@@ -52,10 +46,14 @@ static void release(struct broadcast_round *round)
     }
 }
 
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_reply(void *user, const struct resp_value *value)
 {
-    struct broadcast_round *round = CONTAINER_OF(call, struct broadcast_call, call)->round;
+    struct broadcast_round *round = user;
     const struct broadcast *broadcast = &round->broadcast;
+    if (value == NULL) {
+        release(round);
+        return EA_OK;
+    }
     if (value->type == RESP_ERROR) {
         (void)str_escape(value->str, round->cause, sizeof round->cause);
     } else if (!round->finished) {
@@ -65,52 +63,28 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
                 round->loop, &round->timer,
                 mono_min(broadcast->deadline, mono_add_ms(loop_now(round->loop), broadcast->linger_ms)));
         }
+    } else if (broadcast->accepts_late_replies) {
+        broadcast->reply(broadcast->user, value);
     }
     release(round);
     return EA_OK;
 }
 
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    release(CONTAINER_OF(call, struct broadcast_call, call)->round);
-}
-
-static void write_command(struct buf *out, const struct str *arguments, size_t n)
-{
-    resp_begin(out, n);
-    for (size_t i = 0; i < n; i++) {
-        resp_add(out, arguments[i]);
-    }
-}
-
-void broadcast_send(const struct broadcast *broadcast, const struct str *arguments, size_t n)
+void broadcast_send(const struct broadcast *broadcast, struct resp_argv argv)
 {
     const struct redis_worker *worker = broadcast->group->worker;
-    struct broadcast_round *round =
-        mem_zalloc(sizeof *round + worker->store->n_nodes * sizeof round->calls[0]);
+    struct broadcast_round *round = mem_zalloc(sizeof *round);
     round->broadcast = *broadcast;
     round->loop = worker->loop;
-    round->nodes = worker->store->n_nodes;
+    round->nodes = worker->store->deployment.n_nodes;
     round->pending = 1;
     round->timer.fire = on_timer;
     loop_timer_start(worker->loop, &round->timer, broadcast->deadline);
     for (size_t node = 0; node < round->nodes && !worker->store->closing; node++) {
         struct redis_server *server = broadcast->group->members[node].server;
-        if (server == NULL || !conn_is_ready(&server->conn) || !server->conn.hello.master) {
-            continue;
+        if (server != NULL && server->conn.hello.master && server_command(server, argv, on_reply, round)) {
+            round->pending++;
         }
-        round->calls[node] =
-            (struct broadcast_call){{.replies = 1, .reply = on_reply, .lost = on_lost}, round};
-        round->pending++;
-        write_command(server_call(server, &round->calls[node].call), arguments, n);
     }
     release(round);
-}
-
-void broadcast_post(struct redis_server *server, const struct str *arguments, size_t n)
-{
-    struct buf *out = server_send(server);
-    if (out != NULL) {
-        write_command(out, arguments, n);
-    }
 }

@@ -1,4 +1,8 @@
-/* Sends one command to every reachable node of a group and collects the replies. Leases do not use this; see store/redis/quorum. */
+/*
+ * Sends one command to every reachable node of a group and collects the replies. Leases do not use this module,
+ * because the quorum protocol sends their commands. It allocates and frees its own state. Call it only on the
+ * thread of the group's worker.
+ */
 #pragma once
 
 #include "store/redis/worker/state.h"
@@ -12,16 +16,9 @@ struct broadcast {
     /* Called exactly once, possibly before broadcast_send() returns. `failure` is NULL if a majority replied. */
     void (*done)(void *user, const char *failure);
     void *user;
+    /* If true, `reply` is also called after `done`, so `user` must outlive the store's connections. */
+    bool accepts_late_replies;
 };
 
 /* The struct is copied, and the arguments are needed only during the call. */
-void broadcast_send(const struct broadcast *broadcast, const struct str *arguments, size_t n);
-
-/* Sends a command to one server and ignores the reply. */
-void broadcast_post(struct redis_server *server, const struct str *arguments, size_t n);
-
-/* The source of a script for EVAL. Only for scripts that are the same in every edition. */
-static inline struct str broadcast_script(enum redis_script_name name)
-{
-    return redis_scripts[name].edition[REDIS_EDITION_6].text;
-}
+void broadcast_send(const struct broadcast *broadcast, struct resp_argv argv);

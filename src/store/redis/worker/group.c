@@ -109,7 +109,7 @@ bool group_is_new(const struct redis_group *group)
 /* What was no news while it was new. */
 static void report_slow_start(struct redis_group *group)
 {
-    for (unsigned i = 0; i < group->worker->store->n_nodes; i++) {
+    for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         if (group->members[i].state == QUORUM_NODE_RECOVERING) {
             health_report_member(group, i, QUORUM_NODE_RECOVERING, quorum_reason_recovering);
         }
@@ -163,7 +163,7 @@ static bool is_idle(const struct redis_group *group)
     if (!quorum_idle(group->quorum) || group->unrouted.first != NULL) {
         return false;
     }
-    for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
+    for (size_t i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         const struct redis_member *member = &group->members[i];
         bool joining = member->state == QUORUM_NODE_CHECKING || member->state == QUORUM_NODE_RECOVERING;
         if (joining || member->moving || member->redirected.first != NULL) {
@@ -186,7 +186,7 @@ static void leave_server(struct redis_member *member)
 static void retire(struct redis_group *group)
 {
     struct redis_worker *worker = group->worker;
-    for (size_t i = 0; i < worker->store->n_nodes; i++) {
+    for (size_t i = 0; i < worker->store->deployment.n_nodes; i++) {
         if (group->members[i].server != NULL) {
             leave_server(&group->members[i]);
         }
@@ -246,7 +246,7 @@ static bool check_quorum(struct redis_group *group, const struct quorum_status *
 {
     struct redis_worker *worker = group->worker;
     unsigned rejecting = 0;
-    for (size_t i = 0; i < worker->store->n_nodes; i++) {
+    for (size_t i = 0; i < worker->store->deployment.n_nodes; i++) {
         const struct redis_member *member = &group->members[i];
         bool serves = member->state == QUORUM_NODE_READY || status->holding_off;
         rejecting += serves && member->server != NULL && member->server->rejects_writes;
@@ -291,7 +291,7 @@ void member_up(struct redis_member *member)
     const struct redis_store *store = group->worker->store;
     const struct redis_conn *conn = &member->server->conn;
     wire_node_init(&member->wire, conn->edition, &conn->hello,
-                   store->slot_tags != NULL ? store->slot_tags[group->index] : 0);
+                   deployment_slot_tag(&store->deployment, group->index));
     bool usable = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
     if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
         member_down(member);
@@ -358,7 +358,8 @@ void member_move(struct redis_member *member, struct redis_server *server)
 struct redis_group *group_new(struct redis_worker *worker, unsigned index)
 {
     const struct redis_store *store = worker->store;
-    struct redis_group *group = mem_zalloc(sizeof *group + store->n_nodes * sizeof group->members[0]);
+    struct redis_group *group =
+        mem_zalloc(sizeof *group + store->deployment.n_nodes * sizeof group->members[0]);
     bool is_cluster = store->redis.mode == REDIS_CLUSTER;
     group->worker = worker;
     group->index = index;
@@ -367,19 +368,19 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
     group->created_at = loop_now(worker->loop);
     group->update.run = update_group;
     queue_init(&group->unrouted);
-    for (unsigned i = 0; i < store->n_nodes; i++) {
+    for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         group->members[i] = (struct redis_member){.group = group, .node = i};
         redirect_init(&group->members[i]);
     }
     struct quorum_options options = {
-        .nodes = (unsigned)store->n_nodes,
+        .nodes = (unsigned)store->deployment.n_nodes,
         .agent = worker->agent,
         .seed = rng_next(loop_rng(worker->loop)),
         .operation_timeout_ms = store->redis.operation_timeout_ms,
         .max_term_ms = store->options.max_term_ms,
         .holdoff_ms = store->redis.holdoff_ms,
         .allow_eviction = store->redis.allow_eviction,
-        .shared = store->keys.layout != REDIS_FLAT,
+        .shared = store->deployment.keys.layout != REDIS_FLAT,
         .running_max = is_cluster ? CLUSTER_KNOWN_LEASES : 0,
         .undos_max = is_cluster ? CLUSTER_UNDOS : 0,
         .hooks = {.send = send_command,
@@ -397,7 +398,7 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
 void group_free(struct redis_group *group)
 {
     loop_timer_stop(group->worker->loop, &group->timer);
-    for (size_t i = 0; i < group->worker->store->n_nodes; i++) {
+    for (size_t i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         loop_timer_stop(group->worker->loop, &group->members[i].retry);
     }
     publish_counts(group, group->reported_claims_low, 0, 0);
@@ -413,13 +414,15 @@ struct redis_group *group_of(struct redis_worker *worker, struct str kind, struc
     struct redis_store *store = worker->store;
     if (store->redis.mode != REDIS_CLUSTER) {
         return worker
-            ->groups[store->shards == 1 ? 0 : redis_shard_of(&store->keys, kind, election, store->shards)];
+            ->groups[store->deployment.shards == 1
+                         ? 0
+                         : redis_shard_of(&store->deployment.keys, kind, election, store->deployment.shards)];
     }
-    unsigned slot = redis_slot_of(&store->keys, kind, election);
+    unsigned slot = redis_slot_of(&store->deployment.keys, kind, election);
     if (worker->groups[slot] == NULL) {
         struct redis_group *group = group_new(worker, slot);
         worker->groups[slot] = group;
-        for (unsigned i = 0; i < store->n_nodes; i++) {
+        for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
             member_move(&group->members[i], worker_server(worker, i, slot));
         }
     }

@@ -16,7 +16,7 @@
 
 static struct redis_health *health_of(struct redis_store *store, unsigned node, unsigned position)
 {
-    return &store->health[node * store->shards + position];
+    return &store->health[node * store->deployment.shards + position];
 }
 
 /* True if that is news. With the lock. */
@@ -198,14 +198,14 @@ static bool is_usable(const struct redis_health *health)
 /* Returns the number of servers that are not ready. */
 static size_t explain(const struct redis_store *store, char *out, size_t cap)
 {
-    size_t n = store->n_nodes * store->shards;
+    size_t n = store->deployment.n_nodes * store->deployment.shards;
     size_t not_ready = 0;
     for (size_t i = 0; i < n; i++) {
         not_ready += !is_usable(&store->health[i]);
     }
     int at = snprintf(out, cap, "%zu of %zu %s ready, %zu required%s", n - not_ready, n,
-                      store->shards > 1 ? "Redis servers" : "Redis nodes", store->n_nodes / 2 + 1,
-                      store->shards > 1 ? " per shard" : "");
+                      store->deployment.shards > 1 ? "Redis servers" : "Redis nodes",
+                      store->deployment.n_nodes / 2 + 1, store->deployment.shards > 1 ? " per shard" : "");
     for (size_t i = 0; i < n && at > 0 && (size_t)at < cap; i++) {
         const struct redis_health *health = &store->health[i];
         bool connected = health->state != QUORUM_NODE_DOWN && health->state != QUORUM_NODE_UNFIT;
@@ -238,16 +238,16 @@ const char *health_explain(struct redis_worker *worker)
 /* Sets `permanent` and `readmitting`. With the lock. */
 static void classify(struct redis_store *store, struct store_status *out)
 {
-    for (unsigned shard = 0; shard < store->shards; shard++) {
+    for (unsigned shard = 0; shard < store->deployment.shards; shard++) {
         size_t rejected = 0;
-        for (unsigned node = 0; node < store->n_nodes; node++) {
+        for (unsigned node = 0; node < store->deployment.n_nodes; node++) {
             const struct redis_health *health = health_of(store, node, shard);
             bool denied = health->failure != NULL && redis_error_is_permanent(health->failure);
             bool joining = health->state == QUORUM_NODE_CHECKING || health->state == QUORUM_NODE_RECOVERING;
             rejected += health->permanent || (denied && !is_usable(health));
-            out->readmitting |= store->n_nodes > 1 && joining && health->failure == NULL;
+            out->readmitting |= store->deployment.n_nodes > 1 && joining && health->failure == NULL;
         }
-        out->permanent |= out->state != STORE_UP && rejected > store->n_nodes / 2;
+        out->permanent |= out->state != STORE_UP && rejected > store->deployment.n_nodes / 2;
     }
 }
 

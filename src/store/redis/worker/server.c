@@ -21,7 +21,7 @@
 #define FILTER_LENGTH     16
 #define LOADS_MAX         3 /* somebody may flush them again and again */
 
-enum call_kind { CALL_SINGLE, CALL_BATCH, CALL_ASKING };
+enum call_kind { CALL_SINGLE, CALL_BATCH };
 
 struct call_item {
     struct quorum_command *command; /* NULL: handed back already */
@@ -389,15 +389,10 @@ static void write_work(struct redis_server *server, struct server_call *work)
         work->items[i].command->sent = true;
         commands[work->items[i].index] = work->items[i].command;
     }
-    switch (work->kind) {
-    case CALL_SINGLE:
+    if (work->kind == CALL_SINGLE) {
         work->call.replies = wire_write(wire, &member->wire, commands[0], out);
-        break;
-    case CALL_BATCH:
+    } else {
         work->call.replies = wire_write_batch(wire, &member->wire, commands, work->n_distinct, out);
-        break;
-    case CALL_ASKING:
-        break; /* written by server_send_redirected() */
     }
     work->sent = loop_now(server->worker->loop);
     conn_sent(&server->conn, &work->call);
@@ -502,28 +497,12 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     loop_at_end(loop, LOOP_STAGE_STORE, &server->flush);
 }
 
-static enum err asking_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    free_work(CONTAINER_OF(call, struct server_call, call)); /* the command's own reply tells all */
-    return EA_OK;
-}
-
-static void asking_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    free_work(CONTAINER_OF(call, struct server_call, call));
-}
-
 /* ASKING is for one command: SET's second, which only reads, is refused then, and the set counts all the same. */
 void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {
     struct send_plan plan;
     plan_init(&plan);
-    struct server_call *asking = add_work(server, &plan, CALL_ASKING, 1);
-    asking->call.reply = asking_reply;
-    asking->call.lost = asking_lost;
-    resp_begin(&server->conn.output, 1);
-    resp_add(&server->conn.output, STR("ASKING"));
-    conn_sent(&server->conn, &asking->call);
+    redis_command(&server->conn, RESP_ARGV(STR("ASKING")), NULL, NULL);
     struct server_call *work = add_work(server, &plan, CALL_SINGLE, 1);
     add_item(work, command, 0);
     write_work(server, work);
@@ -537,34 +516,28 @@ struct buf *server_call(struct redis_server *server, struct redis_call *call)
     return &server->conn.output;
 }
 
-static enum err ignore_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
-{
-    if (value->type == RESP_ERROR && str_starts(value->str, STR("NOSCRIPT"))) {
-        conn_load_scripts(conn); /* for the next call */
-    }
-    mem_free(call);
-    return EA_OK;
-}
-
-static void ignore_loss(struct redis_conn *conn, struct redis_call *call)
-{
-    mem_free(call);
-}
-
-struct buf *server_send(struct redis_server *server)
+struct buf *server_begin_command(struct redis_server *server, redis_reply_fn *callback, void *user)
 {
     if (server == NULL || !conn_is_ready(&server->conn)) {
         return NULL;
     }
-    struct redis_call *call = mem_zalloc(sizeof *call);
-    *call = (struct redis_call){.replies = 1, .reply = ignore_reply, .lost = ignore_loss};
-    return server_call(server, call);
+    loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
+    return redis_command_begin(&server->conn, callback, user);
+}
+
+bool server_command(struct redis_server *server, struct resp_argv argv, redis_reply_fn *callback, void *user)
+{
+    struct buf *out = server_begin_command(server, callback, user);
+    if (out != NULL) {
+        resp_command(out, argv);
+    }
+    return out != NULL;
 }
 
 bool server_drop_commands(struct redis_server *server, struct redis_member *member)
 {
     bool any = false;
-    for (struct redis_call *call = server->conn.first; call != NULL; call = call->next) {
+    for (struct redis_call *call = server->conn.calls.head; call != NULL; call = call->next) {
         if (call->lost != on_call_lost) {
             continue;
         }
@@ -641,8 +614,8 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     options.down = on_down;
     options.user = server;
     if (store->redis.mode != REDIS_CLUSTER) {
-        options.shard_position_key = str_of(store->shard_position_key);
-        options.shards = str_of(store->shard_positions[position]);
+        options.shard_position_key = str_of(store->deployment.shard_position_key);
+        options.shards = str_of(store->deployment.shard_positions[position]);
     }
     conn_init(&server->conn, &options);
     return server;

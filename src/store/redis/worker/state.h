@@ -17,6 +17,7 @@
 #include "store/driver.h"
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/catalog/checkpoint_scan.h"
+#include "store/redis/conn/command.h"
 #include "store/redis/conn/conn.h"
 #include "store/redis/metadata/options_cache.h"
 #include "store/redis/metadata/throttle.h"
@@ -25,6 +26,7 @@
 #include "store/redis/redis.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/worker/counts.h"
+#include "store/redis/worker/deployment.h"
 #include "store/redis/worker/topology_ops.h"
 
 struct redis_worker;
@@ -115,7 +117,6 @@ struct redis_server {
     const struct redis_error
         *rejection; /* write_probe.c: what was told last, and of which command; NULL: nothing */
     const char *rejected_command;
-    struct redis_call probe;
     struct loop_timer probe_timer;
     bool probing;
     bool rejects_writes;     /* what elections need */
@@ -173,53 +174,16 @@ struct redis_health {
     struct redis_lineage lineage;
 };
 
-/* memo.c */
-struct redis_standby_state_call {
-    struct redis_call call;
-    struct redis_standby_state *standby_state;
-    uint64_t round;
-    bool out;
-};
-
-struct redis_standby_state {
-    struct redis_store *store;
-    struct standby_state_request *standby_state; /* NULL: nobody asks */
-    const char *field; /* of the node key; NULL: the status of the agents with the memo's name */
-    uint64_t version;  /* of what we know */
-    char text[STORE_STANDBY_STATE_BYTES];
-    uint64_t round;
-    unsigned pending;
-    unsigned good;
-    struct redis_standby_state_call calls[REDIS_NODES_MAX];
-};
-
-/* store_id.c */
-struct redis_store_id {
-    struct redis_standby_state replicas;
-    struct standby_state_request exchange;
-    struct loop_timer timer;
-    unsigned confirmations;    /* of `text`, in a row */
-    char text[STORE_ID_BYTES]; /* guarded by the store's lock */
-};
-
 struct redis_store {
     struct store store;
     struct redis_options redis;
     struct store_options options;
     const struct redis_topology_ops *topology;
-    struct redis_url urls[REDIS_NODES_MAX];
+    struct redis_deployment deployment;
+    bool layout_known;
     struct redis_resolver *resolvers[REDIS_NODES_MAX]; /* of Sentinel URLs, on lane 0 */
-    size_t n_nodes;
-    unsigned shards; /* single and cluster: 1 */
-    unsigned groups; /* shards, or REDIS_SLOTS */
-    struct redis_keys keys;
+    unsigned groups;                                   /* shards, or REDIS_SLOTS */
     struct wire wire;
-    char *prefix;
-    char *channel;
-    char *shard_position_key;
-    char **shard_positions; /* "2 of 3", "2 of 3 kind" */
-    uint32_t *slot_tags;
-    struct identity *tls;
     bool closing;
 
     uv_mutex_t lock; /* guards what follows */
@@ -243,8 +207,8 @@ struct redis_store {
     struct redis_layout_probe *layout_probe; /* of lane 0; NULL: not needed */
     atomic_uint pending_starts;              /* of lanes, on their way */
     struct redis_catalog *catalog;
-    struct redis_standby_state standby_state; /* of lane 0 */
-    struct redis_store_id id;
+    struct redis_standby_state *standby_state; /* of lane 0 */
+    struct redis_store_id *id;
     unsigned n_workers;
     struct redis_worker workers[];
 };
@@ -318,7 +282,9 @@ void server_send_redirected(struct redis_server *server, struct quorum_command *
 struct buf *server_call(struct redis_server *server, struct redis_call *call);
 
 /* Like server_call(), for one command whose reply is ignored. NULL if the server is not connected. */
-struct buf *server_send(struct redis_server *server);
+struct buf *server_begin_command(struct redis_server *server, redis_reply_fn *callback, void *user);
+bool server_command(struct redis_server *server, struct resp_argv argv, redis_reply_fn *callback, void *user);
+void write_probe_note_error(struct redis_server *server, const char *command_name, struct str error);
 
 /* --- redirect.c --- */
 
@@ -357,14 +323,13 @@ static inline struct redis_server *worker_next_server(const struct redis_worker 
 
 /* --- memo.c --- */
 
-void redis_standby_state(struct store *store, struct standby_state_request *standby_state);
+void redis_standby_state(struct store *store, struct standby_state_request *request);
 /* Writes self->text to the nodes that have a lower version than self->version, and returns the highest version in `standby_state`. */
-void redis_standby_state_exchange(struct redis_standby_state *self,
-                                  struct standby_state_request *standby_state);
 
 /* --- store_id.c --- */
 
 /* On lane 0, once it is open. */
+struct redis_store_id *redis_store_id_new(struct redis_store *store);
 void redis_store_id_start(struct redis_store *store);
 void redis_store_id_stop(struct redis_store *store);
 /* Any thread. */

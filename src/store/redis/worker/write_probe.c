@@ -12,11 +12,6 @@
 #define INTERVAL_MS INT64_C(10000)
 #define RETRY_MS    INT64_C(1000)
 
-static struct redis_server *server_of(struct redis_call *probe)
-{
-    return CONTAINER_OF(probe, struct redis_server, probe);
-}
-
 static void schedule_probe(struct redis_server *server, int64_t ms)
 {
     struct loop *loop = server->worker->loop;
@@ -47,6 +42,13 @@ void write_probe_note_rejected(struct redis_server *server, const char *command_
     if (!failure->is_transient && !server->rejects_writes && !server->probing) {
         schedule_probe(server, 0);
     }
+}
+
+void write_probe_note_error(struct redis_server *server, const char *command_name, struct str error)
+{
+    char message[REDIS_MESSAGE_BYTES];
+    redis_error_message(error, message);
+    write_probe_note_rejected(server, command_name, redis_error_of(error), message);
 }
 
 void write_probe_note_accepted(struct redis_server *server, const char *command_name)
@@ -85,10 +87,13 @@ static void handle_rejection(struct redis_server *server, struct str command, st
     }
 }
 
-static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
+static enum err on_reply(void *user, const struct resp_value *value)
 {
-    struct redis_server *server = server_of(call);
+    struct redis_server *server = user;
     server->probing = false;
+    if (value == NULL) {
+        return EA_OK;
+    }
     schedule_probe(server, INTERVAL_MS);
     if (value->type == RESP_ERROR) {
         handle_rejection(server, STR("EVALSHA"), value->str);
@@ -109,32 +114,19 @@ static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const
     return EA_OK;
 }
 
-static void on_lost(struct redis_conn *conn, struct redis_call *call)
-{
-    server_of(call)->probing = false;
-}
-
 /* In cluster mode the key is one of a slot that the server has. */
 static void send_probe(struct redis_server *server)
 {
     const struct redis_store *store = server->worker->store;
-    char key[REDIS_KEY_BYTES_MAX];
     bool cluster = store->redis.mode == REDIS_CLUSTER;
     if (server->probing || !conn_is_ready(&server->conn) || !server->conn.hello.master ||
         (cluster && server->members == NULL)) {
         schedule_probe(server, INTERVAL_MS);
         return;
     }
-    uint32_t tag = cluster ? store->slot_tags[server->members->group->index] : 0;
-    size_t n = redis_key_write_probe(&store->keys, tag, key);
     server->probing = true;
-    server->probe = (struct redis_call){.replies = 1, .reply = on_reply, .lost = on_lost};
-    struct buf *out = server_call(server, &server->probe);
-    resp_begin(out, 4);
-    resp_add(out, STR("EVALSHA"));
-    resp_add(out, redis_scripts[REDIS_SCRIPT_PROBE].edition[server->conn.edition].sha);
-    resp_add(out, STR("1"));
-    resp_add(out, (struct str){key, n});
+    deployment_write_probe(&store->deployment, &server->conn, cluster ? server->members->group->index : 0,
+                           server_begin_command(server, on_reply, server));
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)

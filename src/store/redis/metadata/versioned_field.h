@@ -1,0 +1,24 @@
+/*
+ * A text that all processes share, stored with a version number in a field of the node key. The field is on the
+ * first shard, or in slot 0 of a Redis Cluster. Every read also writes the newest known version, which repairs
+ * nodes that missed a write or lost data.
+ *
+ * The caller owns the struct, which must outlive the store's connections. Use it only on worker 0.
+ */
+#pragma once
+
+#include "store/redis/worker/state.h"
+
+struct versioned_field {
+    uint64_t version; /* the highest version seen, or 0 if there is none */
+    char text[STORE_STANDBY_STATE_BYTES];
+    /* Completes an exchange. `ok` is true if a majority of the nodes replied. */
+    void (*done)(void *user, bool ok);
+    void *user;
+};
+
+/*
+ * Writes field->text to the nodes that have a lower version of the field `name`, and adopts any higher version
+ * that a node returns. Calls field->done once, possibly before returning.
+ */
+void versioned_field_exchange(struct redis_store *store, struct versioned_field *field, struct str name);

@@ -1,0 +1,122 @@
+#include "store/redis/worker/deployment.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+
+static char *join(const char *a, const char *b)
+{
+    struct buf text = BUF_EMPTY;
+    buf_format(&text, "%s%s", a, b);
+    buf_add(&text, "", 1);
+    return text.p;
+}
+
+static enum err load_tls(struct redis_deployment *deployment, const struct redis_options *options,
+                         struct error *error)
+{
+    bool needed = false;
+    for (size_t i = 0; i < deployment->n_nodes; i++) {
+        needed = needed || deployment->urls[i].tls || deployment->urls[i].sentinel_tls;
+    }
+    if (!needed) {
+        return EA_OK;
+    }
+    const struct tls_options files = {.ca_file = options->tls_ca,
+                                      .cert_file = options->tls_cert,
+                                      .key_file = options->tls_key,
+                                      .skip_verify =
+                                          redis_urls_skip_verify(deployment->urls, deployment->n_nodes)};
+    return identity_new(&deployment->tls, &files, "redis.tls", error);
+}
+
+enum err deployment_init(struct redis_deployment *deployment, const struct redis_options *options,
+                         struct error *error)
+{
+    bool cluster = options->mode == REDIS_CLUSTER;
+    enum err err = redis_urls_parse(deployment->urls, &deployment->n_nodes, options->urls, options->n_urls,
+                                    options->mode, error);
+    if (err == EA_OK) {
+        err = redis_keys_check_prefix(str_of(options->prefix), cluster, error);
+    }
+    if (err == EA_OK) {
+        err = load_tls(deployment, options, error);
+    }
+    if (err != EA_OK) {
+        return err;
+    }
+    deployment->shards = options->mode == REDIS_SHARDING ? (unsigned)deployment->urls[0].n_servers : 1;
+    deployment->prefix = mem_text(str_of(options->prefix));
+    deployment->channel = join(options->prefix, "/events");
+    deployment->shard_position_key = join(options->prefix, "/info/shards");
+    if (cluster) {
+        deployment->slot_tags = mem_alloc(REDIS_SLOTS * sizeof *deployment->slot_tags);
+        redis_slot_tags(deployment->slot_tags);
+    }
+    deployment->keys =
+        (struct redis_keys){str_of(deployment->prefix), options->layout, cluster, deployment->slot_tags};
+    return EA_OK;
+}
+
+void deployment_fini(struct redis_deployment *deployment)
+{
+    mem_free(deployment->slot_tags);
+    mem_free(deployment->shard_position_key);
+    mem_free(deployment->channel);
+    mem_free(deployment->prefix);
+    if (deployment->tls != NULL) {
+        identity_free(deployment->tls);
+    }
+    redis_urls_fini(deployment->urls, deployment->n_nodes);
+}
+
+void deployment_set_layout(struct redis_deployment *deployment, enum redis_layout layout)
+{
+    deployment->keys.layout = layout;
+    for (unsigned i = 0; i < deployment->shards; i++) {
+        (void)snprintf(deployment->shard_positions[i], sizeof deployment->shard_positions[i], "%u of %u%s",
+                       i + 1, deployment->shards, layout == REDIS_SHARED ? " kind" : "");
+    }
+}
+
+struct redis_conn_options deployment_conn_options(const struct redis_deployment *deployment,
+                                                  const struct redis_options *options, unsigned node,
+                                                  const struct redis_address *address)
+{
+    return (struct redis_conn_options){
+        .address = address,
+        .url = &deployment->urls[node],
+        .tls = deployment->urls[node].tls ? deployment->tls : NULL,
+        .server_name = str_of(options->tls_server_name),
+        .timeout_ms = options->operation_timeout_ms,
+        .cluster = options->mode == REDIS_CLUSTER,
+        .old = options->old_servers,
+    };
+}
+
+void deployment_write_probe(const struct redis_deployment *deployment, const struct redis_conn *conn,
+                            unsigned slot, struct buf *out)
+{
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write_probe(&deployment->keys, deployment_slot_tag(deployment, slot), key);
+    resp_command(out, RESP_ARGV(STR("EVALSHA"), redis_script_sha(conn, REDIS_SCRIPT_PROBE), STR("1"),
+                                str_from(key, n)));
+}
+
+void deployment_write_layout(const struct redis_deployment *deployment, enum layout_value proposal,
+                             struct buf *out)
+{
+    char text[REDIS_KEY_BYTES_MAX];
+    struct str key = {text,
+                      redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, 0), text)};
+    struct str script = redis_script_source(REDIS_SCRIPT_LAYOUT);
+    struct str value = proposal == LAYOUT_KIND   ? STR("kind")
+                       : proposal == LAYOUT_FLAT ? STR("flat")
+                                                 : STR("");
+    if (deployment->keys.tags) { /* the servers of a cluster store no shard position */
+        resp_command(out, RESP_ARGV(STR("EVAL"), script, STR("1"), key, value));
+    } else {
+        resp_command(out, RESP_ARGV(STR("EVAL"), script, STR("2"), key,
+                                    str_of(deployment->shard_position_key), value));
+    }
+}
