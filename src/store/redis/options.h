@@ -16,9 +16,6 @@ enum redis_layout {
     REDIS_AUTO, /* what the deployment has; a fresh one takes SHARED beside other agents' leases, else FLAT */
 };
 
-struct arena;
-struct config;
-
 struct redis_options {
     enum redis_mode mode;
     enum redis_layout layout; /* SHARED: KIND where the deployment is older than that */
@@ -41,5 +38,3 @@ struct redis_options {
     const char *kind;
     const char *election;
 };
-
-void *redis_settings(const struct config *config, struct arena *arena);

@@ -10,11 +10,17 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/random.h"
+#include "config/config.h"
 #include "core/names.h"
 #include "metrics/id.h"
+#include "store/redis/catalog/catalog.h"
 #include "store/redis/conn/resolver.h"
-#include "store/redis/metadata/leader.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/events/pubsub.h"
+#include "store/redis/metadata/metadata.h"
+#include "store/redis/metadata/throttle.h"
+#include "store/redis/request.h"
+#include "store/redis/topology/topology.h"
+#include "store/redis/worker/health.h"
 
 /* At the end undos are still sent: they are waited for so long, in real time. */
 #define CLOSE_TIMEOUT_US INT64_C(500000)
@@ -27,77 +33,11 @@ static struct redis_store *redis_of(struct store *store)
     return CONTAINER_OF(store, struct redis_store, store);
 }
 
-struct redis_conn_options redis_conn_options(const struct redis_worker *worker, unsigned node,
-                                             const struct redis_address *address)
-{
-    struct redis_store *store = worker->store;
-    struct redis_lineage *lineage = NULL; /* clusters and Sentinels report the primary themselves */
-    if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
-        size_t shard = (size_t)(address - store->deployment.urls[node].servers);
-        lineage = &store->health[(size_t)node * store->deployment.shards + shard].lineage;
-    }
-    struct redis_conn_options options =
-        deployment_conn_options(&store->deployment, &store->redis, node, address);
-    options.loop = worker->loop;
-    options.resolver = store->resolvers[node];
-    options.lineage = lineage;
-    options.lineage_lock = &store->lock;
-    return options;
-}
-
 /* --- requests --- */
-
-void redis_request_fail(struct election_request *request, enum err err, struct str reason)
-{
-    election_request_clear(request, err, reason);
-    request->done(request);
-}
-
-void redis_submit(struct redis_worker *worker, struct election_request *request)
-{
-    struct redis_store *self = worker->store;
-    struct error error;
-    election_request_assert_checked(request, self->n_workers, self->options.max_term_ms);
-    assert(request->arena != NULL);
-    election_request_block(request, BLOCK_NONE, (struct mono){0});
-    if (self->closing) {
-        redis_request_fail(request, EA_UNAVAILABLE, STR("the store is shutting down"));
-        return;
-    }
-    if (!worker->open) {
-        redis_request_fail(request, EA_UNAVAILABLE, str_of(health_explain(worker)));
-        return;
-    }
-    if (pubsub_defer(worker, request)) {
-        return;
-    }
-    if (election_op_is_paged(request->op)) {
-        redis_list_submit(worker, request);
-        return;
-    }
-    if (redis_keys_check_name(&self->deployment.keys, request->kind, request->election, &error) != EA_OK) {
-        redis_request_fail(request, EA_INVALID, arena_format(request->arena, "%s", error.text));
-        return;
-    }
-    struct redis_group *group = group_of(worker, request->kind, request->election);
-    if (request->op == OP_INFO) {
-        redis_info_submit(group, request);
-    } else if (request->op == OP_SET_OPTIONS || request->op == OP_SET_CHECKPOINT ||
-               request->op == OP_GET_CHECKPOINT) {
-        redis_register_submit(group, request);
-    } else {
-        redis_options_submit(group, request);
-    }
-}
 
 static void submit(struct store *store, unsigned index, struct election_request *request)
 {
-    struct redis_worker *worker = &redis_of(store)->workers[index];
-    if (request->op == OP_CAMPAIGN && !request->named) {
-        redis_lock_delay_campaign(worker, request);
-    } else {
-        redis_submit(worker, request);
-    }
+    redis_request_submit(&redis_of(store)->workers[index], request);
 }
 
 static void heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat)
@@ -254,6 +194,36 @@ static void init_health(struct redis_store *self)
     }
 }
 
+static void *read_settings(const struct config *config, struct arena *arena)
+{
+    static const enum redis_mode modes[] = {
+        [CONFIG_REDIS_SINGLE] = REDIS_SINGLE,
+        [CONFIG_REDIS_SHARDING] = REDIS_SHARDING,
+        [CONFIG_REDIS_CLUSTER] = REDIS_CLUSTER,
+    };
+    static const enum redis_layout layouts[] = {
+        [CONFIG_REDIS_AUTO] = REDIS_AUTO,
+        [CONFIG_REDIS_FLAT] = REDIS_FLAT,
+        [CONFIG_REDIS_KIND] = REDIS_SHARED,
+    };
+    struct redis_options *own = arena_alloc(arena, sizeof *own);
+    *own = (struct redis_options){
+        .mode = modes[config->redis_mode],
+        .layout = layouts[config->redis_key_layout],
+        .urls = (const char *const *)config->redis_urls.items,
+        .n_urls = config->redis_urls.n,
+        .prefix = config->key_prefix,
+        .operation_timeout_ms = config->redis_operation_timeout_us / 1000,
+        .holdoff_ms = config->store_holdoff_us / 1000,
+        .allow_eviction = config->redis_allow_eviction,
+        .tls_ca = config->redis_tls_ca,
+        .tls_cert = config->redis_tls_cert,
+        .tls_key = config->redis_tls_key,
+        .tls_server_name = config->redis_tls_server_name,
+    };
+    return own;
+}
+
 static enum err configure(struct redis_store *self, struct error *error)
 {
     const struct redis_options *redis = &self->redis;
@@ -289,6 +259,7 @@ static void prepare_worker(struct redis_store *self, unsigned index)
     worker->agent = rng_next(&random) | 1; /* not 0 */
     worker->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
     redis_counts_init(&worker->counts);
+    redis_requests_init(worker);
     worker->candidate_throttle =
         self->redis.heartbeats ? NULL : mem_zalloc(sizeof *worker->candidate_throttle);
 }
@@ -316,7 +287,7 @@ static void start_worker(struct loop *loop, struct loop_message *message)
     atomic_fetch_sub_explicit(&self->pending_starts, 1, memory_order_release);
 }
 
-void open_workers(struct redis_store *store, enum redis_layout layout)
+static void open_workers(struct redis_store *store, enum redis_layout layout)
 {
     deployment_set_layout(&store->deployment, layout);
     store->layout_known = true;
@@ -374,7 +345,7 @@ static void find_layout(struct redis_store *self)
     }
     struct mono deadline = mono_add_us(clock_mono(&clock_system), OPEN_TIMEOUT_US);
     atomic_store_explicit(&self->pending_starts, self->n_workers, memory_order_relaxed);
-    self->layout_probe = layout_probe_new(self);
+    self->layout_probe = layout_probe_new(self, open_workers);
     while (atomic_load_explicit(&self->pending_starts, memory_order_relaxed) > 0 &&
            layout_probe_can_succeed(self->layout_probe) && mono_before(clock_mono(&clock_system), deadline)) {
         step_loops(self);
@@ -387,6 +358,15 @@ static enum err open_store(struct store **out, const struct store_options *optio
            options->own != NULL);
     struct redis_store *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     self->store.ops = &store_redis_ops;
+    self->hooks = (struct redis_hooks){
+        .campaign_lost = redis_candidates_add,
+        .group_updated = redis_candidates_flush,
+        .before_grant = layout_guard_write,
+        .before_metadata = leader_metadata_announce,
+        .after_metadata = leader_metadata_store,
+        .renewed = redis_meta_refresh_ttl,
+        .options_received = redis_options_on_reply,
+    };
     self->options = *options;
     self->redis = *(const struct redis_options *)options->own;
     self->n_workers = options->n_workers;
@@ -450,7 +430,7 @@ static bool is_closed(struct redis_store *self)
     for (unsigned i = 0; i < self->n_workers; i++) {
         for (struct redis_server *server = worker_next_server(&self->workers[i], NULL); server != NULL;
              server = worker_next_server(&self->workers[i], server)) {
-            if (!conn_is_closed(&server->conn) || !feed_is_closed(server)) {
+            if (!server_is_closed(server)) {
                 return false;
             }
         }
@@ -496,6 +476,7 @@ static void close_worker(struct redis_worker *worker)
         server_free(server);
     }
     self->topology->close(worker);
+    redis_requests_fini(worker);
     redis_counts_fini(&worker->counts);
     checkpoint_scan_free(worker->checkpoints);
     mem_free(worker->candidate_throttle);
@@ -512,7 +493,7 @@ static void close_store(struct store *store)
     self->closing = true;
     uv_mutex_unlock(&self->lock);
     for (unsigned i = 0; i < self->n_workers; i++) {
-        pubsub_release(&self->workers[i]);
+        redis_requests_restart_deferred(&self->workers[i]);
         redis_lists_close(&self->workers[i]);
     }
     redis_store_id_stop(self);
@@ -523,8 +504,7 @@ static void close_store(struct store *store)
     for (unsigned i = 0; i < self->n_workers; i++) {
         for (struct redis_server *server = worker_next_server(&self->workers[i], NULL); server != NULL;
              server = worker_next_server(&self->workers[i], server)) {
-            conn_close(&server->conn);
-            feed_close(server);
+            server_close(server);
         }
     }
     for (size_t i = 0; i < self->deployment.n_nodes; i++) {
@@ -558,7 +538,7 @@ const struct store_ops store_redis_ops = {
     .name = "redis",
     .sharing = STORE_SHARED,
     .partial_count = true,
-    .settings = redis_settings,
+    .settings = read_settings,
     .open = open_store,
     .check = check_options,
     .submit = submit,

@@ -15,7 +15,6 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/redis/worker/scan.h"
-#include "store/redis/worker/state.h"
 
 #define SCAN_COUNT_BACKGROUND 100            /* where nobody waits: it holds the server up for less */
 #define TICK_MS               INT64_C(5)     /* between the steps of a sweep */
@@ -320,7 +319,10 @@ void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 
 void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice)
 {
-    if (catalog->active && notice->action != ACTION_RESIGNED) {
+    /* An agent with another key layout can publish a name that this layout reserves. Reading it would fail the list. */
+    if (catalog->active && notice->action != ACTION_RESIGNED &&
+        redis_keys_check_name(&catalog->store->deployment.keys, notice->kind, notice->election, NULL) ==
+            EA_OK) {
         add_name(catalog, notice->kind, notice->election);
     }
 }

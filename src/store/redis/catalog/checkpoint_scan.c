@@ -1,12 +1,14 @@
-#include "store/redis/catalog/checkpoint_scan.h"
-
+/*
+ * Finds the elections that have a checkpoint by scanning the keys. Checkpoints publish no notices, and a stored
+ * index would miss the writes of earlier versions.
+ */
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
+#include "store/redis/catalog/catalog.h"
 #include "store/redis/worker/scan.h"
-#include "store/redis/worker/state.h"
 
 /* SCAN visits every key of the database. If that is slow, its result is reused, which keeps the scans below 2% of the time. */
 #define SLOW_MS      250

@@ -4,17 +4,7 @@
  * events/pubsub.c cannot prove this in a Redis Cluster, where it receives forwarded notices.
  */
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
-
-struct redis_feed {
-    struct redis_conn conn;
-    struct redis_server *server;
-    struct mono ping_sent_at;   /* the ping under way */
-    struct mono subscribed_at;  /* since when; 0: it is deaf */
-    struct mono complete_until; /* all that was published before */
-    bool ping_pending;
-    bool ping_again;
-};
+#include "store/redis/catalog/catalog.h"
 
 static struct mono now_of(const struct redis_feed *feed)
 {
@@ -107,24 +97,4 @@ struct mono feed_complete_until(const struct redis_server *server, struct mono s
 {
     bool no_gap = feed_is_subscribed(server) && !mono_before(since, server->feed->subscribed_at);
     return no_gap && mono_before(since, server->feed->complete_until) ? server->feed->complete_until : since;
-}
-
-void feed_close(struct redis_server *server)
-{
-    if (server->feed != NULL) {
-        conn_close(&server->feed->conn);
-    }
-}
-
-bool feed_is_closed(const struct redis_server *server)
-{
-    return server->feed == NULL || conn_is_closed(&server->feed->conn);
-}
-
-void feed_free(struct redis_server *server)
-{
-    if (server->feed != NULL) {
-        conn_fini(&server->feed->conn);
-        mem_free(server->feed);
-    }
 }

@@ -6,7 +6,8 @@
 
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/catalog/catalog.h"
+#include "store/redis/events/pubsub.h"
 
 #define READS_MAX 256 /* elections asked for at once */
 #define POLL_MS   1   /* whether the catalog knows enough by now */
@@ -20,6 +21,7 @@ struct list_read {
 struct redis_list {
     struct election_request *request;
     struct redis_worker *worker;
+    redis_submit_fn *submit;
     struct redis_list *next; /* of those that wait */
     struct loop_timer timer;
     struct mono requested_at;
@@ -124,8 +126,7 @@ static void read_more(struct redis_list *list)
             .user = read,
             .worker = request->worker,
         };
-        redis_options_submit(group_of(list->worker, read->request.kind, read->request.election),
-                             &read->request);
+        list->submit(list->worker, &read->request);
     }
     if (--list->pending_reads == 0) {
         collect_leaders(list);
@@ -198,7 +199,7 @@ static bool read_checkpoints(struct redis_list *list)
             .user = list,
             .worker = request->worker,
         };
-        redis_submit(list->worker, &list->reads[i].request);
+        list->submit(list->worker, &list->reads[i].request);
     }
     if (--list->pending_reads == 0) {
         collect_checkpoints(list);
@@ -239,6 +240,10 @@ static void advance(struct redis_list *list)
     struct redis_catalog *catalog = worker->store->catalog;
     struct mono end = mono_add_ms(list->request->deadline, -MARGIN_MS);
     bool checkpoints = list->request->op == OP_LIST_CHECKPOINTS;
+    if (worker->store->closing) {
+        fail(list, EA_UNAVAILABLE, STR("the store is shutting down"));
+        return;
+    }
     if (checkpoints && read_checkpoints(list)) {
         return;
     }
@@ -289,11 +294,12 @@ void redis_lists_close(struct redis_worker *worker)
     }
 }
 
-void redis_list_submit(struct redis_worker *worker, struct election_request *request)
+void redis_list_submit(struct redis_worker *worker, struct election_request *request, redis_submit_fn *submit)
 {
     struct redis_list *list = mem_zalloc(sizeof *list);
     list->request = request;
     list->worker = worker;
+    list->submit = submit;
     list->requested_at = clock_mono(loop_clock(worker->loop));
     list->after = request->after;
     list->timer.fire = on_timer;

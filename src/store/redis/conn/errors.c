@@ -130,3 +130,9 @@ void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES])
     message.n = message_length(message);
     (void)str_escape(message, out + n, REDIS_MESSAGE_BYTES - n);
 }
+
+enum err redis_error_duplicate_node(const char *other, struct error *error)
+{
+    return error_set(error, EA_UNAVAILABLE,
+                     "duplicate node: this is the same server as %s; correct redis.urls", other);
+}

@@ -3,6 +3,7 @@
 
 #include <stdbool.h>
 
+#include "base/error.h"
 #include "base/str.h"
 
 #define REDIS_SPLIT_ERROR                                                                                 \
@@ -28,3 +29,6 @@ bool redis_error_is_permanent(const struct redis_error *failure);
 /* The server's own words, printable, without what it adds about scripts and arguments. */
 #define REDIS_MESSAGE_BYTES 120
 void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES]);
+
+/* Sets the error for a server that is also listed as the node `other`. */
+enum err redis_error_duplicate_node(const char *other, struct error *error);

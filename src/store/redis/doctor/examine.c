@@ -13,7 +13,6 @@
 #include "store/redis/doctor/sentinels.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/worker/deployment.h"
-#include "store/redis/worker/state.h"
 
 #define TICK_MS    INT64_C(50)
 #define TIMEOUT_MS INT64_C(5000) /* for servers that are not there yet */

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "store/redis/conn/handshake.h"
-#include "store/redis/worker/state.h"
 
 #define CLOCK_OFFSET_MAX_S 60
 #define DRIFT_PERCENT      1 /* what elections allow for (store/redis/quorum/DESIGN.md) */

@@ -18,8 +18,8 @@
 #define SWEEP_BUCKETS   64    /* per turn */
 
 /* What at least one node has published, and nothing was told of yet. */
-struct pending_change {
-    struct pending_change *next;
+struct merge_change {
+    struct merge_change *next;
     enum election_action action;
     uint64_t token;
     struct wall at;
@@ -39,7 +39,7 @@ struct pending_change {
  *                       └────end────────►
  */
 struct merge_item {
-    struct map_node node;
+    struct election_key key;
     struct wheel_entry timer;
     bool known;
     bool has_leader;
@@ -50,13 +50,10 @@ struct merge_item {
     uint8_t leader_bytes;
     struct mono expires;
     struct wall expires_at;
-    struct mono read_at;            /* not before; MONO_NEVER: nothing to ask for */
-    struct mono forget_at;          /* vacant */
-    struct pending_change *pending; /* in order */
+    struct mono read_at;          /* not before; MONO_NEVER: nothing to ask for */
+    struct mono forget_at;        /* vacant */
+    struct merge_change *pending; /* in order */
     unsigned n_pending;
-    struct str kind;
-    struct str election;
-    char bytes[];
 };
 
 /* --- the text form --- */
@@ -113,39 +110,18 @@ static struct str leader_of(const struct merge_item *item)
     return (struct str){item->leader, item->leader_bytes};
 }
 
-static uint64_t hash_of(const struct merge *merge, struct str kind, struct str election)
-{
-    return str_hash(election, str_hash(kind, merge->seed));
-}
-
-static struct merge_item *find(const struct merge *merge, struct str kind, struct str election)
-{
-    uint64_t hash = hash_of(merge, kind, election);
-    for (struct map_node *n = map_first(&merge->items, hash); n != NULL; n = map_next(n, hash)) {
-        struct merge_item *item = CONTAINER_OF(n, struct merge_item, node);
-        if (str_eq(item->election, election) && str_eq(item->kind, kind)) {
-            return item;
-        }
-    }
-    return NULL;
-}
-
 static struct merge_item *find_or_add(struct merge *merge, struct str kind, struct str election)
 {
-    struct merge_item *item = find(merge, kind, election);
+    struct merge_item *item = election_map_find(&merge->items, kind, election);
     if (item != NULL) {
         return item;
     }
-    if (merge->items.nodes >= MERGE_ELECTIONS_MAX) {
+    if (election_map_size(&merge->items) >= MERGE_ELECTIONS_MAX) {
         merge->dropped++;
         return NULL;
     }
-    item = mem_zalloc(sizeof *item + kind.n + election.n);
-    char *at = item->bytes;
-    item->kind = (struct str){put(&at, kind), kind.n};
-    item->election = (struct str){put(&at, election), election.n};
+    item = election_map_add(&merge->items, sizeof *item, kind, election);
     item->read_at = MONO_NEVER;
-    map_add(&merge->items, &item->node, hash_of(merge, kind, election));
     return item;
 }
 
@@ -159,7 +135,7 @@ static void set_leader(struct merge_item *item, struct str leader)
 
 static void drop_first(struct merge_item *item)
 {
-    struct pending_change *change = item->pending;
+    struct merge_change *change = item->pending;
     item->pending = change->next;
     item->n_pending--;
     mem_free(change);
@@ -171,7 +147,7 @@ static void free_item(struct merge *merge, struct merge_item *item)
         drop_first(item);
     }
     wheel_stop(&merge->wheel, &item->timer);
-    map_remove(&merge->items, &item->node);
+    election_map_remove(&merge->items, &item->key);
     mem_free(item->leader);
     mem_free(item);
 }
@@ -182,7 +158,7 @@ static bool is_end(enum election_action action)
 }
 
 /* The order of an election's changes. A failed claim can share its token with another candidate's; those keep their arrival order. */
-static int order(const struct merge_notice *notice, const struct pending_change *change)
+static int order(const struct merge_notice *notice, const struct merge_change *change)
 {
     if (notice->token != change->token) {
         return notice->token < change->token ? -1 : 1;
@@ -211,7 +187,7 @@ static bool is_stale(const struct merge_item *item, uint64_t token, bool end)
 static void add_pending(struct merge_item *item, struct mono now, unsigned node,
                         const struct merge_notice *notice)
 {
-    struct pending_change **at = &item->pending;
+    struct merge_change **at = &item->pending;
     while (*at != NULL && order(notice, *at) > 0) {
         at = &(*at)->next;
     }
@@ -219,7 +195,7 @@ static void add_pending(struct merge_item *item, struct mono now, unsigned node,
         (*at)->nodes |= (uint16_t)(1U << node);
         return;
     }
-    struct pending_change *change = mem_zalloc(sizeof *change + notice->leader.n + notice->previous.n);
+    struct merge_change *change = mem_zalloc(sizeof *change + notice->leader.n + notice->previous.n);
     char *bytes = change->bytes;
     change->next = *at;
     change->action = notice->action;
@@ -242,8 +218,8 @@ static void emit_event(struct merge *merge, const struct merge_item *item, enum 
     merge->hooks.event(merge->hooks.arg, &(struct election_event){
                                              .at = at,
                                              .action = action,
-                                             .kind = item->kind,
-                                             .election = item->election,
+                                             .kind = item->key.kind,
+                                             .election = item->key.election,
                                              .leader = leader,
                                              .previous = previous,
                                              .token = token,
@@ -288,7 +264,7 @@ static void begin_lease(struct merge *merge, struct merge_item *item, enum elect
     item->token = token;
 }
 
-static void apply(struct merge *merge, struct merge_item *item, const struct pending_change *change,
+static void apply(struct merge *merge, struct merge_item *item, const struct merge_change *change,
                   struct mono now)
 {
     if (!is_end(change->action)) {
@@ -316,10 +292,10 @@ static unsigned popcount(unsigned bits)
 }
 
 /* Who has published something later will not publish this any more. */
-static bool can_be_confirmed(const struct merge *merge, const struct pending_change *change)
+static bool can_be_confirmed(const struct merge *merge, const struct merge_change *change)
 {
     unsigned passed = 0;
-    for (const struct pending_change *later = change->next; later != NULL; later = later->next) {
+    for (const struct merge_change *later = change->next; later != NULL; later = later->next) {
         passed |= later->nodes;
     }
     return merge->nodes - popcount(passed & ~(unsigned)change->nodes) >= merge->quorum;
@@ -355,12 +331,12 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
 static void report_lag(const struct merge *merge, const struct merge_item *item)
 {
     if (merge->hooks.lagged != NULL) {
-        merge->hooks.lagged(merge->hooks.arg, item->kind, item->election);
+        merge->hooks.lagged(merge->hooks.arg, item->key.kind, item->key.election);
     }
 }
 
 /* After a stall, one node's whole backlog is read before another node can confirm any of it. */
-static void overflow(const struct merge *merge, struct merge_item *item, const struct pending_change *dropped)
+static void overflow(const struct merge *merge, struct merge_item *item, const struct merge_change *dropped)
 {
     if (is_end(dropped->action) && dropped->token == item->token) {
         item->resigned = dropped->token;
@@ -372,7 +348,7 @@ static void overflow(const struct merge *merge, struct merge_item *item, const s
 static void emit_confirmed(struct merge *merge, struct merge_item *item, struct mono now)
 {
     while (item->pending != NULL) {
-        struct pending_change *change = item->pending;
+        struct merge_change *change = item->pending;
         bool stale = is_stale(item, change->token, is_end(change->action));
         if (!stale && (change->confirmed || popcount(change->nodes) >= merge->quorum)) {
             apply(merge, item, change, now);
@@ -407,9 +383,9 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
 static void reconcile_pending(struct merge_item *item, struct merge_now now, uint64_t token,
                               struct str leader)
 {
-    struct pending_change **at = &item->pending;
+    struct merge_change **at = &item->pending;
     while (*at != NULL) {
-        struct pending_change *change = *at;
+        struct merge_change *change = *at;
         bool ends_known_lease = is_end(change->action) && item->known && change->token == item->token;
         bool old = mono_sub(now.mono, change->seen) >= UNCONFIRMED_MS * INT64_C(1000);
         bool failed = change->token == token && !str_eq(change->leader, leader);
@@ -515,7 +491,8 @@ static bool was_renewed_locally(const struct merge *merge, struct merge_item *it
     if (!item->has_leader || item->pending != NULL || item->read_at.us != MONO_NEVER.us) {
         return false;
     }
-    struct mono until = merge->hooks.valid_until(merge->hooks.arg, item->kind, item->election, item->token);
+    struct mono until =
+        merge->hooks.valid_until(merge->hooks.arg, item->key.kind, item->key.election, item->token);
     if (!mono_before(now.mono, until)) {
         return false;
     }
@@ -536,7 +513,7 @@ static void on_item_timer(struct merge *merge, struct merge_item *item, struct m
         return;
     }
     item->reading = true;
-    if (!merge->hooks.read(merge->hooks.arg, item, item->kind, item->election)) {
+    if (!merge->hooks.read(merge->hooks.arg, item, item->key.kind, item->key.election)) {
         item->reading = false;
         item->read_at = mono_add_ms(now.mono, BUSY_MS);
     }
@@ -545,7 +522,7 @@ static void on_item_timer(struct merge *merge, struct merge_item *item, struct m
 
 static void schedule_read(struct map_node *node, void *arg)
 {
-    struct merge_item *item = CONTAINER_OF(node, struct merge_item, node);
+    struct merge_item *item = CONTAINER_OF(node, struct merge_item, key.node);
     struct merge *merge = arg;
     if (!item->reading) {
         item->read_at = merge->sweep_at;
@@ -563,7 +540,7 @@ static void sweep(struct merge *merge, struct merge_now now)
 {
     merge->sweep_at = now.mono;
     for (unsigned i = 0; i < SWEEP_BUCKETS; i++) {
-        merge->sweep_cursor = map_scan(&merge->items, merge->sweep_cursor, schedule_read, merge);
+        merge->sweep_cursor = map_scan(&merge->items.table, merge->sweep_cursor, schedule_read, merge);
         if (merge->sweep_cursor == 0) {
             return;
         }
@@ -593,21 +570,20 @@ struct mono merge_next(const struct merge *merge)
 void merge_init(struct merge *merge, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
                 struct mono now)
 {
-    *merge = (struct merge){.nodes = nodes, .quorum = nodes / 2 + 1, .seed = seed, .hooks = *hooks};
-    map_init(&merge->items);
+    *merge = (struct merge){.nodes = nodes, .quorum = nodes / 2 + 1, .hooks = *hooks};
+    election_map_init(&merge->items, seed);
     wheel_init(&merge->wheel, now);
 }
 
-static void free_visited(struct map_node *node, void *arg)
+static void free_visited(void *item, void *merge)
 {
-    free_item(arg, CONTAINER_OF(node, struct merge_item, node));
+    free_item(merge, item);
 }
 
 void merge_fini(struct merge *merge)
 {
-    uint64_t cursor = 0;
-    while (merge->items.nodes > 0) {
-        cursor = map_scan(&merge->items, cursor, free_visited, merge);
+    while (election_map_size(&merge->items) > 0) {
+        election_map_for_each(&merge->items, free_visited, merge);
     }
-    map_fini(&merge->items);
+    election_map_fini(&merge->items);
 }

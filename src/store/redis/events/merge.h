@@ -14,8 +14,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/map.h"
 #include "base/wheel.h"
+#include "core/election_map.h"
 #include "core/event.h"
 
 #define MERGE_ELECTIONS_MAX 262144 /* more are not followed */
@@ -67,9 +67,8 @@ struct merge_hooks {
 struct merge {
     unsigned quorum;
     unsigned nodes;
-    uint64_t seed;
     struct merge_hooks hooks;
-    struct map items;
+    struct election_map items;
     struct wheel wheel;
     struct wheel_entry sweep; /* after a node could be heard again: all are asked for */
     uint64_t sweep_cursor;

@@ -1,19 +1,14 @@
-/*
- * Redis pub/sub for leader changes and messages between agents. Lane 0 subscribes on a separate connection
- * to each server (in a Redis Cluster, to one server, which receives all messages). Messages are published on
- * every reachable node.
- */
+#include "store/redis/events/pubsub.h"
+
 #include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
 #include "base/mem.h"
 #include "store/redis/events/merge.h"
-#include "store/redis/metadata/leader.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/metadata/metadata.h"
 
-#define READS_MAX    256 /* to the quorum at once */
-#define DEFER_MAX_MS 1000
+#define READS_MAX 256 /* to the quorum at once */
 
 struct node_subscription {
     struct redis_pubsub *pubsub;
@@ -242,53 +237,6 @@ static void open_subscription(struct redis_pubsub *pubsub, size_t index, unsigne
     options.down = on_down;
     options.user = subscription;
     conn_init(&subscription->conn, &options);
-}
-
-/* --- requests that wait for the subscription --- */
-
-void pubsub_release(struct redis_worker *worker)
-{
-    struct election_request *request = worker->deferred;
-    worker->deferred = NULL;
-    loop_timer_stop(worker->loop, &worker->deferred_timer);
-    while (request != NULL) {
-        struct election_request *next = request->next;
-        request->next = NULL;
-        redis_submit(worker, request);
-        request = next;
-    }
-}
-
-static void poll_deferred(struct loop *loop, struct loop_timer *timer)
-{
-    struct redis_worker *worker = CONTAINER_OF(timer, struct redis_worker, deferred_timer);
-    if (!mono_before(loop_now(loop), worker->deferred_until)) {
-        atomic_store_explicit(&worker->store->subscribed, true, memory_order_release);
-    }
-    pubsub_release(worker);
-}
-
-bool pubsub_defer(struct redis_worker *worker, struct election_request *request)
-{
-    struct mono now = loop_now(worker->loop);
-    bool subscribing = atomic_load_explicit(&worker->store->events_subscribed, memory_order_relaxed) &&
-                       !atomic_load_explicit(&worker->store->subscribed, memory_order_acquire);
-    if ((!subscribing && worker->deferred == NULL) || request->op == OP_RENEW ||
-        !mono_before(now, request->deadline)) {
-        return false;
-    }
-    if (worker->deferred_until.us == 0) {
-        worker->deferred_until = mono_add_ms(now, DEFER_MAX_MS);
-    }
-    if (worker->deferred == NULL) {
-        worker->deferred_end = &worker->deferred;
-        worker->deferred_timer.fire = poll_deferred;
-        loop_timer_start(worker->loop, &worker->deferred_timer, mono_add_ms(now, 1));
-    }
-    request->next = NULL;
-    *worker->deferred_end = request;
-    worker->deferred_end = &request->next;
-    return true;
 }
 
 /* --- life --- */

@@ -10,7 +10,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/metadata/metadata.h"
+#include "store/redis/metadata/throttle.h"
+#include "store/redis/topology/topology.h"
 
 #define BACKLOG_MAX    ((size_t)64 * 1024) /* bytes: that server has enough to do */
 #define TTL_REFRESH_MS INT64_C(21600000)   /* of a day */

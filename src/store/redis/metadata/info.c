@@ -1,39 +1,30 @@
 /*
- * Implements OP_INFO. The quorum provides the lease. History and candidates are then read from every
- * reachable server and merged (history.h).
+ * Completes OP_INFO after the quorum has read the lease. It reads the history and the candidates from every
+ * reachable server, and merges them with history.c.
  */
 #include "base/mem.h"
 #include "store/redis/metadata/history.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/metadata/metadata.h"
 
-#define HISTORY_TIMEOUT_MS 1000 /* for what is only shown */
+#define HISTORY_TIMEOUT_MS 1000 /* after this time, the result omits the servers that have not replied */
 #define HOLDOFF_READ_MS    500
 
-struct info;
-
-struct question {
+/* The three commands that read the history from one node. */
+struct history_call {
     struct redis_call call;
-    struct info *info;
+    struct history_read *read;
     unsigned node;
 };
 
-struct info {
-    struct election_request inner; /* what the quorum is asked */
-    struct election_request *outer;
+struct history_read {
+    struct election_request *request;
     struct redis_group *group;
     struct loop_timer timer;
-    unsigned open; /* questions without an answer; the last one frees */
-    bool answered;
+    unsigned pending; /* the number of calls in flight; the last one frees this struct */
+    bool finished;    /* the request is complete, so its arena must no longer be used */
     struct redis_history history;
-    struct question questions[];
+    struct history_call calls[];
 };
-
-static struct str keep(struct info *info, struct str text)
-{
-    return arena_str(info->outer->arena, text);
-}
-
-/* --- the answer --- */
 
 static bool is_holding_off(const struct redis_group *group)
 {
@@ -42,154 +33,161 @@ static bool is_holding_off(const struct redis_group *group)
     return status.holding_off;
 }
 
-static void explain_vacancy(const struct info *info, struct election_request *request)
+/* During a hold-off, a read of a vacant election blocks until its deadline, so it gets a short one. */
+struct mono redis_info_lease_deadline(const struct redis_group *group, const struct election_request *request)
 {
-    struct mono locked = redis_lock_delay_end(info->group->worker, &request->info,
-                                              request->info.options.lock_delay_ms, STR(""));
-    if (info->inner.blocked != BLOCK_NONE) {
-        election_request_block(request, info->inner.blocked, info->inner.blocked_until);
-    } else if (locked.us != 0) {
-        election_request_block(request, BLOCK_LOCK_DELAY, locked);
+    struct mono soon = mono_add_ms(loop_now(group->worker->loop), HOLDOFF_READ_MS);
+    return is_holding_off(group) ? mono_min(request->deadline, soon) : request->deadline;
+}
+
+struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct election_info *info,
+                                 int32_t lock_delay_ms, struct str candidate)
+{
+    int64_t delay_us = lock_delay_ms * INT64_C(1000);
+    int64_t now_us = clock_wall(worker->store->options.clock).us;
+    int64_t left_us = 0;
+    for (size_t i = 0; i < info->n_events; i++) {
+        const struct election_event *event = &info->events[i];
+        int64_t age_us = now_us - event->at.us;
+        if (event->action == ACTION_EXPIRED && !str_eq(event->leader, candidate) && age_us < delay_us) {
+            /* An event time in the future, caused by clock skew, must not extend the delay. */
+            left_us = delay_us - (age_us > 0 ? age_us : 0);
+        }
+    }
+    return left_us > 0 ? mono_add_us(clock_mono(worker->store->options.clock), left_us) : (struct mono){0};
+}
+
+/* Combines the quorum's result with the merged history. */
+static void fill_result(struct history_read *read)
+{
+    struct election_request *request = read->request;
+    struct redis_worker *worker = read->group->worker;
+    enum election_block blocked = request->blocked;
+    struct mono blocked_until = request->blocked_until;
+    if (request->err == EA_OK || (request->err == EA_NOT_FOUND && read->history.has_data)) {
+        struct election_lease lease = request->lease;
+        election_request_clear(request, EA_OK, STR(""));
+        request->lease = lease;
+        redis_options_remember(worker, redis_hash(request->kind, request->election), &read->history.options);
+        redis_history_fill(&read->history, redis_now(worker), request);
+    } else {
+        /*
+         * Candidates are reported even after an error, because they may be waiting for a hold-off to end. The
+         * events are omitted, because the last lease may still be active.
+         */
+        election_request_clear(request, request->err, request->reason);
+        redis_history_fill(&read->history, redis_now(worker), request);
+        request->info.n_events = 0;
+    }
+    if (request->lease.leader.n > 0) {
+        return;
+    }
+    /* The election is vacant, so report whether a hold-off or a lock delay prevents a new leader. */
+    struct mono locked_until =
+        redis_lock_delay_end(worker, &request->info, request->info.options.lock_delay_ms, STR(""));
+    if (blocked != BLOCK_NONE) {
+        election_request_block(request, blocked, blocked_until);
+    } else if (locked_until.us != 0) {
+        election_request_block(request, BLOCK_LOCK_DELAY, locked_until);
     }
 }
 
-static void finish(struct info *info)
+static void finish(struct history_read *read)
 {
-    struct election_request *outer = info->outer;
-    if (!info->answered) {
-        info->answered = true;
-        loop_timer_stop(info->group->worker->loop, &info->timer);
-        if (info->inner.err == EA_OK || (info->inner.err == EA_NOT_FOUND && info->history.has_data)) {
-            outer->err = EA_OK;
-            outer->lease = info->inner.lease;
-            redis_options_remember(info->group->worker, redis_hash(outer->kind, outer->election),
-                                   &info->history.options);
-            redis_history_fill(&info->history, redis_now(info->group->worker), outer);
-            pubsub_track_leader(info->group->worker->store, outer);
-        } else {
-            election_request_clear(outer, info->inner.err, info->inner.reason);
-            /* Candidates may wait for the end of a hold-off. The history is omitted, because its last lease may still be running. */
-            redis_history_fill(&info->history, redis_now(info->group->worker), outer);
-            outer->info.n_events = 0;
-        }
-        if (outer->lease.leader.n == 0) {
-            explain_vacancy(info, outer);
-        }
-        outer->done(outer);
+    if (!read->finished) {
+        read->finished = true;
+        loop_timer_stop(read->group->worker->loop, &read->timer);
+        fill_result(read);
+        read->request->done(read->request);
     }
-    if (info->open == 0) {
-        mem_free(info);
+    if (read->pending == 0) {
+        mem_free(read);
     }
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
-    finish(CONTAINER_OF(timer, struct info, timer));
+    finish(CONTAINER_OF(timer, struct history_read, timer));
 }
 
-static void question_over(struct question *question)
+static void end_call(struct history_read *read)
 {
-    struct info *info = question->info;
-    info->open--;
-    if (info->open == 0) {
-        finish(info);
+    if (--read->pending == 0) {
+        finish(read);
+    }
+}
+
+static enum err add_reply(const struct history_call *call, const struct resp_value *value)
+{
+    struct redis_history *history = &call->read->history;
+    switch (call->call.replies) { /* the number of replies that follow this one */
+    case 2:
+        return redis_history_add_meta(history, call->node, value);
+    case 1:
+        return redis_history_add_candidates(history, value);
+    default:
+        return redis_history_add_fence(history, value, loop_wall(call->read->group->worker->loop));
     }
 }
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    struct question *question = CONTAINER_OF(call, struct question, call);
-    struct info *info = question->info;
-    enum err err = EA_OK;
-    bool wanted = !info->answered; /* else the arena is gone */
-    if (wanted && call->replies == 2) {
-        err = redis_history_add_meta(&info->history, question->node, value);
-    } else if (wanted && call->replies == 1) {
-        err = redis_history_add_candidates(&info->history, value);
-    } else if (wanted) {
-        err = redis_history_add_fence(&info->history, value, loop_wall(info->group->worker->loop));
-    }
+    const struct history_call *self = CONTAINER_OF(call, struct history_call, call);
+    enum err err = self->read->finished ? EA_OK : add_reply(self, value);
     if (call->replies == 0) {
-        question_over(question);
+        end_call(self->read);
     }
     return err;
 }
 
 static void on_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    question_over(CONTAINER_OF(call, struct question, call));
+    end_call(CONTAINER_OF(call, struct history_call, call)->read);
 }
 
-/* --- the questions --- */
-
-static void add_key(const struct info *info, enum redis_key which, struct buf *out)
+static void read_node(struct history_read *read, unsigned node, struct redis_server *server)
 {
+    const struct redis_keys *keys = &server->worker->store->deployment.keys;
+    struct str kind = read->request->kind;
+    struct str election = read->request->election;
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write(&info->group->worker->store->deployment.keys, which, info->outer->kind,
-                               info->outer->election, key);
-    resp_add(out, (struct str){key, n});
+    read->calls[node] = (struct history_call){{.replies = 3, .reply = on_reply, .lost = on_lost}, read, node};
+    read->pending++;
+    struct buf *out = server_call(server, &read->calls[node].call);
+    resp_command(out, RESP_ARGV(STR("HGETALL"), redis_key_str(keys, REDIS_KEY_META, kind, election, key)));
+    resp_command(out,
+                 RESP_ARGV(STR("ZREVRANGE"), redis_key_str(keys, REDIS_KEY_CANDIDATES, kind, election, key),
+                           STR("0"), RESP_U64(REDIS_HISTORY_CANDIDATES_MAX - 1), STR("WITHSCORES")));
+    resp_command(out, RESP_ARGV(STR("PTTL"), redis_key_str(keys, REDIS_KEY_FENCE, kind, election, key)));
 }
 
-static void ask(struct info *info, unsigned node, struct redis_server *server)
+void redis_info_add_history(struct redis_group *group, struct election_request *request)
 {
-    struct question *question = &info->questions[node];
-    *question = (struct question){.info = info, .node = node};
-    question->call = (struct redis_call){.replies = 3, .reply = on_reply, .lost = on_lost};
-    info->open++;
-    struct buf *out = server_call(server, &question->call);
-    resp_begin(out, 2);
-    resp_add(out, STR("HGETALL"));
-    add_key(info, REDIS_KEY_META, out);
-    resp_begin(out, 5);
-    resp_add(out, STR("ZREVRANGE"));
-    add_key(info, REDIS_KEY_CANDIDATES, out);
-    resp_add(out, STR("0"));
-    resp_add_u64(out, REDIS_HISTORY_CANDIDATES_MAX - 1);
-    resp_add(out, STR("WITHSCORES"));
-    resp_begin(out, 2);
-    resp_add(out, STR("PTTL"));
-    add_key(info, REDIS_KEY_FENCE, out);
-}
-
-static void decided(struct election_request *inner)
-{
-    struct info *info = inner->user;
-    struct redis_group *group = info->group;
     struct loop *loop = group->worker->loop;
-    inner->reason = keep(info, inner->reason);
-    inner->lease.leader = keep(info, inner->lease.leader);
-    inner->lease.metadata = keep(info, inner->lease.metadata);
-    if (inner->err == EA_OK || inner->err == EA_NOT_FOUND || is_holding_off(group)) {
-        for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
+    unsigned nodes = (unsigned)group->worker->store->deployment.n_nodes;
+    struct history_read *read = mem_zalloc(sizeof *read + nodes * sizeof read->calls[0]);
+    read->request = request;
+    read->group = group;
+    redis_history_init(&read->history, nodes, request->arena);
+
+    /* The strings in the quorum's result are valid only during its callback. */
+    request->reason = arena_str(request->arena, request->reason);
+    request->lease.leader = arena_str(request->arena, request->lease.leader);
+    request->lease.metadata = arena_str(request->arena, request->lease.metadata);
+
+    if (request->err == EA_OK || request->err == EA_NOT_FOUND || is_holding_off(group)) {
+        for (unsigned i = 0; i < nodes; i++) {
             struct redis_server *server = group->members[i].server;
             if (server != NULL && conn_is_ready(&server->conn)) {
-                ask(info, i, server);
+                read_node(read, i, server);
             }
         }
     }
-    if (info->open == 0) {
-        finish(info);
+    if (read->pending == 0) {
+        finish(read);
         return;
     }
-    info->timer.fire = on_timer;
-    loop_timer_start(loop, &info->timer,
-                     mono_min(mono_add_ms(loop_now(loop), HISTORY_TIMEOUT_MS), info->outer->deadline));
-}
-
-void redis_info_submit(struct redis_group *group, struct election_request *request)
-{
-    size_t nodes = group->worker->store->deployment.n_nodes;
-    struct info *info = mem_zalloc(sizeof *info + nodes * sizeof info->questions[0]);
-    info->inner = *request;
-    info->inner.done = decided;
-    info->inner.user = info;
-    if (is_holding_off(
-            group)) { /* the read succeeds only if there is a lease, and otherwise waits until its deadline */
-        info->inner.deadline =
-            mono_min(request->deadline, mono_add_ms(loop_now(group->worker->loop), HOLDOFF_READ_MS));
-    }
-    info->outer = request;
-    info->group = group;
-    redis_history_init(&info->history, (unsigned)nodes, request->arena);
-    redis_options_submit(group, &info->inner);
+    read->timer.fire = on_timer;
+    loop_timer_start(loop, &read->timer,
+                     mono_min(mono_add_ms(loop_now(loop), HISTORY_TIMEOUT_MS), request->deadline));
 }

@@ -1,11 +1,15 @@
-#include "store/redis/metadata/leader.h"
-
+/*
+ * Stores and reads the leader's metadata. It is kept in the election's meta hash as "TOKEN LEADER\tTEXT", and not
+ * with the lease, because older agents rewrite the lease keys when they renew. Readers fetch it after the lease,
+ * together with the election's options, and cache both for that lease.
+ */
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "base/map.h"
 #include "base/mem.h"
+#include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
 
 #define SLOTS_AGENT   32768

@@ -8,8 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/metadata/leader.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/metadata/metadata.h"
 
 struct options_call {
     struct redis_worker *worker;
@@ -64,7 +63,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
-static void tell_nodes(struct redis_group *group, const struct election_request *request)
+void redis_options_send(struct redis_group *group, const struct election_request *request)
 {
     struct redis_worker *worker = group->worker;
     struct mono now = loop_now(worker->loop);
@@ -95,52 +94,4 @@ static void tell_nodes(struct redis_group *group, const struct election_request 
                                  on_reply, call);
         }
     }
-}
-
-/* --- requests --- */
-
-/* Where the caller's own are meanwhile, in request->scratch. */
-enum { SCRATCH_DONE, SCRATCH_USER };
-
-static void decided(struct election_request *request)
-{
-    struct redis_worker *worker = request->user;
-    memcpy(&request->done, &request->scratch[SCRATCH_DONE], sizeof request->done);
-    memcpy(&request->user, &request->scratch[SCRATCH_USER], sizeof request->user);
-    bool reads = request->op == OP_GET || request->op == OP_INFO;
-    if (request->err == EA_OK && !reads) {
-        redis_counts_put(&worker->counts, redis_hash(request->kind, request->election), request->kind,
-                         mono_add_ms(loop_now(worker->loop), request->term_ms));
-    }
-    if (request->err == EA_OK && request->lease.leader.n > 0) {
-        request->lease.options = redis_options_cached(worker, request->kind, request->election);
-    }
-    /* A new lease comes with its options, and a plain renewal stays one round trip. */
-    bool lost = request->op == OP_CAMPAIGN && !request->elected;
-    bool has_options =
-        request->op == OP_CAMPAIGN && request->renewed &&
-        (election_options_are_set(&request->options) || election_options_are_set(&request->lease.options));
-    if (reads || lost || has_options) {
-        leader_metadata_fill(worker, request, LEADER_FRESH_MS, request->done);
-    } else {
-        request->done(request);
-    }
-}
-
-void redis_options_submit(struct redis_group *group, struct election_request *request)
-{
-    bool leads = request->op == OP_CAMPAIGN || request->op == OP_RENEW;
-    if (leads && election_options_are_set(&request->options)) {
-        tell_nodes(group, request);
-    }
-    if (request->op != OP_RESIGN) {
-        _Static_assert(sizeof request->done <= sizeof request->scratch[0] &&
-                           sizeof request->user <= sizeof request->scratch[0],
-                       "they fit");
-        memcpy(&request->scratch[SCRATCH_DONE], &request->done, sizeof request->done);
-        memcpy(&request->scratch[SCRATCH_USER], &request->user, sizeof request->user);
-        request->done = decided;
-        request->user = group->worker;
-    }
-    group_submit(group, request);
 }

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 
 #include "base/mem.h"
+#include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
 
 /* The first majority to reply can include a node that restarted without its data. */

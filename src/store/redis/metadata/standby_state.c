@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/versioned_field.h"
 
 #define FIELD_PREFIX "status "

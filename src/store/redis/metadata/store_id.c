@@ -6,6 +6,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
 

@@ -8,7 +8,8 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/redis/topology/cluster.h"
+#include "store/redis/topology/topology.h"
+#include "store/redis/worker/health.h"
 
 #define REFRESH_MS       INT64_C(10000) /* a failover is noticed by the broken connection; a planned one by MOVED */
 #define REFRESH_MIN_MS   INT64_C(100)
@@ -120,8 +121,7 @@ static void close_unused_servers(struct redis_cluster *cluster)
         if (server->owns_address && !server->leaving && server->members == NULL &&
             unused_us >= UNUSED_SERVER_MS * 1000 && !owns_a_slot(cluster, server)) {
             server->leaving = true;
-            conn_close(&server->conn);
-            feed_close(server);
+            server_close(server);
         }
     }
 }
@@ -131,8 +131,8 @@ static void free_closed_servers(struct redis_cluster *cluster)
     struct redis_server **at = &cluster->servers;
     while (*at != NULL) {
         struct redis_server *server = *at;
-        if (server->leaving && conn_is_closed(&server->conn) && feed_is_closed(server) &&
-            server->queue.first == NULL && !server->flush.queued && server->members == NULL) {
+        if (server->leaving && server_is_closed(server) && server->queue.head == NULL &&
+            !server->flush.queued && server->members == NULL) {
             *at = server->next;
             cluster->source = cluster->source == server ? NULL : cluster->source;
             server_free(server);
@@ -275,7 +275,7 @@ struct redis_server *cluster_server(struct redis_server *server, struct str host
     return found;
 }
 
-void cluster_set_owner(struct redis_server *owner, unsigned slot)
+static void set_owner(struct redis_server *owner, unsigned slot)
 {
     struct redis_cluster *cluster = &owner->worker->clusters[owner->node];
     if (cluster->owners != NULL) {
@@ -383,4 +383,6 @@ const struct redis_topology_ops redis_topology_cluster = {
     .is_needed = is_needed,
     .on_up = on_up,
     .on_error = on_error,
+    .find_server = cluster_server,
+    .set_owner = set_owner,
 };

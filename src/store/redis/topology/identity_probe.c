@@ -5,33 +5,13 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/topology/topology.h"
 
 #define INTERVAL_MS   INT64_C(30000)
 #define REPLICATED_MS INT64_C(2000) /* a failover does not always close existing connections */
 /* At the start, and when it met another server than the one that we use: more of them sooner. */
 #define FAST_INTERVAL_MS INT64_C(500)
 #define FAST_PROBES      5
-
-enum err redis_error_duplicate_node(const char *other, struct error *error)
-{
-    return error_set(error, EA_UNAVAILABLE,
-                     "duplicate node: this is the same server as %s; correct redis.urls", other);
-}
-
-enum err redis_identity_admit(struct redis_conn *conn, struct error *error)
-{
-    const struct redis_server *server = conn->options.user;
-    for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
-         other = worker_next_server(server->worker, other)) {
-        /* Of the names of one cluster's servers several may be of one, which is not two nodes. */
-        if (other->node != server->node && conn_is_ready(&other->conn) &&
-            strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
-            return redis_error_duplicate_node(server_name(other), error);
-        }
-    }
-    return EA_OK;
-}
 
 /* --- scouts --- */
 

@@ -6,7 +6,7 @@
  * token. Outside cluster mode, the shard position stored on each server already rejects them.
  */
 #include "base/hlc.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/topology/topology.h"
 
 #define WEEK_MS INT64_C(604800000)
 

@@ -9,9 +9,9 @@
 #include "base/mem.h"
 #include "store/redis/conn/handshake.h"
 #include "store/redis/schema/layout.h"
-#include "store/redis/topology/cluster.h"
+#include "store/redis/topology/topology.h"
+#include "store/redis/worker/health.h"
 #include "store/redis/worker/scan.h"
-#include "store/redis/worker/state.h"
 
 #define UNREACHABLE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
 #define RETRY_MS       200
@@ -35,6 +35,7 @@ struct probed_server {
 struct redis_layout_probe {
     struct redis_store *store;
     struct redis_worker *worker;
+    void (*on_layout)(struct redis_store *store, enum redis_layout layout);
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
     bool scanning;
@@ -337,11 +338,7 @@ static void reject(struct redis_layout_probe *probe, bool kind)
 static void finish(struct redis_layout_probe *probe, bool kind)
 {
     enum redis_layout wanted = probe->store->redis.layout;
-    probe->finished = true;
-    loop_timer_stop(probe->worker->loop, &probe->timer);
-    for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
-        conn_close(&server->conn);
-    }
+    layout_probe_close(probe);
     if (kind ? wanted == REDIS_FLAT
              : wanted == REDIS_SHARED && probe->flat_leases > probe->store->deployment.n_nodes / 2) {
         reject(probe, kind);
@@ -357,7 +354,7 @@ static void finish(struct redis_layout_probe *probe, bool kind)
         log_warning("redis", "this deployment uses an older key layout that other election agents do not "
                              "share in this redis.mode; running both can result in two leaders");
     }
-    open_workers(probe->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
+    probe->on_layout(probe->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
 }
 
 static void evaluate(struct loop *loop, struct loop_task *task)
@@ -392,11 +389,14 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 
 /* --- life --- */
 
-struct redis_layout_probe *layout_probe_new(struct redis_store *store)
+struct redis_layout_probe *layout_probe_new(struct redis_store *store,
+                                            void (*on_layout)(struct redis_store *store,
+                                                              enum redis_layout layout))
 {
     struct redis_layout_probe *probe = mem_zalloc(sizeof *probe);
     struct loop *loop = store->workers[0].loop;
     probe->store = store;
+    probe->on_layout = on_layout;
     probe->worker = &store->workers[0];
     probe->evaluate.run = evaluate;
     probe->timer.fire = on_timer;

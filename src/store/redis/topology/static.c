@@ -1,6 +1,6 @@
 /* The topology of the single and sharding modes: one configured address per node and shard. */
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/topology/topology.h"
 
 static void open_worker(struct redis_worker *worker)
 {

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "store/redis/worker/state.h"
+#include "store/redis/worker/group.h"
 
 struct broadcast {
     struct redis_group *group;

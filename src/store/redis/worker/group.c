@@ -1,7 +1,8 @@
 /* A quorum object and the servers that are its nodes: see state.h. */
-#include "store/redis/worker/state.h"
 
+#include "store/redis/worker/group.h"
 #include "base/mem.h"
+#include "store/redis/worker/health.h"
 
 /* In cluster mode there may be a quorum for each of 16384 slots, each with few elections. */
 #define CLUSTER_KNOWN_LEASES 65536
@@ -44,7 +45,8 @@ static void event(void *arg, const struct election_event *event)
 
 static void lost(void *arg, const struct quorum_names *names, int32_t priority)
 {
-    redis_candidates_add(arg, names, priority);
+    struct redis_group *group = arg;
+    group->worker->store->hooks.campaign_lost(group, names, priority);
 }
 
 static void node(void *arg, unsigned index, enum quorum_node_state state, const char *reason)
@@ -160,13 +162,13 @@ bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
  * group alone. */
 static bool is_idle(const struct redis_group *group)
 {
-    if (!quorum_idle(group->quorum) || group->unrouted.first != NULL) {
+    if (!quorum_idle(group->quorum) || group->unrouted.head != NULL) {
         return false;
     }
     for (size_t i = 0; i < group->worker->store->deployment.n_nodes; i++) {
         const struct redis_member *member = &group->members[i];
         bool joining = member->state == QUORUM_NODE_CHECKING || member->state == QUORUM_NODE_RECOVERING;
-        if (joining || member->moving || member->redirected.first != NULL) {
+        if (joining || member->moving || member->redirected.head != NULL) {
             return false;
         }
     }
@@ -263,7 +265,7 @@ static void update_group(struct loop *loop, struct loop_task *task)
     struct redis_group *group = CONTAINER_OF(task, struct redis_group, update);
     struct quorum_status status;
     drop_unrouted(group);
-    redis_candidates_flush(group);
+    group->worker->store->hooks.group_updated(group);
     bool unused = is_unused(group);
     if (unused && is_idle(group)) {
         retire(group);
@@ -367,7 +369,6 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
     group->timer_at = MONO_NEVER;
     group->created_at = loop_now(worker->loop);
     group->update.run = update_group;
-    queue_init(&group->unrouted);
     for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         group->members[i] = (struct redis_member){.group = group, .node = i};
         redirect_init(&group->members[i]);

@@ -12,7 +12,7 @@
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/worker/health.h"
 
 static struct redis_health *health_of(struct redis_store *store, unsigned node, unsigned position)
 {

@@ -14,7 +14,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/topology/cluster.h"
+#include "store/redis/worker/group.h"
 
 #define REDIRECTS_MAX \
     200 /* of one command; those without a deadline are tried again with the node's next look */
@@ -45,7 +45,7 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
     uint64_t port;
     bool has_target = redis_error_is(failure, "MOVED") || redis_error_is(failure, "ASK");
     return has_target && server->worker->clusters != NULL && redirect_read(error, &host, &port)
-               ? cluster_server(server, host, port)
+               ? server->worker->store->topology->find_server(server, host, port)
                : NULL;
 }
 
@@ -97,7 +97,7 @@ static void resend_redirected(struct redis_member *member)
         }
         command = next;
     }
-    if (member->redirected.first != NULL || member->moving) {
+    if (member->redirected.head != NULL || member->moving) {
         schedule_retry(member, ARRIVAL_MS);
     }
 }
@@ -124,7 +124,7 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
         return false;
     }
     if (moved && target != NULL && target != server && member->server == server) {
-        cluster_set_owner(target, member->group->index);
+        server->worker->store->topology->set_owner(target, member->group->index);
         member_move(member, target);
     }
     /* What is asked about a node is meant for the very server that it was when it was asked. */
@@ -173,6 +173,5 @@ void redirect_drop_all(struct redis_member *member)
 
 void redirect_init(struct redis_member *member)
 {
-    queue_init(&member->redirected);
     member->retry.fire = on_retry_timer;
 }

@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/redis/metadata/leader.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/worker/group.h"
+#include "store/redis/worker/health.h"
 
 /* The server takes nothing: what is queued waits, and its deadlines pass. */
 #define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)
@@ -58,8 +58,7 @@ struct open_batch {
 #define BATCHES 3
 
 struct send_plan {
-    struct server_call *first;
-    struct server_call **end;
+    QUEUE(struct server_call) calls;
     struct open_batch batches[BATCHES];
 };
 
@@ -138,7 +137,7 @@ static void complete_item(struct server_call *work, struct call_item *item, cons
     item->command = NULL;
     if (command != NULL) {
         if (command->verb == QUORUM_LOOK && reply->answer == QUORUM_OK) {
-            redis_meta_refresh_ttl(work->server, command);
+            work->server->worker->store->hooks.renewed(work->server, command);
         }
         group_reply(command->user, command, reply);
     }
@@ -154,7 +153,8 @@ static void pass_on_options(const struct server_call *work, const struct quorum_
                : command != NULL && command->verb == QUORUM_HANDOVER ? 4
                                                                      : 0;
     if (n > 0 && value->type == RESP_ARRAY && value->n == n) {
-        redis_options_on_reply(work->server->worker, command->names, &value->items[n - 1]);
+        work->server->worker->store->hooks.options_received(work->server->worker, command->names,
+                                                            &value->items[n - 1]);
     }
 }
 
@@ -262,7 +262,6 @@ static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
 static void plan_init(struct send_plan *plan)
 {
     *plan = (struct send_plan){.batches = {{QUORUM_LOOK}, {QUORUM_CLAIM}, {QUORUM_READ}}};
-    plan->end = &plan->first;
 }
 
 /* Redirected ones go alone: others' keys must not stand in their way. */
@@ -290,8 +289,7 @@ static struct server_call *add_work(struct redis_server *server, struct send_pla
     work->call.reply = kind == CALL_BATCH ? on_batch_reply : on_single_reply;
     work->call.lost = on_call_lost;
     work->items = capacity == 1 ? &work->one : mem_alloc(capacity * sizeof *work->items);
-    *plan->end = work;
-    plan->end = &work->next;
+    QUEUE_PUSH(&plan->calls, work, next);
     return work;
 }
 
@@ -402,11 +400,11 @@ static void write_work(struct redis_server *server, struct server_call *work)
 
 void server_queue(struct redis_server *server, struct quorum_command *command)
 {
-    if (server->queue.first == NULL) {
+    if (server->queue.head == NULL) {
         server->queued = loop_now(server->worker->loop);
     }
     if (command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER) {
-        layout_guard_write(server, command);
+        server->worker->store->hooks.before_grant(server, command);
     }
     queue_put(&server->queue, command);
     loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
@@ -435,7 +433,7 @@ static void drop_queued(struct redis_server *server, bool all)
 /* Its marker is compared with the ids that we know: a server that was a replica for a moment has others. */
 static bool has_node_command(const struct redis_queue *queue)
 {
-    const struct quorum_command *command = queue->first;
+    const struct quorum_command *command = queue->head;
     while (command != NULL && command->names != NULL) {
         command = command->next;
     }
@@ -444,6 +442,7 @@ static bool has_node_command(const struct redis_queue *queue)
 
 static void send_queue(struct redis_server *server)
 {
+    const struct redis_hooks *hooks = &server->worker->store->hooks;
     struct send_plan plan;
     plan_init(&plan);
     drop_queued(server, false);
@@ -456,10 +455,10 @@ static void send_queue(struct redis_server *server)
         plan_command(server, &plan, command);
         command = next;
     }
-    for (struct server_call *work = plan.first; work != NULL; work = work->next) {
-        each_with_metadata(work, leader_metadata_announce);
+    for (struct server_call *work = plan.calls.head; work != NULL; work = work->next) {
+        each_with_metadata(work, hooks->before_metadata);
         write_work(server, work);
-        each_with_metadata(work, leader_metadata_store);
+        each_with_metadata(work, hooks->after_metadata);
     }
 }
 
@@ -467,7 +466,7 @@ static void send_queue(struct redis_server *server)
  * costs agent and server more than a renewal does. */
 static bool is_gathering(const struct redis_server *server, struct loop *loop)
 {
-    return loop_has_due_timers(loop) && server->queue.first != NULL &&
+    return loop_has_due_timers(loop) && server->queue.head != NULL &&
            mono_before(loop_now(loop), mono_add_us(server->queued, GATHER_US));
 }
 
@@ -485,7 +484,7 @@ static void flush(struct loop *loop, struct loop_task *task)
     if (conn_backlog(&server->conn) > BACKLOG_MAX_BYTES) {
         drop_queued(server, false);
         loop_timer_start(loop, &server->retry, mono_add_ms(loop_now(loop), RETRY_MS));
-    } else if (server->queue.first != NULL) {
+    } else if (server->queue.head != NULL) {
         send_queue(server);
     }
     conn_flush(&server->conn);
@@ -583,7 +582,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_server *server = conn->options.user;
     write_probe_stop(server);
-    while (server->queue.first != NULL) {
+    while (server->queue.head != NULL) {
         drop_queued(server, true); /* an answer may make the quorum send more, until it knows */
     }
     if (server->worker->store->topology->is_needed(server)) {
@@ -592,6 +591,38 @@ static void on_down(struct redis_conn *conn, const char *reason)
     for (struct redis_member *member = server->members; member != NULL; member = member->next) {
         member_down(member);
     }
+}
+
+static enum err reject_duplicate_node(struct redis_conn *conn, struct error *error)
+{
+    const struct redis_server *server = conn->options.user;
+    for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
+         other = worker_next_server(server->worker, other)) {
+        /* Of the names of one cluster's servers several may be of one, which is not two nodes. */
+        if (other->node != server->node && conn_is_ready(&other->conn) &&
+            strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
+            return redis_error_duplicate_node(server_name(other), error);
+        }
+    }
+    return EA_OK;
+}
+
+struct redis_conn_options redis_conn_options(const struct redis_worker *worker, unsigned node,
+                                             const struct redis_address *address)
+{
+    struct redis_store *store = worker->store;
+    struct redis_lineage *lineage = NULL; /* clusters and Sentinels report the primary themselves */
+    if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
+        size_t shard = (size_t)(address - store->deployment.urls[node].servers);
+        lineage = &store->health[(size_t)node * store->deployment.shards + shard].lineage;
+    }
+    struct redis_conn_options options =
+        deployment_conn_options(&store->deployment, &store->redis, node, address);
+    options.loop = worker->loop;
+    options.resolver = store->resolvers[node];
+    options.lineage = lineage;
+    options.lineage_lock = &store->lock;
+    return options;
 }
 
 struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsigned position,
@@ -603,12 +634,11 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     server->node = node;
     server->position = position;
     server->address = address;
-    queue_init(&server->queue);
     server->flush.run = flush;
     server->retry.fire = on_retry_timer;
     slab_init(&server->calls, sizeof(struct server_call), CALLS_KEEP);
     struct redis_conn_options options = redis_conn_options(worker, node, address);
-    options.admit = redis_identity_admit;
+    options.admit = reject_duplicate_node;
     options.up = on_up;
     options.replication_changed = on_replication_changed;
     options.down = on_down;
@@ -621,12 +651,28 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     return server;
 }
 
+void server_close(struct redis_server *server)
+{
+    conn_close(&server->conn);
+    if (server->feed != NULL) {
+        conn_close(&server->feed->conn);
+    }
+}
+
+bool server_is_closed(const struct redis_server *server)
+{
+    return conn_is_closed(&server->conn) && (server->feed == NULL || conn_is_closed(&server->feed->conn));
+}
+
 void server_free(struct redis_server *server)
 {
     loop_timer_stop(server->worker->loop, &server->retry);
     loop_timer_stop(server->worker->loop, &server->probe_timer);
     conn_fini(&server->conn);
-    feed_free(server);
+    if (server->feed != NULL) {
+        conn_fini(&server->feed->conn);
+        mem_free(server->feed);
+    }
     slab_fini(&server->calls);
     wire_fini(&server->partial);
     if (server->owns_address) {

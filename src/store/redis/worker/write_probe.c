@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "base/mem.h"
-#include "store/redis/worker/state.h"
+#include "store/redis/worker/health.h"
 
 #define INTERVAL_MS INT64_C(10000)
 #define RETRY_MS    INT64_C(1000)

@@ -382,9 +382,9 @@ static void an_election_without_a_leader_is_forgotten_after_a_minute(void **stat
     heard_by_two(t, ACTION_RESIGNED, "A", 5);
     heard(t, 2, ACTION_ELECTED, "A", 5);
     expect(t, "elected A 5 after P; resigned A 5; ");
-    assert_int_equal(t->merge.items.nodes, 1);
+    assert_int_equal(t->merge.items.table.nodes, 1);
     advance_ms(t, 61000);
-    assert_int_equal(t->merge.items.nodes, 0);
+    assert_int_equal(t->merge.items.table.nodes, 0);
     assert_int_equal(t->questions, 0);
 }
 

@@ -8,7 +8,8 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
-#include "store/redis/topology/cluster.h"
+#include "store/redis/redis.h"
+#include "store/redis/topology/topology.h"
 
 #define NODES 3
 
@@ -78,7 +79,7 @@ static struct redis_server *server_of(struct town *t, unsigned node, uint64_t po
 static size_t waiting(const struct redis_queue *queue)
 {
     size_t n = 0;
-    for (const struct quorum_command *command = queue->first; command != NULL; command = command->next) {
+    for (const struct quorum_command *command = queue->head; command != NULL; command = command->next) {
         n++;
     }
     return n;

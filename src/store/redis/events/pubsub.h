@@ -1,0 +1,22 @@
+/*
+ * Uses Redis pub/sub for leader changes and for messages between agents. Worker 0 subscribes on a separate
+ * connection to each server. In a Redis Cluster one server is enough, because the cluster forwards all messages.
+ *
+ * The store owns the subscriber. It runs on worker 0, but any worker may call the last two functions.
+ */
+#pragma once
+
+#include "store/redis/worker/group.h"
+
+struct redis_pubsub *pubsub_new(struct redis_store *store);
+
+/* Closing takes several loop iterations. Call pubsub_free() only once pubsub_is_closed() returns true. */
+void pubsub_close(struct redis_pubsub *pubsub);
+bool pubsub_is_closed(const struct redis_pubsub *pubsub);
+void pubsub_free(struct redis_pubsub *pubsub);
+
+/* Starts tracking the leader that a completed read returned, so that the expiry of its lease is reported. */
+void pubsub_track_leader(struct redis_store *store, const struct election_request *request);
+
+/* Publishes a message on every reachable node of the group. */
+void pubsub_publish(struct redis_group *group, struct str text);

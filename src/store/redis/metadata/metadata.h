@@ -1,0 +1,97 @@
+/*
+ * Everything that the store keeps in Redis besides leases: candidates, history, election options, leader metadata,
+ * checkpoints, the standby state and the store ID.
+ *
+ * Call these functions on the thread of the given worker or group. A request remains the caller's memory, and must
+ * stay valid until its `done` callback, which may run before the function returns.
+ */
+#pragma once
+
+#include "store/redis/metadata/options_cache.h"
+#include "store/redis/worker/group.h"
+
+/* --- Candidates (candidates.c) --- */
+
+/* Notes a candidate that lost a campaign. redis_candidates_flush() then sends the group's notes in one call. */
+void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority);
+void redis_candidates_flush(struct redis_group *group);
+
+/* Implements store_heartbeat(). */
+void redis_candidates_heartbeat(struct redis_group *group, const struct election_heartbeat *heartbeat);
+
+/* Call this after each renewal. It occasionally extends the expiry of the election's meta key. */
+void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command);
+
+/* --- Election options (options.c) --- */
+
+/* Sends the request's options to the nodes, unless this worker has done so recently. */
+void redis_options_send(struct redis_group *group, const struct election_request *request);
+
+/* Cache the options that a node returned, either parsed or as the text from a script's reply. */
+void redis_options_remember(struct redis_worker *worker, uint64_t hash, const struct stored_options *stored);
+void redis_options_on_reply(struct redis_worker *worker, const struct quorum_names *names,
+                            const struct resp_value *text);
+
+/* Returns the cached options of an election. They are all 0 if none are cached. */
+struct election_options redis_options_cached(const struct redis_worker *worker, struct str kind,
+                                             struct str election);
+
+/* --- Leader metadata (leader.c) --- */
+
+/* Metadata and options can change during a lease, so responses use cached values only up to this age. */
+#define LEADER_FRESH_MS 1000
+
+/* Call these directly before and after writing a command that has metadata to the server's connection. */
+void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command);
+void leader_metadata_store(struct redis_server *server, const struct quorum_command *command);
+
+/* Caches an announcement received over pub/sub. Returns false if `message` is something else. */
+bool leader_metadata_receive(struct redis_worker *worker, struct str message);
+
+/* Returns the cached metadata of a lease, or an empty string. It is valid until the worker handles its next reply. */
+struct str leader_metadata_cached(struct redis_worker *worker, const struct election_event *event);
+
+/*
+ * Adds metadata and options to a completed request that names a leader, then calls `done`. The request does not
+ * fail if they cannot be read.
+ */
+void leader_metadata_fill(struct redis_worker *worker, struct election_request *request, int64_t max_age_ms,
+                          void (*done)(struct election_request *request));
+
+void leader_metadata_fini(struct redis_worker *worker);
+
+/* --- History (info.c) --- */
+
+/* Returns the deadline for reading the lease of an OP_INFO request from the quorum. */
+struct mono redis_info_lease_deadline(const struct redis_group *group,
+                                      const struct election_request *request);
+
+/* Adds history and candidates to an OP_INFO request that has the quorum's result, then calls request->done. */
+void redis_info_add_history(struct redis_group *group, struct election_request *request);
+
+/*
+ * Returns when the lock delay after the last expired lease in `info` ends, or 0 if no delay is in effect. Leases
+ * of `candidate` itself are ignored.
+ */
+struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct election_info *info,
+                                 int32_t lock_delay_ms, struct str candidate);
+
+/* --- Checkpoints and option changes (register.c) --- */
+
+/* Executes OP_SET_OPTIONS, OP_SET_CHECKPOINT or OP_GET_CHECKPOINT. */
+void redis_register_submit(struct redis_group *group, struct election_request *request);
+
+/* --- Standby state and store ID (standby_state.c, store_id.c) --- */
+
+/* Implements store_sync_standby_state(). */
+void redis_standby_state(struct store *store, struct standby_state_request *request);
+
+/* The caller frees the result with mem_free(), after the store's connections have closed. */
+struct redis_store_id *redis_store_id_new(struct redis_store *store);
+
+/* Start and stop exchanging the ID with the nodes. Worker 0 must be open before the start. */
+void redis_store_id_start(struct redis_store *store);
+void redis_store_id_stop(struct redis_store *store);
+
+/* Copies the ID, which is empty until it is known. Any thread may call this. */
+void redis_store_id_get(struct redis_store *store, char out[STORE_ID_BYTES]);

@@ -1,0 +1,417 @@
+/*
+ * Takes a request through the Redis store. The table `steps` at the end of this file lists the steps in order,
+ * with the operations that each one applies to.
+ *
+ * The steps work on a copy of the request, whose callback resumes the list. The caller's request is not modified
+ * until finish() copies the result back.
+ */
+#include "store/redis/request.h"
+
+#include <assert.h>
+
+#include "base/mem.h"
+#include "store/redis/catalog/catalog.h"
+#include "store/redis/events/pubsub.h"
+#include "store/redis/metadata/metadata.h"
+#include "store/redis/worker/health.h"
+
+#define DEFER_MAX_MS  1000 /* how long requests wait for the first pub/sub subscription */
+#define REQUESTS_KEEP 256
+
+struct redis_request {
+    struct election_request copy;
+    struct election_request *caller;
+    struct redis_worker *worker;
+    struct redis_group *group;
+    size_t next_step;
+    struct redis_request *next; /* the next request in worker->deferred */
+
+    /* The lock delay steps use the remaining fields. */
+    struct election_options
+        options; /* the election's options if they are known, and otherwise the candidate's */
+    struct election_request *subrequest; /* a history read or a resignation; NULL until one is needed */
+    struct mono locked_until;
+};
+
+enum step_result {
+    STEP_NEXT,   /* continue with the next step */
+    STEP_WAIT,   /* a callback continues the request, and may already have completed and freed it */
+    STEP_FINISH, /* the result is final, so skip the remaining steps */
+};
+
+static void run_steps(struct redis_request *self);
+
+static void resume(struct election_request *request)
+{
+    run_steps(request->user);
+}
+
+static enum step_result fail(struct redis_request *self, enum err err, struct str reason)
+{
+    election_request_clear(&self->copy, err, reason);
+    return STEP_FINISH;
+}
+
+/* --- Admission --- */
+
+static enum step_result check_store_is_open(struct redis_request *self)
+{
+    if (self->worker->store->closing) {
+        return fail(self, EA_UNAVAILABLE, STR("the store is shutting down"));
+    }
+    if (!self->worker->open) {
+        return fail(self, EA_UNAVAILABLE, str_of(health_explain(self->worker)));
+    }
+    return STEP_NEXT;
+}
+
+void redis_requests_restart_deferred(struct redis_worker *worker)
+{
+    struct redis_request *request = worker->deferred.head;
+    worker->deferred.head = NULL;
+    loop_timer_stop(worker->loop, &worker->deferred_timer);
+    while (request != NULL) {
+        struct redis_request *next = request->next;
+        request->next_step = 0;
+        run_steps(request);
+        request = next;
+    }
+}
+
+static void poll_deferred(struct loop *loop, struct loop_timer *timer)
+{
+    struct redis_worker *worker = CONTAINER_OF(timer, struct redis_worker, deferred_timer);
+    if (!mono_before(loop_now(loop), worker->deferred_until)) {
+        atomic_store_explicit(&worker->store->subscribed, true, memory_order_release);
+    }
+    redis_requests_restart_deferred(worker);
+}
+
+/*
+ * Defers a request while the first pub/sub subscription is being established. Otherwise an observer could read
+ * the current leader and miss the notice of the next change. Deferred requests keep their order.
+ */
+static enum step_result wait_for_subscription(struct redis_request *self)
+{
+    struct redis_worker *worker = self->worker;
+    struct mono now = loop_now(worker->loop);
+    bool subscribing = atomic_load_explicit(&worker->store->events_subscribed, memory_order_relaxed) &&
+                       !atomic_load_explicit(&worker->store->subscribed, memory_order_acquire);
+    if ((!subscribing && worker->deferred.head == NULL) || !mono_before(now, self->copy.deadline)) {
+        return STEP_NEXT;
+    }
+    if (worker->deferred_until.us == 0) {
+        worker->deferred_until = mono_add_ms(now, DEFER_MAX_MS);
+    }
+    if (worker->deferred.head == NULL) {
+        loop_timer_start(worker->loop, &worker->deferred_timer, mono_add_ms(now, 1));
+    }
+    QUEUE_PUSH(&worker->deferred, self, next);
+    return STEP_WAIT;
+}
+
+/* Rejects a name that the key layout reserves, and otherwise finds the servers that hold the election. */
+static enum step_result find_group(struct redis_request *self)
+{
+    const struct election_request *request = &self->copy;
+    struct error error;
+    if (redis_keys_check_name(&self->worker->store->deployment.keys, request->kind, request->election,
+                              &error) != EA_OK) {
+        return fail(self, EA_INVALID, arena_format(request->arena, "%s", error.text));
+    }
+    self->group = group_of(self->worker, request->kind, request->election);
+    return STEP_NEXT;
+}
+
+/* --- Requests that other modules execute completely --- */
+
+static enum step_result run_list(struct redis_request *self)
+{
+    redis_list_submit(self->worker, &self->copy, redis_request_submit);
+    return STEP_WAIT;
+}
+
+static enum step_result run_register(struct redis_request *self)
+{
+    redis_register_submit(self->group, &self->copy);
+    return STEP_WAIT;
+}
+
+/* --- Lease requests --- */
+
+/* The options travel ahead of the lease commands on the same connections, so they add no round trip. */
+static enum step_result send_options(struct redis_request *self)
+{
+    if (election_options_are_set(&self->copy.options)) {
+        redis_options_send(self->group, &self->copy);
+    }
+    return STEP_NEXT;
+}
+
+static enum step_result run_quorum(struct redis_request *self)
+{
+    if (self->copy.op == OP_INFO) {
+        self->copy.deadline = redis_info_lease_deadline(self->group, self->caller);
+    }
+    group_submit(self->group, &self->copy);
+    return STEP_WAIT;
+}
+
+/* Updates the number of elections per kind, which is reported as a metric. */
+static enum step_result count_lease(struct redis_request *self)
+{
+    const struct election_request *request = &self->copy;
+    if (request->err == EA_OK) {
+        redis_counts_put(&self->worker->counts, redis_hash(request->kind, request->election), request->kind,
+                         mono_add_ms(loop_now(self->worker->loop), request->term_ms));
+    }
+    return STEP_NEXT;
+}
+
+static enum step_result add_cached_options(struct redis_request *self)
+{
+    struct election_request *request = &self->copy;
+    if (request->err == EA_OK && request->lease.leader.n > 0) {
+        request->lease.options = redis_options_cached(self->worker, request->kind, request->election);
+    }
+    return STEP_NEXT;
+}
+
+/*
+ * Adds the leader's metadata and the current options, which can take a round trip. A winning campaign normally
+ * skips this, because a new grant returns the options. It is needed only if the campaign renewed the lease of an
+ * election that has options, which may have changed.
+ */
+static enum step_result add_leader_metadata(struct redis_request *self)
+{
+    struct election_request *request = &self->copy;
+    bool has_options =
+        election_options_are_set(&request->options) || election_options_are_set(&request->lease.options);
+    if (request->op == OP_CAMPAIGN && request->elected && !(request->renewed && has_options)) {
+        return STEP_NEXT;
+    }
+    leader_metadata_fill(self->worker, request, LEADER_FRESH_MS, resume);
+    return STEP_WAIT;
+}
+
+static enum step_result add_history(struct redis_request *self)
+{
+    self->copy.deadline = self->caller->deadline; /* run_quorum() may have shortened it */
+    redis_info_add_history(self->group, &self->copy);
+    return STEP_WAIT;
+}
+
+static enum step_result track_leader(struct redis_request *self)
+{
+    pubsub_track_leader(self->worker->store, &self->copy);
+    return STEP_NEXT;
+}
+
+/*
+ * --- Lock delay ---
+ *
+ * The Redis scripts do not enforce lock_delay, so these steps check the election's history for a lease that
+ * expired recently. They check before the campaign if a delay is known or requested. They check again after a new
+ * grant, because only the grant returns the stored options, and because a lease may have expired in between. A
+ * grant that came too early is resigned, and the candidate is reported as not elected.
+ *
+ * A campaign by the successor that a handover named is exempt (E10).
+ */
+
+/* Submits a separate request for the same election and candidate. The steps continue when it completes. */
+static enum step_result submit_subrequest(struct redis_request *self, enum election_op op)
+{
+    const struct election_request *campaign = &self->copy;
+    if (self->subrequest == NULL) {
+        self->subrequest = arena_alloc(campaign->arena, sizeof *self->subrequest);
+    }
+    *self->subrequest = (struct election_request){
+        .op = op,
+        .kind = campaign->kind,
+        .election = campaign->election,
+        .candidate = campaign->candidate,
+        .token = op == OP_RESIGN ? campaign->lease.token : 0,
+        .version = op == OP_RESIGN ? campaign->lease.version : (struct lease_version){0},
+        .start = campaign->start,
+        .deadline = campaign->deadline,
+        .arena = campaign->arena,
+        .done = resume,
+        .user = self,
+        .worker = campaign->worker,
+    };
+    redis_request_submit(self->worker, self->subrequest);
+    return STEP_WAIT;
+}
+
+static void adopt_options(struct redis_request *self, const struct election_options *options)
+{
+    if (election_options_are_set(options)) {
+        self->options = *options;
+    }
+}
+
+/* Evaluates the history that the subrequest has read, and sets `locked_until`. */
+static bool is_locked(struct redis_request *self)
+{
+    const struct election_info *info = &self->subrequest->info;
+    adopt_options(self, &info->options);
+    self->locked_until =
+        redis_lock_delay_end(self->worker, info, self->options.lock_delay_ms, self->copy.candidate);
+    return self->locked_until.us != 0;
+}
+
+/* Completes a campaign without a winner, and reports when the lock delay ends. */
+static enum step_result report_lock_delay(struct redis_request *self)
+{
+    election_request_clear(&self->copy, EA_OK, STR(""));
+    self->copy.lease = (struct election_lease){.expires = self->locked_until, .options = self->options};
+    election_request_block(&self->copy, BLOCK_LOCK_DELAY, self->locked_until);
+    return STEP_FINISH;
+}
+
+static enum step_result read_history_before_campaign(struct redis_request *self)
+{
+    const struct election_request *campaign = &self->copy;
+    if (campaign->named) {
+        return STEP_NEXT;
+    }
+    struct election_options cached = redis_options_cached(self->worker, campaign->kind, campaign->election);
+    self->options = campaign->options;
+    adopt_options(self, &cached);
+    return self->options.lock_delay_ms > 0 ? submit_subrequest(self, OP_INFO) : STEP_NEXT;
+}
+
+static enum step_result reject_early_campaign(struct redis_request *self)
+{
+    if (self->subrequest == NULL || self->subrequest->err != EA_OK) {
+        return STEP_NEXT;
+    }
+    self->options = self->copy.options; /* the cached options may since have been cleared on the nodes */
+    bool locked = is_locked(self);
+    return locked && self->subrequest->lease.leader.n == 0 ? report_lock_delay(self) : STEP_NEXT;
+}
+
+static enum step_result read_history_after_grant(struct redis_request *self)
+{
+    struct election_request *campaign = &self->copy;
+    if (campaign->named || campaign->err != EA_OK || !campaign->elected || campaign->renewed) {
+        return STEP_FINISH;
+    }
+    adopt_options(self, &campaign->lease.options);
+    if (self->options.lock_delay_ms <= 0) {
+        return STEP_FINISH;
+    }
+    campaign->lease.leader = campaign->candidate; /* the quorum's copy is valid only during its callback */
+    return submit_subrequest(self, OP_INFO);
+}
+
+static enum step_result resign_early_grant(struct redis_request *self)
+{
+    if (self->subrequest->err != EA_OK || !is_locked(self)) {
+        return STEP_FINISH;
+    }
+    return submit_subrequest(self, OP_RESIGN);
+}
+
+/* --- The list of steps --- */
+
+/* Sets of operations, with one bit for each enum election_op. */
+enum {
+    FOR_CAMPAIGN = 1 << OP_CAMPAIGN,
+    FOR_RENEW = 1 << OP_RENEW,
+    FOR_RESIGN = 1 << OP_RESIGN,
+    FOR_INFO = 1 << OP_INFO,
+    FOR_READS = 1 << OP_GET | FOR_INFO,
+    FOR_GRANTS = FOR_CAMPAIGN | FOR_RENEW | 1 << OP_HANDOVER,
+    FOR_LISTS = 1 << OP_LIST | 1 << OP_KINDS | 1 << OP_LIST_CHECKPOINTS,
+    FOR_REGISTERS = 1 << OP_SET_OPTIONS | 1 << OP_SET_CHECKPOINT | 1 << OP_GET_CHECKPOINT,
+    FOR_ALL = (1 << OP_COUNT) - 1,
+};
+
+static const struct request_step {
+    enum step_result (*run)(struct redis_request *self);
+    int ops;
+} steps[] = {
+    {check_store_is_open, FOR_ALL},
+    {wait_for_subscription, FOR_ALL & ~FOR_RENEW},
+    {run_list, FOR_LISTS},
+    {find_group, FOR_ALL & ~FOR_LISTS},
+    {run_register, FOR_REGISTERS},
+    {read_history_before_campaign, FOR_CAMPAIGN},
+    {reject_early_campaign, FOR_CAMPAIGN},
+    {send_options, FOR_CAMPAIGN | FOR_RENEW},
+    {run_quorum, FOR_GRANTS | FOR_RESIGN | FOR_READS},
+    {count_lease, FOR_GRANTS},
+    {add_cached_options, FOR_GRANTS | FOR_READS},
+    {add_leader_metadata, FOR_CAMPAIGN | FOR_READS},
+    {add_history, FOR_INFO},
+    {track_leader, FOR_INFO},
+    {read_history_after_grant, FOR_CAMPAIGN},
+    {resign_early_grant, FOR_CAMPAIGN},
+    {report_lock_delay, FOR_CAMPAIGN},
+};
+
+/* Copies the result to the caller's request, frees the state and calls the caller's callback. */
+static void finish(struct redis_request *self)
+{
+    const struct election_request *result = &self->copy;
+    struct election_request *request = self->caller;
+    request->err = result->err;
+    request->reason = result->reason;
+    request->elected = result->elected;
+    request->renewed = result->renewed;
+    request->blocked = result->blocked;
+    request->blocked_until = result->blocked_until;
+    request->lease = result->lease;
+    request->info = result->info;
+    request->list = result->list;
+    request->decided = result->decided;
+    slab_free(&self->worker->requests, self);
+    request->done(request);
+}
+
+static void run_steps(struct redis_request *self)
+{
+    int op = 1 << self->copy.op;
+    for (size_t i = self->next_step; i < ARRAY_LENGTH(steps); i++) {
+        if ((steps[i].ops & op) == 0) {
+            continue;
+        }
+        self->next_step = i + 1;
+        enum step_result result = steps[i].run(self);
+        if (result == STEP_WAIT) {
+            return;
+        }
+        if (result == STEP_FINISH) {
+            break;
+        }
+    }
+    finish(self);
+}
+
+void redis_request_submit(struct redis_worker *worker, struct election_request *request)
+{
+    election_request_assert_checked(request, worker->store->n_workers, worker->store->options.max_term_ms);
+    assert(request->arena != NULL);
+    struct redis_request *self = slab_alloc(&worker->requests);
+    self->copy = *request;
+    self->copy.done = resume;
+    self->copy.user = self;
+    election_request_block(&self->copy, BLOCK_NONE, (struct mono){0});
+    self->caller = request;
+    self->worker = worker;
+    self->next_step = 0;
+    self->subrequest = NULL;
+    run_steps(self);
+}
+
+void redis_requests_init(struct redis_worker *worker)
+{
+    slab_init(&worker->requests, sizeof(struct redis_request), REQUESTS_KEEP);
+    worker->deferred_timer.fire = poll_deferred;
+}
+
+void redis_requests_fini(struct redis_worker *worker)
+{
+    slab_fini(&worker->requests);
+}

@@ -1,0 +1,50 @@
+/*
+ * Finds the servers of a deployment, and checks that they are the ones that the configuration describes. Each
+ * worker owns its topology state and uses it only on its own thread. The probes run on worker 0.
+ */
+#pragma once
+
+#include "store/redis/worker/group.h"
+
+/* The single and sharding modes. A Sentinel URL counts as a static address that each connection resolves. */
+extern const struct redis_topology_ops redis_topology_static;
+
+extern const struct redis_topology_ops redis_topology_cluster;
+
+/* Finds or connects to another server in the cluster of `server`. Returns NULL if the address is invalid. */
+struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port);
+
+/* One item of a CLUSTER SLOTS reply: a range of slots and the primary that owns it. */
+struct slot_range {
+    unsigned first;
+    unsigned last;
+    struct str host; /* empty if it is the host of the server that replied */
+    uint16_t port;
+};
+
+/* Sends CLUSTER SLOTS on a ready connection. */
+void cluster_request_slots(struct redis_conn *conn, redis_reply_fn *callback, void *user);
+
+/* Parses one item of the reply to CLUSTER SLOTS. Returns false if it is malformed. */
+bool cluster_read_range(const struct resp_value *item, struct slot_range *out);
+
+/* Identity probes detect an address that leads to several servers. Only the static topology uses them. */
+void identity_probes_open(struct redis_worker *worker);
+void identity_probes_close(struct redis_worker *worker);
+bool identity_probes_are_closed(const struct redis_worker *worker);
+void identity_probes_free(struct redis_worker *worker);
+
+/* Starts detecting the key layout. Calls `on_layout` once, unless the layout conflicts with the configuration. */
+struct redis_layout_probe *layout_probe_new(struct redis_store *store,
+                                            void (*on_layout)(struct redis_store *store,
+                                                              enum redis_layout layout));
+
+/* Returns true if the probe has succeeded, or if a majority of the nodes is responding or still connecting. */
+bool layout_probe_can_succeed(const struct redis_layout_probe *probe);
+
+void layout_probe_close(struct redis_layout_probe *probe);
+bool layout_probe_is_closed(const struct redis_layout_probe *probe);
+void layout_probe_free(struct redis_layout_probe *probe);
+
+/* Prevents older versions, which use another key layout, from electing a leader for the command's election. */
+void layout_guard_write(struct redis_server *server, const struct quorum_command *command);

@@ -1,0 +1,41 @@
+/*
+ * Tracks the state of each server for logs, metrics and the store's status. Every worker has its own connections,
+ * so the state is shared under the store's lock, and only the first worker that sees a change logs it.
+ *
+ * The state lives in struct redis_store. Call these functions on the thread of the worker that saw the change.
+ */
+#pragma once
+
+#include "store/redis/worker/group.h"
+
+/* Report the state of a server, which is identified by its configured address, by itself, or as a group's node. */
+void health_report_address(struct redis_store *store, unsigned node, unsigned position,
+                           const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
+void health_report_server(struct redis_server *server, enum quorum_node_state state, const char *reason);
+void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,
+                          const char *reason);
+
+/*
+ * Report that a server rejects a command. `message` is the server's error text, and may be empty. If `failure` is
+ * NULL, the server accepts the command again.
+ */
+void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
+                             const struct redis_conn *conn, const char *command_name,
+                             const struct redis_error *failure, const char *message);
+void health_report_server_rejection(struct redis_server *server, const char *command_name,
+                                    const struct redis_error *failure, const char *message);
+
+/* Records the result of the write probe. */
+void health_set_rejects_writes(struct redis_server *server, bool rejects_writes);
+
+/* Recomputes whether the worker has a quorum, and notifies the store's user if the overall status changes. */
+void health_update_worker(struct redis_worker *worker);
+
+/* Describes the nodes that are not ready, or returns NULL if all are. The text is valid for this loop iteration. */
+const char *health_explain(struct redis_worker *worker);
+
+/* Returns the status of the whole store. Any thread may call it. */
+void health_status(struct redis_store *store, struct store_status *out);
+
+/* Delivers redis_store.status_message on worker 0. */
+void health_on_status_message(struct loop *loop, struct loop_message *message);
