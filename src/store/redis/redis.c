@@ -106,8 +106,9 @@ static void report_counters(struct store *store, uint64_t *out)
         int64_t left_us =
             atomic_load_explicit(&self->workers[i].recovery_ends_us, memory_order_relaxed) - now_us;
         uint64_t left_s = left_us > 0 ? ((uint64_t)left_us + 999999) / 1000000 : 0;
-        out[METRICS_ID_store_wait] =
-            left_s > out[METRICS_ID_store_wait] ? left_s : out[METRICS_ID_store_wait];
+        if (left_s > out[METRICS_ID_store_wait]) {
+            out[METRICS_ID_store_wait] = left_s;
+        }
     }
 }
 

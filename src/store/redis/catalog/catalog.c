@@ -71,7 +71,9 @@ static struct mono majority_complete_until(const struct mono *until, size_t n)
         for (size_t j = 0; j < n; j++) {
             at_least += !mono_before(until[j], until[i]);
         }
-        best = at_least > n / 2 && mono_before(best, until[i]) ? until[i] : best;
+        if (at_least > n / 2 && mono_before(best, until[i])) {
+            best = until[i];
+        }
     }
     return best;
 }
@@ -262,8 +264,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     struct mono requested = {atomic_load_explicit(&catalog->requested_us, memory_order_relaxed)};
     int64_t took_ms = mono_sub(catalog->ended, catalog->began) / 1000;
     int64_t pause_ms = took_ms * ROUND_PAUSE_FACTOR > ROUND_MS ? took_ms * ROUND_PAUSE_FACTOR : ROUND_MS;
-    pause_ms = mono_sub(now, requested) > IDLE_ROUND_MS * 1000 && pause_ms < IDLE_ROUND_MS ? IDLE_ROUND_MS
-                                                                                           : pause_ms;
+    if (mono_sub(now, requested) > IDLE_ROUND_MS * 1000 && pause_ms < IDLE_ROUND_MS) {
+        pause_ms = IDLE_ROUND_MS;
+    }
     if (catalog->pending_scans > 0 || !catalog->active || catalog->store->closing) {
         return;
     }

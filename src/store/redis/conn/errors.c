@@ -125,7 +125,9 @@ void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES])
     size_t n = 0;
     if (is_script_acl_error(error)) { /* say it as a command outside of scripts does */
         n = (size_t)snprintf(out, REDIS_MESSAGE_BYTES, "NOPERM ");
-        message = str_starts(message, STR("ERR ")) ? (struct str){message.p + 4, message.n - 4} : message;
+        if (str_starts(message, STR("ERR "))) {
+            message = (struct str){message.p + 4, message.n - 4};
+        }
     }
     message.n = message_length(message);
     (void)str_escape(message, out + n, REDIS_MESSAGE_BYTES - n);

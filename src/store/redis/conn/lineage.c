@@ -8,7 +8,9 @@ static unsigned find(const struct redis_lineage *lineage, uint64_t id)
         if (lineage->entries[i].server.id == id) {
             return i;
         }
-        oldest = mono_before(lineage->entries[i].seen, lineage->entries[oldest].seen) ? i : oldest;
+        if (mono_before(lineage->entries[i].seen, lineage->entries[oldest].seen)) {
+            oldest = i;
+        }
     }
     return oldest;
 }
@@ -59,7 +61,9 @@ void lineage_observe(struct redis_lineage *lineage, const struct lineage_server 
     }
     entry->server = *server;
     entry->seen = now;
-    entry->reached = server->recheck ? entry->reached : now;
+    if (!server->recheck) {
+        entry->reached = now;
+    }
     entry->alive_until = mono_add_ms(now, LINEAGE_ALIVE_MS);
     entry->rejected = is_former(lineage, entry, now);
     if (entry->rejected) {

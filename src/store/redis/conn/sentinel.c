@@ -80,8 +80,10 @@ const struct redis_address *sentinel_majority(const struct sentinel_vote *votes,
         for (size_t j = 0; j < n; j++) {
             same += redis_address_eq(votes[i].primary, votes[j].primary);
         }
-        best = same > best_votes ? votes[i].primary : best;
-        best_votes = same > best_votes ? same : best_votes;
+        if (same > best_votes) {
+            best = votes[i].primary;
+            best_votes = same;
+        }
         replied += votes[i].primary != NULL;
         failed += votes[i].error.code != EA_OK;
         denied += votes[i].error.code == EA_CONFIG;

@@ -149,8 +149,12 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
             report_one(&facts[i], &votes[i], majority, options);
         }
         /* With one host down, a failover can depend on the slowest Sentinel. */
-        down_after_ms = facts[i].down_after_ms > down_after_ms ? facts[i].down_after_ms : down_after_ms;
-        others = facts[i].other_sentinels > others ? facts[i].other_sentinels : others;
+        if (facts[i].down_after_ms > down_after_ms) {
+            down_after_ms = facts[i].down_after_ms;
+        }
+        if (facts[i].other_sentinels > others) {
+            others = facts[i].other_sentinels;
+        }
     }
     if (others >= url->n_servers) {
         findings_emit(

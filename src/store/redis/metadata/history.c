@@ -33,7 +33,9 @@ static bool parse_i32(struct str text, int32_t *out)
 {
     int64_t number;
     bool valid = str_to_i64(text, &number) && number >= INT32_MIN && number <= INT32_MAX;
-    *out = valid ? (int32_t)number : *out;
+    if (valid) {
+        *out = (int32_t)number;
+    }
     return valid;
 }
 
@@ -96,7 +98,9 @@ static bool is_same_lease(const struct election_event *a, const struct election_
 static void add_event(struct redis_history *history, unsigned node, struct election_event *event)
 {
     uint16_t bit = (uint16_t)(1U << node);
-    history->oldest[node] = event->token < history->oldest[node] ? event->token : history->oldest[node];
+    if (event->token < history->oldest[node]) {
+        history->oldest[node] = event->token;
+    }
     event->leader = arena_str(history->arena, event->leader);
     event->previous = arena_str(history->arena, event->previous);
     for (size_t i = 0; i < history->n_events; i++) {
@@ -379,7 +383,9 @@ static void mark_leader(struct redis_history *history, const struct election_lea
         struct election_candidate *candidate = &history->candidates[i];
         if (str_eq(candidate->name, lease->leader)) {
             bool has_heartbeat = candidate->last_seen.us > lease->elected_at.us;
-            candidate->priority = known && !has_heartbeat ? history->priority : candidate->priority;
+            if (known && !has_heartbeat) {
+                candidate->priority = history->priority;
+            }
             candidate->last_seen = seen;
             candidate->leading = true;
         }

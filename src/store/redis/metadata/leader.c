@@ -50,7 +50,9 @@ static struct leader_entry *slot_of(struct redis_worker *worker, uint64_t hash, 
         if (entry->hash == hash && entry->lease == lease) {
             return entry;
         }
-        oldest = mono_before(entry->at, oldest->at) ? entry : oldest;
+        if (mono_before(entry->at, oldest->at)) {
+            oldest = entry;
+        }
     }
     return oldest;
 }

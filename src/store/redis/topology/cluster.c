@@ -134,7 +134,9 @@ static void free_closed_servers(struct redis_cluster *cluster)
         if (server->leaving && server_is_closed(server) && server->queue.head == NULL &&
             !server->flush.queued && server->members == NULL) {
             *at = server->next;
-            cluster->source = cluster->source == server ? NULL : cluster->source;
+            if (cluster->source == server) {
+                cluster->source = NULL;
+            }
             server_free(server);
         } else {
             at = &server->next;

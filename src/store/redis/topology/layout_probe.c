@@ -128,7 +128,9 @@ static struct probed_server *add_server(struct redis_layout_probe *probe, unsign
 /* A server that a cluster names; the same one if it is visited already. An empty host is that of the server that answered. */
 static struct probed_server *find_or_add_server(struct probed_server *from, struct str host, uint64_t port)
 {
-    host = host.n > 0 ? host : str_of(from->address->host);
+    if (host.n == 0) {
+        host = str_of(from->address->host);
+    }
     if (!redis_address_is_valid(host, port)) {
         return NULL;
     }

@@ -77,7 +77,9 @@ static void mark_used(struct redis_group *group, int64_t term_ms)
     }
     int64_t ms = UNUSED_MS + worker->store->redis.operation_timeout_ms + term_ms;
     struct mono until = mono_add_ms(loop_now(worker->loop), ms);
-    group->used_until = mono_before(group->used_until, until) ? until : group->used_until;
+    if (mono_before(group->used_until, until)) {
+        group->used_until = until;
+    }
 }
 
 /* The first slot's says whether a quorum can be had at all, and stays. */
@@ -203,7 +205,9 @@ static void schedule_timer(struct redis_group *group, bool unused)
 {
     struct mono next = quorum_next(group->quorum);
     struct mono slow_poll_at = mono_add_ms(group->fired_at, UNUSED_POLL_MS);
-    next = unused && mono_before(next, slow_poll_at) ? slow_poll_at : next;
+    if (unused && mono_before(next, slow_poll_at)) {
+        next = slow_poll_at;
+    }
     if (next.us != group->timer_at.us) {
         group->timer_at = next;
         loop_timer_start(group->worker->loop, &group->timer, next); /* MONO_NEVER stops it */

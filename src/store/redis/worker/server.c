@@ -235,7 +235,9 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
         if (e == EA_OK && retry_elsewhere(work, &work->items[i], &reply, failure)) {
             continue;
         }
-        batch_failure = failure != NULL ? failure : batch_failure;
+        if (failure != NULL) {
+            batch_failure = failure;
+        }
         if (verb == QUORUM_CLAIM && reply.answer == QUORUM_OK) {
             pass_on_options(work, item->command, &value->items[item->index]);
         }
@@ -296,7 +298,9 @@ static struct server_call *add_work(struct redis_server *server, struct send_pla
 static void add_item(struct server_call *work, struct quorum_command *command, size_t index)
 {
     work->items[work->n++] = (struct call_item){command, index};
-    work->n_distinct = index >= work->n_distinct ? index + 1 : work->n_distinct;
+    if (index >= work->n_distinct) {
+        work->n_distinct = index + 1;
+    }
 }
 
 /* In cluster mode a call must stay in one slot. */

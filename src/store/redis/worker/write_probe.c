@@ -104,7 +104,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
         /* What was refused besides, if anything, may still be: that tells its own command. */
-        server->rejected_command = server->rejects_writes ? probe_command_name : server->rejected_command;
+        if (server->rejects_writes) {
+            server->rejected_command = probe_command_name;
+        }
         write_probe_note_accepted(server, probe_command_name);
         set_rejects_writes(server, false);
     }
