@@ -32,6 +32,17 @@ echo '#include "api/service/election.h"' >"$tmp/src/api/call/x.c"
 includes && fail "an include from a higher layer was accepted"
 rm "$tmp/src/api/call/x.c"
 
+echo 'STORE(redis)' >>"$tmp/src/store/stores.def"
+mkdir -p "$tmp/src/store/redis/worker" "$tmp/src/store/redis/unlisted"
+echo '#include "store/redis/options.h"' >"$tmp/src/store/redis/worker/x.c"
+includes || fail "an include of a shared header was rejected"
+echo '#include "store/redis/request.h"' >"$tmp/src/store/redis/worker/x.c"
+includes && fail "an include from the top-level directory was accepted"
+rm "$tmp/src/store/redis/worker/x.c"
+echo '#include "store/redis/conn/conn.h"' >"$tmp/src/store/redis/unlisted/x.c"
+includes && fail "a directory without a declared layer was accepted"
+rm -r "$tmp/src/store/redis"
+
 rm -r "$tmp/src/net"
 includes && fail "a tree with nothing to check passes"
 
