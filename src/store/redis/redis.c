@@ -1,4 +1,7 @@
-/* The store's operations: see worker/state.h for who does what. */
+/*
+ * Implements the store interface: opens and closes the store, and connects its layers. Requests continue in
+ * request.c.
+ */
 #include "store/redis/redis.h"
 
 #include <assert.h>
@@ -22,10 +25,10 @@
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
 
-/* At the end undos are still sent: they are waited for so long, in real time. */
+/* How long closing waits, in real time, for the quorums to undo incomplete operations. */
 #define CLOSE_TIMEOUT_US INT64_C(500000)
 #define STEP_PAUSE_NS    200000
-/* The start waits so long for the layout of the keys. Later requests are refused until it is known. */
+/* How long opening waits for the key layout. If it is still unknown then, requests fail until it is known. */
 #define OPEN_TIMEOUT_US INT64_C(1500000)
 
 static struct redis_store *redis_of(struct store *store)
@@ -33,7 +36,7 @@ static struct redis_store *redis_of(struct store *store)
     return CONTAINER_OF(store, struct redis_store, store);
 }
 
-/* --- requests --- */
+/* --- Store operations --- */
 
 static void submit(struct store *store, unsigned index, struct election_request *request)
 {
@@ -150,7 +153,7 @@ static void reload(struct store *store)
 static void subscribe_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *self = CONTAINER_OF(message, struct redis_store, subscribe_message);
-    bool is_open = self->workers[0].open; /* else it begins when the lane opens */
+    bool is_open = self->workers[0].open; /* otherwise start_worker() subscribes later */
     if (!self->closing && is_open && self->pubsub == NULL) {
         self->pubsub = pubsub_new(self);
     }
@@ -170,7 +173,7 @@ static void subscribe(struct store *store, unsigned mask)
     }
 }
 
-/* Before the loops run, and when they have stopped. */
+/* Runs one iteration of every worker's loop. Call it only while the worker threads are not running. */
 static void step_loops(struct redis_store *self)
 {
     bool any = false;
@@ -182,7 +185,7 @@ static void step_loops(struct redis_store *self)
     }
 }
 
-/* --- open --- */
+/* --- Opening --- */
 
 static void init_health(struct redis_store *self)
 {
@@ -257,7 +260,7 @@ static void prepare_worker(struct redis_store *self, unsigned index)
     } else {
         rng_seed_system(&random);
     }
-    worker->agent = rng_next(&random) | 1; /* not 0 */
+    worker->agent = rng_next(&random) | 1; /* the ID must not be 0 */
     worker->groups = mem_zalloc(self->groups * sizeof(struct redis_group *));
     redis_counts_init(&worker->counts);
     redis_requests_init(worker);
@@ -335,7 +338,10 @@ static enum err check_options(const struct store_options *options, struct error 
 
 static void find_layout(struct redis_store *self)
 {
-    /* Outside cluster mode, every handshake verifies the flat layout. */
+    /*
+     * These layouts need no probe. Outside cluster mode, each handshake verifies the flat layout against the
+     * stored shard position.
+     */
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {
         deployment_set_layout(&self->deployment, self->redis.layout);
@@ -399,13 +405,13 @@ static enum err open_store(struct store **out, const struct store_options *optio
     find_layout(self);
     self->store.operation_timeout_ms = self->redis.operation_timeout_ms;
     self->options.own = NULL;
-    self->options.workers = NULL; /* the caller's array; each lane knows its loop */
+    self->options.workers = NULL; /* the caller owns this array, and each worker already has its loop */
     self->redis.urls = NULL;
     *out = &self->store;
     return EA_OK;
 }
 
-/* --- close --- */
+/* --- Closing --- */
 
 static bool is_idle(const struct redis_store *self)
 {
@@ -420,7 +426,7 @@ static bool is_idle(const struct redis_store *self)
     return true;
 }
 
-/* Messages are on their way to lanes. */
+/* Returns true while a start message to a worker is in flight. */
 static bool is_starting(const struct redis_store *self)
 {
     return self->layout_known && atomic_load_explicit(&self->pending_starts, memory_order_acquire) > 0;
@@ -521,7 +527,7 @@ static void close_store(struct store *store)
     while (!is_closed(self)) {
         step_loops(self);
     }
-    step_loops(self); /* what the last callbacks left for the turn's end */
+    step_loops(self); /* runs the tasks that the last callbacks scheduled */
     for (unsigned i = 0; i < self->n_workers; i++) {
         close_worker(&self->workers[i]);
     }

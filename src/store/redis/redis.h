@@ -1,6 +1,6 @@
 /*
- * The Redis store: a quorum over independent Redis servers. The protocol is
- * store/redis/quorum; this room moves its commands. worker/state.h names the parts.
+ * The Redis store, which runs a quorum protocol over independent Redis servers. Use it through store/store.h,
+ * which specifies ownership and threading. DESIGN.md describes its layers.
  */
 #pragma once
 

@@ -1,9 +1,9 @@
 /*
- * Keeps the catalog up to date, on lane 0. A round scans every server. After that, a server's notices keep
- * the catalog complete as long as the subscription has no gap (feed.c). Every lease is on a majority, so a
- * majority of each group's servers is enough.
+ * Keeps the catalog up to date, on worker 0. A round scans the keys of every server. After that, a server's
+ * notices keep the catalog complete as long as the subscription has no gap (feed.c). Every lease is on a
+ * majority, so a majority of each group's servers is enough.
  *
- * Periodic rounds remove finished elections and find leases that nobody published: those of other election
+ * Periodic rounds remove finished elections and find leases that were not published: those of other election
  * agents, and those written only by repairs.
  */
 #include "store/redis/catalog/catalog.h"
@@ -16,14 +16,21 @@
 #include "base/mem.h"
 #include "store/redis/worker/scan.h"
 
-#define SCAN_COUNT_BACKGROUND 100            /* where nobody waits: it holds the server up for less */
-#define TICK_MS               INT64_C(5)     /* between the steps of a sweep */
-#define SUBSCRIBE_WAIT_MS     INT64_C(250)   /* for the listeners to connect, before the first scan */
-#define ROUND_MS              INT64_C(30000) /* from round to round, or so many times as long as one took: */
-#define ROUND_PAUSE_FACTOR    20
-#define IDLE_ROUND_MS         INT64_C(3600000)     /* the same when nobody has asked for so long */
-#define UNUSED_MS             (24 * IDLE_ROUND_MS) /* then it forgets all */
-#define SWEEP_BATCH           1000
+/* The SCAN count while no list is waiting. Smaller steps block the server for less time. */
+#define SCAN_COUNT_BACKGROUND 100
+#define TICK_MS               INT64_C(5)   /* the pause between the steps of a sweep */
+#define SUBSCRIBE_WAIT_MS     INT64_C(250) /* how long a scan waits for the feeds to subscribe */
+/*
+ * The pause between rounds is at least ROUND_MS, and at least ROUND_PAUSE_FACTOR times the duration of the
+ * last round.
+ */
+#define ROUND_MS           INT64_C(30000)
+#define ROUND_PAUSE_FACTOR 20
+/* If no list was requested for this long, rounds run only at this interval. */
+#define IDLE_ROUND_MS INT64_C(3600000)
+/* after this long without a list, the catalog is emptied */
+#define UNUSED_MS   (24 * IDLE_ROUND_MS)
+#define SWEEP_BATCH 1000
 
 static const char scan_command_name[] = "scan";
 
@@ -39,22 +46,22 @@ struct redis_catalog {
     struct redis_names names;
     struct loop_message message;
     atomic_bool posted;
-    atomic_int_least64_t complete_until_us; /* what was granted before */
-    atomic_int_least64_t requested_us;      /* by the last question */
+    atomic_int_least64_t complete_until_us; /* every lease that was granted before this time is in `names` */
+    atomic_int_least64_t requested_us;      /* the time of the latest list request */
     atomic_bool full;
     struct loop_timer timer;
     struct mono first_requested;
-    struct mono began; /* the present round, or the last one */
+    struct mono began; /* the start of the current or last round */
     struct mono ended;
     bool active;
-    bool rescan_due; /* a round: somebody was deaf */
+    bool rescan_due; /* a feed has reconnected, so notices may have been missed */
     bool sweeping;
     struct redis_names_cursor sweep_cursor;
-    unsigned pending_scans; /* scans */
+    unsigned pending_scans;
     struct catalog_scan *scans;
 };
 
-/* --- what is known --- */
+/* --- Tracking how complete the catalog is --- */
 
 static struct mono server_complete_until(const struct redis_server *server)
 {
@@ -62,7 +69,10 @@ static struct mono server_complete_until(const struct redis_server *server)
     return server == NULL || server->scanned.us == 0 ? unknown : feed_complete_until(server, server->scanned);
 }
 
-/* Of the servers of one group: up to when a majority of them knows. */
+/*
+ * Given the time up to which each of a group's servers is complete, returns the latest time that a majority
+ * has reached.
+ */
 static struct mono majority_complete_until(const struct mono *until, size_t n)
 {
     struct mono best = {0};
@@ -78,7 +88,10 @@ static struct mono majority_complete_until(const struct mono *until, size_t n)
     return best;
 }
 
-/* In cluster mode there is a group for each slot; neighbours mostly have the same owners. */
+/*
+ * Recomputes complete_until_us as the minimum over all groups. In cluster mode, adjacent slots usually have
+ * the same owners, so those are skipped.
+ */
 static void update_completeness(struct redis_catalog *catalog)
 {
     const struct redis_store *store = catalog->store;
@@ -126,9 +139,9 @@ struct redis_names *catalog_names(struct redis_catalog *catalog)
     return &catalog->names;
 }
 
-/* --- a round --- */
+/* --- Scanning the servers --- */
 
-/* Not later than that. */
+/* Makes the timer fire within `ms` milliseconds. An earlier deadline is kept. */
 static void schedule_within(struct redis_catalog *catalog, int64_t ms)
 {
     struct loop *loop = catalog->worker->loop;
@@ -185,14 +198,16 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     catalog->ended = loop_now(catalog->worker->loop);
     mem_free(catalog->scans);
     catalog->scans = NULL;
-    /* What this round did not find has ended. */
+    /*
+     * If the round covered a majority of every group, any election that it did not find has ended and can be
+     * removed.
+     */
     catalog->sweeping =
         atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >= catalog->began.us;
     catalog->sweep_cursor = (struct redis_names_cursor){.kind_n = 0};
     schedule_within(catalog, TICK_MS);
 }
 
-/* Whom a round would ask. */
 static bool is_scannable(const struct redis_server *server)
 {
     return conn_is_ready(&server->conn) && server->conn.hello.master;
@@ -231,7 +246,7 @@ static void start_round(struct redis_catalog *catalog)
     }
 }
 
-/* --- when --- */
+/* --- Scheduling rounds --- */
 
 static void deactivate(struct redis_catalog *catalog)
 {
@@ -287,7 +302,10 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* A list waits: who listens is asked whether it has heard all; where it has not, or cannot, a round is due. */
+/*
+ * Runs on worker 0 when a list is waiting. It has each feed confirm that it is up to date. If that does not
+ * satisfy the list in time, the timer starts a round.
+ */
 static void on_list_requested(struct loop *loop, struct loop_message *message)
 {
     struct redis_catalog *catalog = CONTAINER_OF(message, struct redis_catalog, message);
@@ -309,13 +327,13 @@ static void on_list_requested(struct loop *loop, struct loop_message *message)
     schedule_within(catalog, all_subscribed(catalog) ? SUBSCRIBE_WAIT_MS : 0);
 }
 
-/* --- what is heard --- */
+/* --- Input from the feeds --- */
 
 void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 {
     update_completeness(catalog);
     if (subscribed && catalog->active && catalog->began.us != 0) {
-        catalog->rescan_due = true; /* what was published before is lost */
+        catalog->rescan_due = true; /* notices from before this subscription were missed */
         schedule_within(catalog, SUBSCRIBE_WAIT_MS);
     }
 }
@@ -330,7 +348,7 @@ void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice 
     }
 }
 
-/* --- life --- */
+/* --- Creating and freeing --- */
 
 struct redis_catalog *catalog_new(struct redis_store *store)
 {

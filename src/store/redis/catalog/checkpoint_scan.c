@@ -10,11 +10,14 @@
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/worker/scan.h"
 
-/* SCAN visits every key of the database. If that is slow, its result is reused, which keeps the scans below 2% of the time. */
+/*
+ * SCAN visits every key of the database. If that takes longer than SLOW_MS, the result is reused for
+ * REUSE_FACTOR times as long, so scanning takes less than 2% of the time.
+ */
 #define SLOW_MS      250
 #define REUSE_FACTOR 50
 #define RETRY_MS     250
-#define PAGING_MS    10000 /* later pages of a list reuse the scan of the first */
+#define PAGING_MS    10000 /* for this long, later pages of a list reuse the scan of its first page */
 
 struct server_scan {
     struct redis_scan keys;
@@ -25,11 +28,15 @@ struct server_scan {
 
 struct checkpoint_scan {
     struct redis_worker *worker;
-    struct buf names; /* of the last complete scan: KIND/ELECTION and a NUL each, sorted and distinct */
-    struct mono valid_until; /* `names` serves requests that were made until then */
+    /*
+     * The result of the last complete scan, as NUL-terminated "KIND/ELECTION" strings, sorted and without
+     * duplicates.
+     */
+    struct buf names;
+    struct mono valid_until; /* `names` is used for requests that were made up to this time */
     bool slow;
 
-    struct buf found; /* by the running scan */
+    struct buf found; /* the unsorted names from the scan in progress */
     struct mono began;
     struct mono retry_at;
     struct server_scan *servers;
@@ -42,7 +49,10 @@ static int compare_names(const void *a, const void *b)
     return strcmp(*(const char *const *)a, *(const char *const *)b);
 }
 
-/* Every node of a quorum reports each name, and SCAN itself can repeat a key. */
+/*
+ * Sorts the names and removes duplicates. Every node of a quorum reports each name, and SCAN itself can
+ * repeat a key.
+ */
 static void keep_distinct(const struct buf *found, struct buf *out)
 {
     struct buf index = BUF_EMPTY;
@@ -74,7 +84,10 @@ static bool was_scanned(const struct checkpoint_scan *scan, const struct redis_s
     return false;
 }
 
-/* A checkpoint is on a majority of its group's servers, so another majority includes one of them. */
+/*
+ * Returns true if a majority of every group was scanned. Each checkpoint is on a majority of its group, so
+ * the two overlap.
+ */
 static bool covers_all_groups(const struct checkpoint_scan *scan)
 {
     const struct redis_store *store = scan->worker->store;
@@ -143,7 +156,7 @@ static void start(struct checkpoint_scan *scan)
     scan->servers = mem_zalloc((n + 1) * sizeof *scan->servers);
     scan->n_servers = 0;
     scan->began = clock_mono(loop_clock(scan->worker->loop));
-    scan->pending = 1; /* until all are sent */
+    scan->pending = 1; /* keeps the scan from finishing until all servers are started */
     while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
             struct server_scan *one = &scan->servers[scan->n_servers++];
@@ -176,7 +189,10 @@ bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
         if (scan->pending == 0 && !mono_before(loop_now(worker->loop), scan->retry_at)) {
             start(scan);
         }
-        /* A scan that outlasts the request's deadline must not fail every list. */
+        /*
+         * If scans are slow, use the previous result once half of the request's time has passed. Otherwise a
+         * scan that outlasts the deadline would fail every list.
+         */
         if (!scan->slow || mono_sub(request->deadline, loop_now(worker->loop)) >
                                mono_sub(request->deadline, requested_at) / 2) {
             return false;

@@ -1,6 +1,6 @@
 /*
- * Feeds the catalog from one server's notices, on a separate connection (lane 0). A server delivers its own
- * notices in order, so a PING reply proves that all earlier ones have arrived. The subscription in
+ * Feeds the catalog from one server's notices, on a separate connection of worker 0. A server delivers its
+ * own notices in order, so a PING reply proves that all earlier ones have arrived. The subscription in
  * events/pubsub.c cannot prove this in a Redis Cluster, where it receives forwarded notices.
  */
 #include "base/mem.h"
@@ -20,7 +20,7 @@ static void on_message(struct redis_conn *conn, struct str text)
 {
     const struct redis_feed *feed = conn->options.user;
     struct merge_notice notice;
-    if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
+    if (merge_notice_read(text, &notice)) { /* the channel also carries other messages */
         catalog_on_notice(catalog_of(feed), &notice);
     }
 }
@@ -33,7 +33,7 @@ static void on_up(struct redis_conn *conn)
     catalog_on_feed_changed(catalog_of(feed), true);
 }
 
-static void on_down(struct redis_conn *conn, const char *reason) /* the server's other connection tells it */
+static void on_down(struct redis_conn *conn, const char *reason) /* the data connection logs the failure */
 {
     struct redis_feed *feed = conn->options.user;
     if (feed->subscribed_at.us != 0) {

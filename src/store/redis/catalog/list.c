@@ -9,9 +9,9 @@
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/events/pubsub.h"
 
-#define READS_MAX 256 /* elections asked for at once */
-#define POLL_MS   1   /* whether the catalog knows enough by now */
-#define MARGIN_MS 5   /* a timer may be late, the answer may not */
+#define READS_MAX 256 /* the maximum number of concurrent reads for one list */
+#define POLL_MS   1   /* how often a waiting list checks whether the names are available */
+#define MARGIN_MS 5   /* stop waiting this long before the deadline, because timers can be late */
 
 struct list_read {
     struct election_request request;
@@ -22,18 +22,19 @@ struct redis_list {
     struct election_request *request;
     struct redis_worker *worker;
     redis_submit_fn *submit;
-    struct redis_list *next; /* of those that wait */
+    struct redis_list *next; /* the next list in worker->lists */
     struct loop_timer timer;
     struct mono requested_at;
-    struct str after; /* the last name that was asked for */
+    struct str after; /* the last name that has been read */
     unsigned pending_reads;
-    enum err err; /* of a read that the quorum could not decide */
+    enum err err; /* the first error from a read */
     struct str reason;
-    struct election_leader *leaders; /* in order; at most page_size + 1 */
+    /* The rows so far, in order. One more than page_size is collected to detect a further page. */
+    struct election_leader *leaders;
     size_t n_leaders;
     struct list_read *reads;
     size_t n_reads;
-    struct election_request names; /* OP_LIST_CHECKPOINTS: the page of names that is being read */
+    struct election_request names; /* for OP_LIST_CHECKPOINTS, the page of names that is being read */
 };
 
 static void fail(struct redis_list *list, enum err err, struct str reason)
@@ -55,7 +56,7 @@ static void succeed(struct redis_list *list)
     request->done(request);
 }
 
-/* --- who leads --- */
+/* --- Reading the leaders --- */
 
 static void read_more(struct redis_list *list);
 
@@ -111,7 +112,8 @@ static void read_more(struct redis_list *list)
     list->after = names[n - 1];
     list->reads = mem_zalloc(n * sizeof *list->reads);
     list->n_reads = n;
-    list->pending_reads = (unsigned)n + 1; /* one for this function: an answer may come within submit */
+    /* the extra count prevents finishing while reads are still being submitted */
+    list->pending_reads = (unsigned)n + 1;
     for (size_t i = 0; i < n; i++) {
         struct list_read *read = &list->reads[i];
         read->list = list;
@@ -133,7 +135,7 @@ static void read_more(struct redis_list *list)
     }
 }
 
-/* --- checkpoints --- */
+/* --- Reading the checkpoints --- */
 
 static void advance(struct redis_list *list);
 
@@ -172,7 +174,7 @@ static void checkpoint_done(struct election_request *request)
     }
 }
 
-/* False: the names are not known yet. */
+/* Reads the checkpoints for the next page of names. Returns false if the names are not available yet. */
 static bool read_checkpoints(struct redis_list *list)
 {
     const struct election_request *request = list->request;
@@ -186,7 +188,8 @@ static bool read_checkpoints(struct redis_list *list)
     }
     list->n_reads = list->names.list.n;
     list->reads = mem_zalloc((list->n_reads + 1) * sizeof *list->reads);
-    list->pending_reads = (unsigned)list->n_reads + 1; /* a read may complete within submit */
+    /* the extra count prevents finishing while reads are still being submitted */
+    list->pending_reads = (unsigned)list->n_reads + 1;
     for (size_t i = 0; i < list->n_reads; i++) {
         list->reads[i].request = (struct election_request){
             .op = OP_GET_CHECKPOINT,
@@ -207,7 +210,7 @@ static bool read_checkpoints(struct redis_list *list)
     return true;
 }
 
-/* --- names --- */
+/* --- Waiting for the names --- */
 
 static void list_kinds(struct redis_list *list)
 {
@@ -222,7 +225,7 @@ static void list_kinds(struct redis_list *list)
     succeed(list);
 }
 
-/* Without a majority of the first group nothing is known soon. */
+/* Without a connected majority in the first group, waiting for the names is pointless. */
 static bool has_connected_majority(const struct redis_worker *worker)
 {
     size_t ready = 0;

@@ -6,15 +6,18 @@
 #include "base/mem.h"
 
 #define BYTES_MAX  ((size_t)256 * 1024 * 1024)
-#define NODE_BYTES 48 /* what the tree takes for each, about */
+#define NODE_BYTES 48 /* the approximate size of a tree node */
 
 struct redis_name {
     struct str kind;
     struct str election;
     struct mono seen;
-}; /* its bytes come behind it */
+}; /* the bytes of both strings follow the struct */
 
-/* What is looked for: it remembers the least entry above it that was passed on the way down. */
+/*
+ * A search for the first entry after `key`. `next` receives the smallest greater entry on the path through
+ * the tree.
+ */
 struct successor_search {
     const struct redis_name *key;
     const struct redis_name **next;
@@ -28,7 +31,10 @@ static int by_name(const void *a, const void *b)
     return order != 0 ? order : str_cmp(x->election, y->election);
 }
 
-/* The first argument is the key. It is never found, so that the way ends where it would stand. */
+/*
+ * A comparison function for tfind() that never reports a match, so the search descends to where the key would
+ * be inserted.
+ */
 static int compare_for_successor(const void *key, const void *node)
 {
     const struct successor_search *search = key;
@@ -39,7 +45,7 @@ static int compare_for_successor(const void *key, const void *node)
     return 1;
 }
 
-/* With the lock. NULL: it was the last. */
+/* Returns the first entry after the given name, or NULL if there is none. The caller holds the lock. */
 static const struct redis_name *find_successor(const struct redis_names *names, struct str kind,
                                                struct str election)
 {
@@ -51,7 +57,7 @@ static const struct redis_name *find_successor(const struct redis_names *names, 
     return next;
 }
 
-/* With the lock. */
+/* The caller holds the lock. */
 static void remove_entry(struct redis_names *names, struct redis_name *entry)
 {
     (void)tdelete(entry, &names->tree, by_name);
@@ -82,7 +88,7 @@ void redis_names_fini(struct redis_names *names)
     uv_mutex_destroy(&names->lock);
 }
 
-/* With the lock. */
+/* The caller holds the lock. */
 static struct redis_name *find(const struct redis_names *names, struct str kind, struct str election)
 {
     const struct redis_name key = {.kind = kind, .election = election};
@@ -180,7 +186,8 @@ size_t redis_names_page(struct redis_names *names, struct str kind, struct str a
 size_t redis_names_kinds(struct redis_names *names, struct str after, struct str *out, size_t n,
                          struct arena *arena)
 {
-    static const char last_name[] = "\xff"; /* above every name: they are UTF-8 */
+    /* sorts after every name, because UTF-8 never contains this byte */
+    static const char last_name[] = "\xff";
     size_t found = 0;
     uv_mutex_lock(&names->lock);
     const struct redis_name *entry = find_successor(names, after, STR(last_name));

@@ -1,6 +1,6 @@
 /*
  * A sorted set of election names per kind, filled by catalog.c. It may contain elections that no longer have
- * a leader. Thread-safe.
+ * a leader. The caller owns the struct, and the set copies the names. It is thread-safe.
  */
 #pragma once
 
@@ -16,35 +16,41 @@
 
 struct redis_names {
     uv_mutex_t lock;
-    void *tree; /* of <search.h> */
+    void *tree; /* the root of a tsearch() tree */
     size_t n;
     size_t bytes;
 };
 
-/* False: there is no lock to be had. */
+/* Returns false if the mutex cannot be created. */
 bool redis_names_init(struct redis_names *names);
 void redis_names_fini(struct redis_names *names);
 void redis_names_clear(struct redis_names *names);
 
-/* It was seen, or heard of, just now. False: there are too many of them. */
+/* Adds an election, or updates the time at which it was last seen. Returns false if the set is full. */
 bool redis_names_add(struct redis_names *names, struct str kind, struct str election, struct mono now);
 
-/* Nobody led it when that was asked at `requested_at`: it goes, unless it was heard of since. */
+/* Removes an election that a read at `requested_at` found vacant, unless it has been seen since. */
 void redis_names_drop(struct redis_names *names, struct str kind, struct str election,
                       struct mono requested_at);
 
-/* Drops what was not heard of since then, `max_names` names a call, and goes on where the last one ended: `cursor` begins as zeros.
- * True when all were looked at. */
+/* The position of a sweep. It starts zeroed. */
 struct redis_names_cursor {
     char kind[KIND_BYTES_MAX];
     char election[NAME_BYTES_MAX];
     size_t kind_n;
     size_t election_n;
 };
+/*
+ * Examines up to `max_names` names after the cursor, and removes those not seen since `since`. Returns true
+ * when it reaches the end.
+ */
 bool redis_names_sweep(struct redis_names *names, struct mono since, struct redis_names_cursor *cursor,
                        size_t max_names);
 
-/* At most n names of the kind, greater than `after`; or kinds. They are copied to the arena. */
+/*
+ * Copy up to n election names of one kind, or up to n kinds, that sort after `after` to the arena. Both
+ * return the count.
+ */
 size_t redis_names_page(struct redis_names *names, struct str kind, struct str after, struct str *out,
                         size_t n, struct arena *arena);
 size_t redis_names_kinds(struct redis_names *names, struct str after, struct str *out, size_t n,

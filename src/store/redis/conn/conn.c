@@ -11,16 +11,16 @@
 #define BACKOFF_MIN_MS 50
 #define BACKOFF_MAX_MS 1000
 #define LOOKUP_TIMEOUT_MS \
-    30000 /* a name server's answer may be lost, and asked for again after 5 s, more than once */
+    30000 /* Long enough for the resolver to retry a lost DNS query several times, which it does every 5 s. */
 #define LOOKUP_SLOW_MS     2000
 #define CONNECT_TIMEOUT_MS 1000
 #define FOLLOW_MS          250 /* how often the resolver is checked for a new primary */
-#define FIRST_VOTE_POLL_MS 2   /* the same, while it waits for its first answers */
+#define FIRST_VOTE_POLL_MS 2   /* how often the resolver is checked until the Sentinels first reply */
 #define SENTINEL_POLL_MS   INT64_C(400)
 #define RECHECK_MASTER_MS  INT64_C(10000)
-#define RECHECK_UNFIT_MS   INT64_C(1000) /* it may become one that counts */
-#define INFO_FRESH_MS      INT64_C(100)  /* so old may be what is known when a question depends on it */
-/* A timer that comes later than this says that we were paused, not that the server was silent. */
+#define RECHECK_UNFIT_MS   INT64_C(1000) /* for a replica or an evicting server, which may become usable */
+#define INFO_FRESH_MS      INT64_C(100)  /* conn_recheck_first() trusts an INFO reply up to this age */
+/* If a timer fires this much too late, this process was paused, so the silence is not the server's fault. */
 #define LATE_MS INT64_C(500)
 
 enum { WAITING, CONNECTING, IDENTIFYING, PREPARING, READY, CLOSING, STATES };
@@ -61,7 +61,7 @@ static void set_timer(struct redis_conn *conn, int64_t ms)
     loop_timer_start(conn->options.loop, &conn->timer, conn->timer_at);
 }
 
-/* --- the end of a connection --- */
+/* --- Ending a connection --- */
 
 static void schedule_reconnect(struct redis_conn *conn)
 {
@@ -70,7 +70,7 @@ static void schedule_reconnect(struct redis_conn *conn)
         loop_timer_stop(conn->options.loop, &conn->timer);
         return;
     }
-    /* Jitter, so that the loops of all agents do not come back at once. */
+    /* Jitter keeps all agents from reconnecting at the same moment. */
     int64_t ms = conn->options.probe_interval_ms > 0 ? conn->options.probe_interval_ms : conn->backoff_ms;
     set_timer(conn, rng_range(loop_rng(conn->options.loop), ms / 2, ms));
     conn->backoff_ms = conn->backoff_ms * 2 < BACKOFF_MAX_MS ? conn->backoff_ms * 2 : BACKOFF_MAX_MS;
@@ -96,7 +96,11 @@ static void report_down(struct redis_conn *conn, const char *reason)
     struct error sentinels = ERROR_NONE;
     (void)error_set(&error, EA_UNAVAILABLE, "%s", reason);
     conn_name_peer(conn, &error);
-    if (conn->primary != NULL) { /* without a majority, the address may be out of date */
+    /*
+     * Add the resolver's error, if any, because the address may be out of date when the Sentinels have no
+     * majority.
+     */
+    if (conn->primary != NULL) {
         unsigned version;
         redis_address_free(resolver_primary(conn->options.resolver, &version, &sentinels));
     }
@@ -166,7 +170,10 @@ static const char *handshake_timeout_text(const struct redis_conn *conn)
                                      : "handshake timed out; check that this is a Redis port";
 }
 
-/* Why the server, or TLS, ended it, with what may cure that. */
+/*
+ * Sets conn->reason after the server or the TLS layer closed the connection, with advice where the cause is
+ * likely known.
+ */
 static void record_close_reason(struct redis_conn *conn, const struct stream *stream, enum err reason)
 {
     const char *tls = stream_is_tls(stream) ? tls_stream_failure(stream) : "";
@@ -207,8 +214,8 @@ static void on_closed(struct stream *stream, enum err reason)
 }
 
 /*
- * Closes the connection unless it leads to the current primary. Reconnecting resolves the address again.
- * `observed`: conn->server was just updated.
+ * Returns true if the connection leads to the current primary. Otherwise it drops the connection, and
+ * reconnecting resolves the address again. `observed` is true if conn->server was just updated from INFO.
  */
 static bool stays_on_primary(struct redis_conn *conn, bool observed)
 {
@@ -234,9 +241,12 @@ static bool stays_on_primary(struct redis_conn *conn, bool observed)
     return is_open(conn);
 }
 
-/* --- replies --- */
+/* --- Replies --- */
 
-/* ["message", channel, text]: comes unasked, where there is a channel. */
+/*
+ * A subscribed connection receives ["message", channel, text] without a call. Returns true if `value` is such
+ * a message.
+ */
 static bool handle_message(struct redis_conn *conn, const struct resp_value *value)
 {
     if (conn->options.channel.n == 0 || value->type != RESP_ARRAY || value->n != 3 ||
@@ -284,13 +294,13 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
         err = handle_reply(conn, value);
     }
     if (err != EA_OK) {
-        conn_abort(conn, error.text); /* unless its end was said already */
+        conn_abort(conn, error.text); /* does nothing if the connection is already closing */
     }
 }
 
 static const struct stream_handler handler = {.on_data = on_data, .on_closed = on_closed};
 
-/* --- calls --- */
+/* --- Calls --- */
 
 void conn_sent(struct redis_conn *conn, struct redis_call *call)
 {
@@ -314,7 +324,7 @@ size_t conn_backlog(const struct redis_conn *conn)
     return conn->output.n + (is_open(conn) ? stream_backlog(conn->stream) : 0);
 }
 
-/* --- READY: scripts and silence --- */
+/* --- Maintaining a ready connection --- */
 
 static void on_internal_call_lost(struct redis_conn *conn, struct redis_call *call)
 {
@@ -323,14 +333,17 @@ static void on_internal_call_lost(struct redis_conn *conn, struct redis_call *ca
     conn->recheck_sent = conn->recheck_sent && call != &conn->recheck;
 }
 
-/* An error to PING (no right to it, a blocking script) is a sign of life too. */
+/* Any reply to PING shows that the server is alive, even an error such as NOPERM or BUSY. */
 static enum err ping_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
     conn->ping_sent = false;
     return EA_OK;
 }
 
-/* One that cannot be loaded answers NOSCRIPT again when it is called, which is told there. */
+/*
+ * Errors are ignored here. A script that failed to load returns NOSCRIPT when it is next called, and is
+ * reported then.
+ */
 static enum err loading_reply(struct redis_conn *conn, struct redis_call *call,
                               const struct resp_value *value)
 {
@@ -372,7 +385,10 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
     return EA_OK;
 }
 
-/* Not flushed. False if it is under way, or can't be asked. */
+/*
+ * Appends an INFO command without flushing. Returns false if one is already pending or the connection cannot
+ * send one.
+ */
 static bool send_recheck(struct redis_conn *conn)
 {
     if (!conn_is_ready(conn) || conn->recheck_sent || conn->options.channel.n > 0) {
@@ -486,7 +502,7 @@ static void follow_primary(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* --- the greeting --- */
+/* --- The handshake --- */
 
 static void become_ready(struct redis_conn *conn)
 {
@@ -594,7 +610,7 @@ static void open_connection(struct redis_conn *conn)
                                            .user = conn,
                                        });
     if (tls != NULL) {
-        tls_context_release(tls); /* the connection holds it */
+        tls_context_release(tls); /* the connection has its own reference */
     }
     set_timer(conn, LOOKUP_SLOW_MS);
 }
@@ -610,7 +626,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
             report_down(conn, "waiting for the name server (DNS)");
         }
     } else if (is_open(conn) && late) {
-        conn->last_received = loop_now(loop); /* its answers may lie in the socket */
+        conn->last_received = loop_now(loop); /* the replies may be waiting unread in the socket */
         set_timer(conn, LATE_MS);
     } else if (conn_is_ready(conn) && is_sentinel(conn)) {
         poll_sentinel(conn);
@@ -621,7 +637,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* --- life --- */
+/* --- Opening and closing --- */
 
 void conn_init(struct redis_conn *conn, const struct redis_conn_options *options)
 {

@@ -1,14 +1,14 @@
 /*
  * A connection to one Redis server. It performs the handshake, matches replies to calls, detects timeouts and
- * reconnects indefinitely. Loop thread only.
+ * reconnects indefinitely. The caller owns the struct, and uses it only on its loop's thread.
  *
- *     WAITING ──backoff──► CONNECTING ──stream──► GREETING ──facts──► PREPARING ──scripts──► READY
- *        ▲                     │                     │                    │                    │
- *        └─────────────────────┴──── CLOSING ◄───────┴────────────────────┴────────────────────┘
+ *   WAITING ──backoff──► CONNECTING ──► IDENTIFYING ──HELLO, INFO──► PREPARING ──scripts──► READY
+ *      ▲                     │               │                           │                    │
+ *      └─────────────────────┴─── CLOSING ◄──┴───────────────────────────┴────────────────────┘
  *
  * A connection to a Sentinel skips PREPARING, and only polls for the primary's address.
  *
- * A call is written once and never repeated. If the connection ends, its outcome is unknown.
+ * A call is written once and never repeated. If the connection ends before the reply, its outcome is unknown.
  */
 #pragma once
 
@@ -30,12 +30,17 @@
 struct redis_conn;
 struct redis_resolver;
 
-/* The caller's memory, from conn_sent() until the last reply or `lost`, exactly one of which is the last call.
+/*
+ * One or more commands whose replies go to the same callback. The caller owns the struct, and must keep it
+ * from conn_sent() until either the last reply or `lost`.
  */
 struct redis_call {
     struct redis_call *next;
-    unsigned replies; /* still to come */
-    /* One reply; call->replies says how many follow. EA_PROTOCOL: it does not fit, and the connection ends. */
+    unsigned replies; /* the number of replies that are still expected */
+    /*
+     * Receives each reply, when call->replies is the number that follow it. Returning EA_PROTOCOL closes the
+     * connection.
+     */
     enum err (*reply)(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value);
     void (*lost)(struct redis_conn *conn, struct redis_call *call);
 };
@@ -43,22 +48,31 @@ struct redis_call {
 struct redis_conn_options {
     struct loop *loop;
     const struct redis_address *address;
-    const struct redis_url *url;   /* user, password, database */
-    struct identity *tls;          /* NULL: plain */
-    struct str server_name;        /* TLS; empty: the host */
-    int64_t timeout_ms;            /* redis.operation_timeout */
-    bool cluster;                  /* what the server must be */
-    bool old;                      /* treat it as one before 7.0 */
-    struct str shard_position_key; /* where `shards` is kept, if any */
-    struct str shards;             /* "2 of 3"; another one there is refused */
-    bool read_only;                /* and nothing is written there */
-    struct str channel;            /* listens there, and does nothing else; empty: carries commands */
-    int64_t
-        probe_interval_ms; /* asks who is there, tells `admit`, ends, and comes again after so long; 0: stays */
-    /* A message on the channel, valid during the call. */
+    const struct redis_url *url;   /* supplies the user, password and database */
+    struct identity *tls;          /* NULL for a connection without TLS */
+    struct str server_name;        /* the expected name in the certificate; if empty, the host is used */
+    int64_t timeout_ms;            /* how long the server may be silent while a reply is due */
+    bool cluster;                  /* whether the server must be part of a Redis Cluster */
+    bool old;                      /* treat the server as older than Redis 7.0 */
+    struct str shard_position_key; /* the key in which the server stores its shard position */
+    /*
+     * The expected shard position, such as "2 of 3". The handshake fails if the server has a different one.
+     * If this is empty, it is not checked.
+     */
+    struct str shards;
+    bool read_only;     /* do not store the shard position if the server has none */
+    struct str channel; /* If set, the connection subscribes to this channel and carries no other commands. */
+    /*
+     * If not 0, the connection only identifies the server, calls `admit` and disconnects. It repeats that at
+     * this interval.
+     */
+    int64_t probe_interval_ms;
+    /* Receives each message on the channel. `text` is valid only during the call. */
     void (*message)(struct redis_conn *conn, struct str text);
-    /* The server has said who it is, at the greeting and with each look: an error says why it can't be used all the same. NULL:
-     * it can. */
+    /*
+     * Optional. Called after the handshake and after each recheck of the server's INFO. Returning an error
+     * closes the connection.
+     */
     enum err (*admit)(struct redis_conn *conn, struct error *error);
     /* Shared by all connections to this address, so that all of them leave a former primary. May be NULL. */
     struct redis_lineage *lineage;
@@ -67,11 +81,16 @@ struct redis_conn_options {
     struct redis_resolver *resolver;
     /* Set if the peer is a Sentinel. Receives each address that it reports, and frees it. */
     void (*on_primary)(struct redis_conn *conn, struct redis_address *primary);
-    /* READY. Commands may be sent. */
+    /* Called when the connection is ready for commands. */
     void (*up)(struct redis_conn *conn);
-    /* conn->hello has another replication_id, and nothing else is new. NULL: not wanted. */
+    /*
+     * Optional. Called when the server's replication ID in conn->hello has changed without any loss of data.
+     */
     void (*replication_changed)(struct redis_conn *conn);
-    /* It ended, or could not be had; `reason` is printable. All calls were handed back. */
+    /*
+     * Called when the connection has ended or an attempt has failed, after `lost` of every pending call.
+     * `reason` is printable.
+     */
     void (*down)(struct redis_conn *conn, const char *reason);
     void *user;
 };
@@ -81,86 +100,99 @@ struct redis_conn {
     struct sm sm;
     struct stream *stream;
     struct connect *connect;
-    struct loop_timer timer; /* backoff, then the greeting's end, then silence */
+    /* times the backoff, the handshake or the next liveness check, depending on the state */
+    struct loop_timer timer;
     struct mono timer_at;
-    struct mono last_received; /* the last byte, or when the first of the unanswered calls was sent */
+    /* When data last arrived, or when a call was sent on the idle connection, whichever is later. */
+    struct mono last_received;
     int64_t backoff_ms;
     struct resp_reader reader;
-    struct buf output;              /* of this turn */
+    struct buf output;              /* commands that conn_flush() has not sent yet */
     QUEUE(struct redis_call) calls; /* sent and awaiting a reply, oldest first */
     struct redis_call handshake;
     struct redis_call loading;
     struct redis_call ping;
     struct redis_call recheck;
-    struct mono rechecked;    /* or greeted */
-    struct mono info_sent_at; /* who it is, the last time: not the turn's time, but the very moment */
+    struct mono rechecked; /* when the last recheck was sent, or the handshake ended */
+    /*
+     * Read from the clock and not from the loop's cached time, because lineage.c compares it across threads.
+     */
+    struct mono info_sent_at;
     bool loading_sent;
     bool ping_sent;
     bool recheck_sent;
     bool closed;
-    bool permanent; /* retrying cannot fix the failure that `down` reports */
+    bool permanent; /* true if retrying cannot fix the failure that `down` reports */
     char reason[sizeof((struct error *)0)->text];
 
-    /* With a resolver. */
-    struct redis_address *primary; /* of the current or last attempt; NULL if none was known */
+    /* These fields are used only with a resolver. */
+    struct redis_address *primary; /* the address of the current or last attempt, or NULL if none was known */
     struct loop_timer follow_timer;
     unsigned primary_version;
 
-    /* Of the server, valid from PREPARING on. */
+    /* Facts about the server. They are valid once the connection reaches PREPARING. */
     enum redis_edition edition;
     struct quorum_hello hello;
     struct lineage_server server;
-    bool replicated; /* it has or had replicas */
+    bool replicated; /* the server has or had replicas, or was one itself */
 
-    /* The last connection that carried commands, to be killed by the next. */
-    uint64_t current_client_id; /* of this one */
+    /* The handshake kills the previous connection, so that the server does not execute its commands late. */
+    /* the CLIENT ID of this connection; the next two fields identify the previous one */
+    uint64_t current_client_id;
     uint64_t client_id;
     char client_run_id[QUORUM_ID_BYTES];
 };
 
-/* Begins to connect in the next turn. */
+/* Starts connecting in the next loop iteration. */
 void conn_init(struct redis_conn *conn, const struct redis_conn_options *options);
 
-/* Ends; calls are handed back, `down` is called if it was READY. conn_is_closed() some turns later. */
+/*
+ * Starts closing the connection. Pending calls get their `lost` callback, and an open connection reports
+ * `down`. conn_is_closed() becomes true a few loop iterations later.
+ */
 void conn_close(struct redis_conn *conn);
 bool conn_is_closed(const struct redis_conn *conn);
 void conn_fini(struct redis_conn *conn);
 
 bool conn_is_ready(const struct redis_conn *conn);
 
-/* It has never been READY, and has not failed yet. */
+/*
+ * Returns true if the connection is not ready, but no attempt has failed since it was created or last ready.
+ */
 bool conn_is_first_attempt(const struct redis_conn *conn);
 
 /* Prefixes an error with the peer's role and address, unless the node's name already identifies the peer. */
 void conn_name_peer(const struct redis_conn *conn, struct error *error);
 
-/* While READY: commands are appended to conn->output, each followed by this. */
+/* Registers a call whose commands the caller appends to conn->output. The connection must be ready. */
 void conn_sent(struct redis_conn *conn, struct redis_call *call);
 
-/* Hands what was appended to the stream, once a turn. */
+/* Writes conn->output to the stream. */
 void conn_flush(struct redis_conn *conn);
 
-/* Bytes that the server has not taken yet. */
+/* Returns the number of bytes that have not been sent to the server yet. */
 size_t conn_backlog(const struct redis_conn *conn);
 
-/* NOSCRIPT was answered: loads them all again. While READY. */
+/* Loads all scripts again after a NOSCRIPT error. Does nothing unless the connection is ready. */
 void conn_load_scripts(struct redis_conn *conn);
 
 /*
- * Something says that the server is no longer what it said at the greeting: master or replica, and of which data. It is
- * asked, and if so the connection is made anew. That is also done by itself now and then.
+ * Sends INFO to check whether the server's role, replication ID or eviction policy has changed, and
+ * reconnects if so. The connection also does this periodically.
  */
 void conn_recheck(struct redis_conn *conn);
 
 /*
- * What is appended next depends on what the server is: if that was not asked just now, it is asked ahead of it. Where it
- * has changed the connection ends with that answer, and no later one is taken for an answer of the server that was known.
+ * Queues a recheck ahead of the next commands, unless one was sent very recently. If the server has changed,
+ * the connection ends at that reply, so the replies that follow are never attributed to the old server.
  */
 void conn_recheck_first(struct redis_conn *conn);
 
-/* The server knows PEXPIRETIME and does not let us use it, as where it was upgraded and kept the rights of 6.2: the next
- * connection speaks to it as to one before 7.0. While READY. */
+/*
+ * Reconnects and uses the scripts for Redis 6.2. This is for a newer server that denies PEXPIRETIME, for
+ * example because its ACL was written before an upgrade.
+ */
 void conn_use_edition_6(struct redis_conn *conn);
 
-/* The connection must end: for a reply that does not fit. Counted. */
+/* Drops the connection, which then reconnects. `reason` is passed to `down`. */
 void conn_abort(struct redis_conn *conn, const char *reason);

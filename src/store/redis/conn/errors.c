@@ -55,8 +55,10 @@ static struct str error_code(struct str text)
     return (struct str){text.p, n};
 }
 
-/* Before 7.0 what a script's command answered stands inside: "ERR Error running script (...): ...: -OOM ...", and for the
- * script itself "@user_script: 88: -OOM ...\r\n". */
+/*
+ * Before Redis 7.0, an error inside a script is wrapped, as in "ERR Error running script (...): ...: -OOM
+ * ..." or "@user_script: 88: -OOM ...". Returns the inner error.
+ */
 static struct str unwrap_script_error(struct str error)
 {
     if (str_starts(error, STR("ERR ")) || str_starts(error, STR("@user_script: "))) {
@@ -74,8 +76,10 @@ static bool contains(struct str text, struct str message)
     return text.n > 0 && memmem(text.p, text.n, message.p, message.n) != NULL;
 }
 
-/* A right that a script lacks is no NOPERM: "ERR The user executing the script can't run this command ...", and since
- * 7.2 "ERR ACL failure in script: ...". */
+/*
+ * An ACL violation inside a script is not reported as NOPERM. It reads "ERR The user executing the script
+ * can't run this command ...", or "ERR ACL failure in script: ..." since Redis 7.2.
+ */
 static bool is_script_acl_error(struct str error)
 {
     return contains(error, STR("user executing the script can't")) ||
@@ -105,7 +109,10 @@ bool redis_error_is_permanent(const struct redis_error *failure)
            !redis_error_is(failure, "MISCONF") && !redis_error_is(failure, "NOREPLICAS");
 }
 
-/* Where what is added begins: "... script: <its SHA-1>, on @user_script:3.", or else the end. */
+/*
+ * Returns the length of the message without a suffix such as " script: <SHA-1>, on @user_script:3." or ",
+ * with args ...".
+ */
 static size_t message_length(struct str message)
 {
     for (size_t i = 0; i < message.n; i++) {
@@ -123,7 +130,7 @@ void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES])
 {
     struct str message = unwrap_script_error(error);
     size_t n = 0;
-    if (is_script_acl_error(error)) { /* say it as a command outside of scripts does */
+    if (is_script_acl_error(error)) { /* report it with the same code as outside a script */
         n = (size_t)snprintf(out, REDIS_MESSAGE_BYTES, "NOPERM ");
         if (str_starts(message, STR("ERR "))) {
             message = (struct str){message.p + 4, message.n - 4};

@@ -1,4 +1,7 @@
-/* Classifies Redis error replies and provides the advice for each. */
+/*
+ * Classifies Redis error replies and provides the advice for each. All functions are stateless and
+ * thread-safe.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -11,14 +14,18 @@
     "list each server in redis.urls instead"
 
 struct redis_error {
-    struct str code; /* "READONLY"; empty: it is told by `phrase` */
-    struct str
-        phrase; /* what stands in the text of an error without a word of its own; both empty in the last row: any other */
-    const char *advice; /* "it is a replica: ..." */
-    bool is_transient;  /* by itself, or it is about one slot or key: the server is as good as before */
+    struct str code; /* the error code, such as "READONLY", or empty to match by `phrase` */
+    /*
+     * Text that identifies an error without its own code. An entry with neither a code nor a phrase matches
+     * any error.
+     */
+    struct str phrase;
+    const char *advice; /* tells the operator how to fix the error */
+    /* The error goes away by itself or concerns only one slot or key, so the server remains usable. */
+    bool is_transient;
 };
 
-/* The row of an error reply's text, also of one that a script passed on. Never NULL. */
+/* Classifies the text of an error reply, including one that a script passed on. Never returns NULL. */
 const struct redis_error *redis_error_of(struct str error);
 
 bool redis_error_is(const struct redis_error *failure, const char *code);
@@ -26,7 +33,10 @@ bool redis_error_is(const struct redis_error *failure, const char *code);
 /* True for errors that last until credentials, permissions or the configuration change. */
 bool redis_error_is_permanent(const struct redis_error *failure);
 
-/* The server's own words, printable, without what it adds about scripts and arguments. */
+/*
+ * redis_error_message() copies the server's error text, made printable and without the appended script hash
+ * or arguments.
+ */
 #define REDIS_MESSAGE_BYTES 120
 void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES]);
 

@@ -8,8 +8,6 @@
 #define CLIENT_NAME       "election-agent"
 #define REPLICA_LAG_MAX_S 2 /* replicas acknowledge every second */
 
-/* --- errors --- */
-
 static enum err rejection_error(struct error *error, const char *command, const struct resp_value *value)
 {
     char shown[REDIS_MESSAGE_BYTES];
@@ -19,13 +17,13 @@ static enum err rejection_error(struct error *error, const char *command, const 
                      command, shown, failure->advice);
 }
 
-/* --- hello --- */
+/* --- HELLO --- */
 
 unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
 {
     const struct redis_url *url = conn->options.url;
     unsigned replies = 2;
-    /* The reader knows RESP2 only (hiredis 0.14), which every server speaks. */
+    /* Request RESP2, because every server supports it and hiredis 0.14 cannot parse RESP3. */
     resp_begin(out, url->password != NULL ? 7 : 4);
     resp_add(out, STR("HELLO"));
     resp_add(out, STR("2"));
@@ -44,7 +42,10 @@ unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
     return replies;
 }
 
-/* A map as a flat array: the client's id is what the next connection kills. */
+/*
+ * The reply is a flat array of keys and values. Its client ID is saved so that the next connection can kill
+ * this one.
+ */
 static enum err read_hello(struct redis_conn *conn, const struct resp_value *value, struct error *error)
 {
     if (value->type == RESP_ERROR) {
@@ -134,7 +135,7 @@ static enum err check_mode(const struct redis_conn *conn, struct str mode, struc
     return EA_OK;
 }
 
-/* Valkey 8 has renamed it, unless extended-redis-compatibility is set. */
+/* Valkey 8 renamed redis_mode to server_mode, unless extended-redis-compatibility is set. */
 static struct str mode_of(struct str info)
 {
     struct str mode = handshake_info_field(info, "redis_mode");
@@ -150,7 +151,10 @@ static void read_eviction(struct str info, struct quorum_hello *hello)
     hello->evicts = can_evict && !hello->evicts_volatile;
 }
 
-/* No other replication's heir: see quorum_hello. */
+/*
+ * Returns true if the server was never promoted from a replica, which INFO shows as a master_replid2 of all
+ * zeros.
+ */
 static bool is_original(struct str info)
 {
     struct str former = handshake_info_field(info, "master_replid2");
@@ -232,7 +236,10 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
     return EA_OK;
 }
 
-/* Without a section, since before 7.0 only one can be named: it costs a server some 20 microseconds. */
+/*
+ * INFO is sent without a section, because Redis before 7.0 accepts only one. It costs the server about 20
+ * microseconds.
+ */
 void handshake_write_recheck(struct buf *out)
 {
     resp_command(out, RESP_ARGV(STR("INFO")));
@@ -285,7 +292,7 @@ enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const
     return value->type == RESP_ERROR ? rejection_error(error, "SELECT", value) : EA_OK;
 }
 
-/* --- preparation --- */
+/* --- Preparing the connection --- */
 
 unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
 {
@@ -295,7 +302,10 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
     return REDIS_SCRIPT_COUNT;
 }
 
-/* The ids of another process would be those of strangers. */
+/*
+ * Client IDs are valid only within one server process. After a restart, the old ID could belong to another
+ * client.
+ */
 static bool can_kill_previous(const struct redis_conn *conn)
 {
     return conn->client_id != 0 && strcmp(conn->client_run_id, conn->hello.run_id) == 0;
@@ -304,8 +314,11 @@ static bool can_kill_previous(const struct redis_conn *conn)
 unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out)
 {
     unsigned replies = 0;
-    if (can_kill_previous(
-            conn)) { /* optional: a late command can delay an election, but cannot make it unsafe */
+    /*
+     * This is best effort. A late command from the old connection can delay an election, but cannot make it
+     * unsafe.
+     */
+    if (can_kill_previous(conn)) {
         resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->client_id)));
         replies++;
     }
@@ -371,7 +384,7 @@ enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
         err = value->type == RESP_ERROR ? rejection_error(error, "SCRIPT LOAD", value) : EA_OK;
     } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shards.n > 0) {
         err = check_shards(conn, value, error);
-    } /* CLIENT KILL may fail, and so may SET: write_probe.c reports a server that rejects writes */
+    } /* Errors from CLIENT KILL and SET are ignored. The write probe reports a server that rejects writes. */
     if (err == EA_OK && remaining == 0) {
         conn->client_id = conn->current_client_id;
         memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);

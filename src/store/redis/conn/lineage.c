@@ -1,6 +1,6 @@
 #include "store/redis/conn/lineage.h"
 
-/* The server's entry, or else the one that has been unused for longest. */
+/* Returns the index of the server's entry, or of the least recently seen entry if it has none. */
 static unsigned find(const struct redis_lineage *lineage, uint64_t id)
 {
     unsigned oldest = 0;

@@ -1,9 +1,11 @@
 /*
- * Decides which server to use when one address has led to several primaries. Pure logic; the caller locks. A
- * zeroed struct is empty. Sentinel URLs and clusters do not use it, because they name their primary.
+ * Decides which server to use when one address has led to several primaries. Sentinel URLs and clusters do
+ * not use this, because they name their primary. The module does no I/O. The caller owns the struct, which
+ * starts zeroed, and provides the locking.
  *
- * Two primaries are a normal, temporary state of a replicated Redis: the former one lingers after a failover, or
- * restarts before it is reconfigured. Any other pair is a load balancer over independent servers.
+ * Two primaries are a normal, temporary state of a replicated Redis: the former one lingers after a failover,
+ * or restarts before it is reconfigured. Any other pair means that a load balancer is in front of independent
+ * servers.
  */
 #pragma once
 
@@ -13,22 +15,31 @@
 #include "base/clock.h"
 
 #define LINEAGE_SERVERS 4
-/* From the last contact with the successor. The limit lets elections resume after an aborted failover. */
+/*
+ * How long a former primary is rejected after its successor was last seen. The limit lets elections resume
+ * after an aborted failover.
+ */
 #define LINEAGE_REJECT_MS INT64_C(60000)
-#define LINEAGE_ALIVE_MS  INT64_C(5000)  /* a server in use is observed every second */
-#define LINEAGE_MOVED_MS  INT64_C(60000) /* no new connection reached a server: the address has moved */
-#define LINEAGE_YOUNG_MS  INT64_C(60000) /* Sentinel demotes a restarted primary after about 10 s */
+/* How long a server counts as alive after it was seen. A server in use is seen every second. */
+#define LINEAGE_ALIVE_MS INT64_C(5000)
+/* If no new connection reaches a server for this long, the address is assumed to point elsewhere. */
+#define LINEAGE_MOVED_MS INT64_C(60000)
+/*
+ * A server with less uptime may have just restarted. Sentinel demotes a restarted primary after about 10 s.
+ */
+#define LINEAGE_YOUNG_MS INT64_C(60000)
 #define LINEAGE_OVERLAP_MS \
-    INT64_C(10000)                      /* a primary that reappears later may have been a replica meanwhile */
+    INT64_C(               \
+        10000) /* Two primaries that alternate within this time are independent. One that reappears later may have been a replica in between. */
 #define LINEAGE_SPLIT_MS INT64_C(30000) /* how long an address with independent servers is rejected */
 
 enum lineage_status { LINEAGE_CURRENT, LINEAGE_FORMER, LINEAGE_SPLIT };
 
-/* From a primary's INFO. IDs are hashes. */
+/* The facts from a primary's INFO reply. The IDs are hashes of the original strings. */
 struct lineage_server {
     uint64_t id;             /* run_id and master_replid2, so that each promotion counts as a new server */
     uint64_t replication_id; /* master_replid */
-    uint64_t former_id;      /* master_replid2; 0: not promoted */
+    uint64_t former_id;      /* master_replid2, or 0 if the server was never promoted */
     bool has_replicas;
     bool recheck; /* the reply came on an existing connection */
     int64_t uptime_ms;
@@ -38,24 +49,24 @@ struct lineage_entry {
     struct lineage_server server;
     struct mono started;
     struct mono seen;
-    struct mono reached; /* by a new connection */
+    struct mono reached; /* when a new connection last reached it */
     struct mono alive_until;
-    bool young;    /* when it was first seen */
-    bool rejected; /* in favor of another entry */
+    bool young;    /* its uptime was below LINEAGE_YOUNG_MS when it was first seen */
+    bool rejected; /* another entry is considered the current primary */
 };
 
 struct redis_lineage {
     struct lineage_entry entries[LINEAGE_SERVERS];
     unsigned last;     /* the entry that was accepted last */
-    struct mono since; /* when it took over from another */
+    struct mono since; /* when that entry replaced the previous one */
     struct mono split_until;
 };
 
-/* Records the reply to an INFO that was sent at `info_sent_at`. */
+/* Records the reply to an INFO that was sent at `sent_at`. */
 void lineage_observe(struct redis_lineage *lineage, const struct lineage_server *server, struct mono sent_at,
                      struct mono now);
 
-/* The server closed a connection, so it may have crashed. */
+/* Records that the server closed a connection, which means that it may have crashed. */
 void lineage_lost(struct redis_lineage *lineage, uint64_t id);
 
 enum lineage_status lineage_check(const struct redis_lineage *lineage, uint64_t id, struct mono now);

@@ -13,7 +13,11 @@ struct redis_resolver {
     atomic_uint version;
     bool quiet;
 
-    uv_mutex_t lock; /* written on the resolver's loop, which reads without it */
+    /*
+     * Guards `primary` and `error`. Only the resolver's loop writes them, so it may read them without the
+     * lock.
+     */
+    uv_mutex_t lock;
     struct redis_address *primary;
     struct error error;
 

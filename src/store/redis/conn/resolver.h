@@ -2,8 +2,8 @@
  * Finds the primary of a Sentinel URL. The resolver stays connected to every listed Sentinel, polls them, and
  * publishes the address that a majority reports. Without a majority it keeps the last address.
  *
- * All data connections of a node share one resolver. It runs on one loop; resolver_primary() and
- * resolver_version() may be called from any thread.
+ * All data connections of a node share one resolver, which its creator frees. It runs on one loop, but any
+ * thread may call resolver_primary() and resolver_version().
  */
 #pragma once
 
@@ -14,12 +14,12 @@
 struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct identity *tls,
                                     struct str server_name);
 
-/* Like the functions of a connection. They accept NULL. */
+/* Closing takes several loop iterations, so free a resolver only once it is closed. All three accept NULL. */
 void resolver_close(struct redis_resolver *resolver);
 bool resolver_is_closed(const struct redis_resolver *resolver);
 void resolver_free(struct redis_resolver *resolver);
 
-/* Changes whenever the primary does. 0 until one is known. */
+/* Returns a number that changes whenever the primary does. It is 0 until a primary is known. */
 unsigned resolver_version(const struct redis_resolver *resolver);
 
 /*
@@ -29,7 +29,10 @@ unsigned resolver_version(const struct redis_resolver *resolver);
 struct redis_address *resolver_primary(struct redis_resolver *resolver, unsigned *version,
                                        struct error *error);
 
-/* For diagnostics, on the resolver's loop. `index` is the Sentinel's position in the URL. */
+/*
+ * These are for `electctl doctor`, and must be called on the resolver's loop. `index` is the Sentinel's
+ * position in the URL.
+ */
 void resolver_disable_logging(struct redis_resolver *resolver);
 struct redis_conn *resolver_conn(struct redis_resolver *resolver, size_t index);
 const struct sentinel_vote *resolver_votes(const struct redis_resolver *resolver);

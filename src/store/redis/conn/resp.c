@@ -6,11 +6,14 @@
 
 #include <hiredis/hiredis.h>
 
-#define DEPTH_MAX 7 /* arrays within arrays */
+#define DEPTH_MAX 7 /* the maximum nesting of arrays */
 
-/* --- values, made by hiredis' reader through these --- */
+/* --- Callbacks through which the hiredis reader creates values --- */
 
-/* What no server says that was spoken to in RESP2 (hiredis 1 knows RESP3, too): the reader fails as if out of memory. */
+/*
+ * hiredis 1.x also parses RESP3, which a server never sends on a RESP2 connection. Returning NULL makes the
+ * reader fail.
+ */
 static void *reject_type(const redisReadTask *task)
 {
     struct resp_reader *reader = task->privdata;
@@ -24,7 +27,7 @@ static bool is_resp2(int type)
            type == REDIS_REPLY_NIL || type == REDIS_REPLY_STATUS || type == REDIS_REPLY_ERROR;
 }
 
-/* NULL: too much of it; the reader then takes it for out of memory and fails. */
+/* Returns NULL if the reply exceeds the memory limit. hiredis treats that as an allocation failure. */
 static void *allocate(const redisReadTask *task, size_t n)
 {
     struct resp_reader *reader = task->privdata;
@@ -65,7 +68,10 @@ static void *create_string(const redisReadTask *task, char *p, size_t n)
     return value;
 }
 
-/* Version 1 of the library counts with size_t, and without these two its reader would hand out a number as the reply. */
+/*
+ * hiredis 1.x passes array sizes as size_t. It also needs the next two callbacks, or it would return an
+ * integer in place of the reply pointer.
+ */
 #if HIREDIS_MAJOR >= 1
 typedef size_t elements;
 
@@ -86,7 +92,7 @@ static void *create_array(const redisReadTask *task, elements n)
 {
     const struct resp_reader *reader = task->privdata;
     if (!is_resp2(task->type) ||
-        reader->hiredis->ridx > DEPTH_MAX) { /* newer readers know no bound of their own */
+        reader->hiredis->ridx > DEPTH_MAX) { /* newer versions of hiredis have no depth limit */
         return reject_type(task);
     }
     struct resp_value *value = value_slot(task);
@@ -123,7 +129,7 @@ static void *create_nil(const redisReadTask *task)
 
 static void free_object(void *object)
 {
-    (void)object; /* the arena's */
+    (void)object; /* the arena owns all values */
 }
 
 static redisReplyObjectFunctions functions = {
@@ -138,7 +144,7 @@ static redisReplyObjectFunctions functions = {
     .freeObject = free_object,
 };
 
-/* --- the reader --- */
+/* --- The reader --- */
 
 static void open_reader(struct resp_reader *reader)
 {
@@ -179,8 +185,7 @@ void resp_reader_reset(struct resp_reader *reader)
 
 enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t n, struct error *error)
 {
-    if (reader->hiredis ==
-        NULL) { /* hiredis takes memory from the heap: there was none; the connection ends */
+    if (reader->hiredis == NULL) { /* open_reader() ran out of memory */
         return error_set(error, EA_NOMEM, "out of memory");
     }
     if (redisReaderFeed(reader->hiredis, bytes, n) != REDIS_OK) {
@@ -195,7 +200,7 @@ enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t 
 enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out, struct error *error)
 {
     void *reply = NULL;
-    /* Between replies nothing of the arena is in use; half a reply's values are. */
+    /* The arena can be reset only between replies, because it holds the values of a partly parsed one. */
     if (reader->hiredis->ridx == -1) {
         arena_reset(&reader->arena);
         reader->memory = 0;
@@ -215,15 +220,15 @@ enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **
     return EA_OK;
 }
 
-/* --- commands --- */
+/* --- Encoding commands --- */
 
-/* A mark, a number, the end of the line: up to 24 bytes. */
+/* The space for a type character, a length in decimal and CRLF. */
 #define LENGTH_BYTES 24
 
 static char *put_length(char *p, char mark, size_t n)
 {
     *p++ = mark;
-    if (n < 10) { /* nearly all are */
+    if (n < 10) { /* the common case */
         *p++ = (char)('0' + n);
     } else {
         p += str_from_u64(n, p);
@@ -285,7 +290,7 @@ void resp_command(struct buf *out, struct resp_argv argv)
     }
 }
 
-/* --- values --- */
+/* --- Reading values --- */
 
 bool resp_to_u64(const struct resp_value *value, uint64_t *out)
 {

@@ -1,7 +1,7 @@
 /*
  * Encodes and decodes the Redis protocol (RESP2), without I/O. hiredis parses replies into an arena, with a
  * limit on every size. Commands are written directly to the output buffer, because the hiredis formatter
- * allocates for each one.
+ * allocates for each one. The caller owns each reader and uses it on one thread.
  */
 #pragma once
 
@@ -18,12 +18,12 @@ enum resp_type { RESP_NIL, RESP_STATUS, RESP_ERROR, RESP_INTEGER, RESP_STRING, R
 struct resp_value {
     enum resp_type type;
     int64_t integer;
-    struct str str; /* STATUS, ERROR, STRING */
+    struct str str; /* the text of a status, error or string */
     struct resp_value *items;
     size_t n;
 };
 
-/* One reply: its bytes, and the memory of its values. */
+/* Limits for one reply: its size on the wire, and the memory for its parsed values. */
 #define RESP_BYTES_MAX  ((size_t)4 * 1024 * 1024)
 #define RESP_MEMORY_MAX ((size_t)24 * 1024 * 1024)
 
@@ -32,30 +32,35 @@ struct redisReader;
 struct resp_reader {
     struct redisReader *hiredis;
     struct arena arena;
-    size_t memory;  /* of the present reply's values */
-    bool not_resp2; /* it is none of RESP2 */
+    size_t memory;  /* bytes allocated for the current reply */
+    bool not_resp2; /* the current reply uses a type that RESP2 does not have */
     char block[2048] __attribute__((aligned(16)));
 };
 
-/* Stays where it is: the arena points into it. */
+/* The reader must not be moved after this call, because its arena points into it. */
 void resp_reader_init(struct resp_reader *reader);
 void resp_reader_fini(struct resp_reader *reader);
 
-/* Forgets half a reply. */
+/* Discards a partly received reply. */
 void resp_reader_reset(struct resp_reader *reader);
 
-/* Bytes arrived. EA_PROTOCOL if more of them belong to one reply than is allowed. */
+/* Adds received bytes. Returns EA_PROTOCOL if a reply exceeds the size limit. */
 enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t n,
                           struct error *error) EA_MUST_CHECK;
 
-/* The next reply, valid until the next call; *out is NULL when more bytes are needed. EA_PROTOCOL: these are no
- * replies of a Redis, or too large ones. */
+/*
+ * Sets *out to the next reply, which is valid until the next call, or to NULL if more bytes are needed.
+ * Returns EA_PROTOCOL if the data is not valid RESP2 or is too large.
+ */
 enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out,
                           struct error *error) EA_MUST_CHECK;
 
-/* --- commands --- */
+/* --- Encoding commands --- */
 
-/* A command of `n` words; then so many of the following. */
+/*
+ * Starts a command of `n` arguments, including its name. Exactly `n` calls of the resp_add functions must
+ * follow.
+ */
 void resp_begin(struct buf *out, size_t n);
 void resp_add(struct buf *out, struct str arg);
 void resp_add_u64(struct buf *out, uint64_t arg);
@@ -82,9 +87,9 @@ struct str resp_format_i64(int64_t number, char out[RESP_NUMBER_BYTES]);
 /* Appends a whole command. */
 void resp_command(struct buf *out, struct resp_argv argv);
 
-/* --- values --- */
+/* --- Reading values --- */
 
-/* A number as digits in a string, or an integer. */
+/* Convert an integer reply, or a string reply that contains a decimal number. */
 bool resp_to_u64(const struct resp_value *value, uint64_t *out);
 bool resp_to_i64(const struct resp_value *value, int64_t *out);
 static inline bool resp_is_text(const struct resp_value *value)

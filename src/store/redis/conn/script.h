@@ -1,8 +1,9 @@
 /*
- * The embedded Lua scripts of schema/scripts, which store/redis/quorum/command.h specifies.
+ * The embedded Lua scripts of schema/scripts, whose behavior store/redis/quorum/command.h specifies. The
+ * table is constant, so any thread may read it.
  *
- * The handshake loads them, and commands call them by SHA-1. After NOSCRIPT, a script is reloaded and
- * retried once. Scripts that must not be dropped, such as rollbacks, are sent in full.
+ * The handshake loads the scripts, and commands call them by SHA-1. After NOSCRIPT, they are reloaded and a
+ * lease command is retried. Scripts that must not fail that way, such as rollbacks, are sent in full.
  */
 #pragma once
 
@@ -10,7 +11,10 @@
 
 #include "base/str.h"
 
-/* SCRIPT(NAME, travels with its text) */
+/*
+ * The second argument is true if the script is sent in full with EVAL, and false if it is called with
+ * EVALSHA.
+ */
 #define REDIS_SCRIPTS(SCRIPT)     \
     SCRIPT(SET, false)            \
     SCRIPT(CLAIM, false)          \
@@ -40,7 +44,10 @@ enum redis_script_name {
         REDIS_SCRIPT_COUNT
 };
 
-/* For servers before 7.0 and those that forbid PEXPIRETIME, and from 7.0 on. */
+/*
+ * Each script has two editions. Edition 6 is for servers older than Redis 7.0 and those that deny
+ * PEXPIRETIME.
+ */
 enum redis_edition { REDIS_EDITION_6, REDIS_EDITION_7, REDIS_EDITIONS };
 
 struct redis_script {

@@ -8,7 +8,7 @@
 unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, struct buf *out)
 {
     authenticate = authenticate && url->sentinel_password != NULL;
-    /* AUTH may fail: often only the data servers have a password. */
+    /* The reply to AUTH is ignored, because often only the data servers have a password. */
     if (authenticate) {
         resp_command(out, RESP_ARGV(STR("AUTH"),
                                     url->sentinel_user != NULL ? str_of(url->sentinel_user) : STR("default"),
@@ -44,7 +44,10 @@ enum err sentinel_read_primary(const struct resp_value *value, struct redis_addr
     return EA_OK;
 }
 
-/* Lists the failures, then the addresses. Entries that do not fit are omitted, except for the first. */
+/*
+ * Appends the Sentinels' errors, and then the addresses that they report. Entries that do not fit are
+ * omitted, but the first one is truncated instead.
+ */
 static void list_votes(const struct sentinel_vote *votes, size_t n, struct error *error)
 {
     size_t start = strlen(error->text);

@@ -9,10 +9,10 @@
 
 #define SHOWN_BYTES           160
 #define HOST_BYTES_MAX        253
-#define PATH_BYTES_MAX        107 /* sockaddr_un */
+#define PATH_BYTES_MAX        107 /* the limit of sockaddr_un.sun_path */
 #define MASTER_NAME_BYTES_MAX 128
 
-/* --- showing --- */
+/* --- Error messages --- */
 
 void redis_url_redact(struct str text, char *out, size_t cap)
 {
@@ -29,7 +29,7 @@ static enum err fail(struct str text, struct error *error, const char *problem)
     return error_set(error, EA_CONFIG, "redis.urls: %s: %s", shown, problem);
 }
 
-/* --- parsing --- */
+/* --- Parsing one URL --- */
 
 static size_t scheme_end(struct str text)
 {
@@ -37,14 +37,14 @@ static size_t scheme_end(struct str text)
     return found != NULL ? (size_t)(found - text.p) + 3 : 0;
 }
 
-/* A password may hold an @: the last one ends it. */
+/* A password may contain an @, so the credentials end at the last one. */
 static size_t credentials_end(struct str text)
 {
     const char *at = text.n > 0 ? memrchr(text.p, '@', text.n) : NULL;
     return at != NULL ? (size_t)(at - text.p) : 0;
 }
 
-/* NULL: a malformed escape, or a byte that no name or password has. */
+/* Returns a percent-decoded copy, or NULL if an escape is malformed or the result contains a NUL byte. */
 static char *decode(struct str s)
 {
     char *z = mem_alloc(s.n + 1);
@@ -57,7 +57,7 @@ static char *decode(struct str s)
     return z;
 }
 
-/* The length of the head of s without any of these. */
+/* Returns the length of the longest prefix of `s` that contains none of the characters in `stops`. */
 static size_t prefix_length(struct str s, const char *stops)
 {
     size_t n = 0;
@@ -83,7 +83,10 @@ static bool is_host(struct str host, bool brackets)
     return true;
 }
 
-/* "host", "host:port", "[::1]:port". NULL, or what is wrong. */
+/*
+ * Parses "host", "host:port" or "[::1]:port". Like the other parse functions, it returns NULL on success and
+ * otherwise an error message.
+ */
 static const char *parse_address(struct redis_address *out, struct str text)
 {
     struct str host;
@@ -146,8 +149,10 @@ static const char *parse_db(struct redis_url *url, struct str path)
     return NULL;
 }
 
-/* What other clients take for their pools and timeouts. Here `redis.operation_timeout` is all there is to set, so these
- * have nothing to say; URLs that have them need no change. */
+/*
+ * Other Redis clients use these parameters for pools and timeouts. They are accepted and ignored, so that
+ * existing URLs work unchanged.
+ */
 static bool is_ignored_parameter(struct str name)
 {
     static const char *const names[] = {
@@ -266,7 +271,7 @@ static const char *parse_socket(struct redis_url *url, struct str host, struct s
                  : "the socket path must be absolute and at most 107 bytes, as in unix:///run/redis.sock";
 }
 
-/* Several nodes may use the same Sentinels, so the name that logs and metrics show includes the primary's. */
+/* Several nodes may use the same Sentinels, so the node's name in logs and metrics includes master_name. */
 static void name_node(struct redis_url *url)
 {
     struct buf text = BUF_EMPTY;
@@ -340,7 +345,7 @@ void redis_url_fini(struct redis_url *url)
     memset(url, 0, sizeof *url);
 }
 
-/* --- addresses that servers name --- */
+/* --- Addresses that servers report --- */
 
 bool redis_address_is_valid(struct str host, uint64_t port)
 {
@@ -374,7 +379,7 @@ bool redis_address_eq(const struct redis_address *a, const struct redis_address 
     return a != NULL && b != NULL && str_eq_nocase(str_of(a->text), str_of(b->text));
 }
 
-/* --- all of them --- */
+/* --- Validating the list of URLs --- */
 
 static enum err check_mode(const struct redis_url *url, struct str text, enum redis_mode mode,
                            struct error *error)
@@ -391,7 +396,10 @@ static enum err check_mode(const struct redis_url *url, struct str text, enum re
     return EA_OK;
 }
 
-/* One server that counts twice would make a majority of one. The seeds of one cluster may repeat. */
+/*
+ * Finds an address that is listed twice, and sets *a and *b to the indexes of its URLs. Such a server would
+ * count twice toward a majority. Sentinels may repeat if their master names differ.
+ */
 static const struct redis_address *find_duplicate(const struct redis_url *urls, size_t n, size_t *a,
                                                   size_t *b)
 {

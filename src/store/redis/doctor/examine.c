@@ -1,7 +1,8 @@
 /*
- * Collects facts about each server for findings.c. The first connection reads its INFO, permissions, clock
- * and key layout. Further connections perform an agent's handshake, to check the shard position and that the
- * address leads to one server. A second clock reading gives the clock rate.
+ * Collects facts about each server for findings.c, in two phases. In the first, one connection reads the
+ * server's INFO, permissions, clock and key layout. In the second, trial connections perform an agent's
+ * handshake, to check the shard position and that the address leads to one server. A second clock reading
+ * then gives the clock rate.
  */
 #include "store/redis/doctor/examine.h"
 
@@ -15,13 +16,14 @@
 #include "store/redis/worker/deployment.h"
 
 #define TICK_MS    INT64_C(50)
-#define TIMEOUT_MS INT64_C(5000) /* for servers that are not there yet */
+#define TIMEOUT_MS INT64_C(5000) /* the time limit for each phase */
 #define CLOCK_INTERVAL_MS \
-    INT64_C(1000) /* two looks at a clock: a percent of that is more than a round trip */
+    INT64_C(              \
+        1000) /* The time between the two clock readings. One percent of it must exceed a round trip, or drift could not be detected. */
 
 struct examined_server;
 
-/* A connection that only greets. */
+/* An extra connection that only performs the handshake. */
 struct trial_handshake {
     struct examined_server *server;
     struct redis_conn conn;
@@ -35,10 +37,10 @@ struct examined_server {
     const struct redis_address *address;
     struct redis_resolver *resolver; /* NULL unless the URL lists Sentinels */
     struct sentinel_facts *sentinels;
-    char primary[sizeof((struct error *)0)->text]; /* the name of the server that they report */
+    char primary[sizeof((struct error *)0)->text]; /* the address of the primary that the Sentinels report */
     struct redis_conn conn;
     unsigned step;
-    bool failed; /* it has failed once */
+    bool failed; /* a connection attempt has failed */
     int64_t sent_us;
     struct trial_handshake trials[EXAMINE_HANDSHAKES];
     struct server_facts *facts;
@@ -49,14 +51,14 @@ struct redis_examination {
     struct redis_deployment deployment;
     struct loop_timer timer;
     struct mono began;
-    struct mono trials_began; /* 0: the greeters are not out yet */
+    struct mono trials_began; /* 0 until the second phase begins */
     bool closing;
     size_t n;
-    struct server_facts *facts; /* of each visit */
+    struct server_facts *facts; /* one for each entry of `servers` */
     struct examined_server *servers;
 };
 
-/* --- questions, one after the other --- */
+/* --- The commands for each server, which are sent one at a time --- */
 
 enum {
     STEP_INFO,
@@ -101,7 +103,7 @@ static void read_time(struct examined_server *server, struct clock_sample *best,
     }
 }
 
-/* Refused for what does not pass by itself. */
+/* Records an error reply, unless it is transient. */
 static void record_rejection(struct server_facts *facts, const char *command, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
@@ -113,7 +115,7 @@ static void record_rejection(struct server_facts *facts, const char *command, st
     }
 }
 
-/* {"ok"}, or the command that was refused, and how. */
+/* probe.lua returns ["ok"], or the name of the rejected command and its error. */
 static void read_probe(struct server_facts *facts, const struct resp_value *value)
 {
     char command[24];
@@ -162,7 +164,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
     struct examined_server *server = user;
     struct server_facts *facts = server->facts;
     unsigned step = server->step++;
-    if (step == STEP_MIN_REPLICAS) { /* optional: many services block CONFIG */
+    if (step == STEP_MIN_REPLICAS) { /* errors are ignored, because many hosted services block CONFIG */
         (void)(value->type == RESP_ARRAY && value->n == 2 &&
                resp_to_u64(&value->items[1], &facts->min_replicas));
     } else if (value->type == RESP_ERROR) {
@@ -237,14 +239,17 @@ static void on_down(struct redis_conn *conn, const char *reason)
     }
 }
 
-/* --- greeters --- */
+/* --- Trial handshakes --- */
 
 static void on_trial_up(struct redis_conn *conn)
 {
     struct trial_handshake *trial = conn->options.user;
     struct server_facts *facts = trial->server->facts;
     trial->finished = true;
-    /* The first connection is still there, and so is whom it has met. */
+    /*
+     * A different run ID while the first connection is still open means that the address leads to two running
+     * servers.
+     */
     facts->multiple_servers |= !is_cluster(trial->server) && !trial->subscribes &&
                                conn_is_ready(&trial->server->conn) &&
                                strcmp(conn->hello.run_id, facts->hello.run_id) != 0;
@@ -276,7 +281,7 @@ static struct redis_conn_options options_of(const struct examined_server *server
     return options;
 }
 
-/* As an agent of the layout that most servers have. */
+/* Connects several times as an agent would, using the key layout that most servers have. */
 static void start_trials(struct examined_server *server)
 {
     const struct redis_examination *exam = server->examination;
@@ -300,7 +305,7 @@ static void start_trials(struct examined_server *server)
     }
 }
 
-/* --- the course of it --- */
+/* --- The two phases --- */
 
 static bool is_first_phase_done(const struct redis_examination *exam, struct mono now)
 {
@@ -350,7 +355,7 @@ static bool poll_second_phase(struct redis_examination *exam, struct mono now)
     return finished || late;
 }
 
-/* True: all connections have ended. */
+/* Closes all connections. Returns true once they have all ended. */
 static bool close_all(struct redis_examination *exam)
 {
     bool closed = true;
@@ -398,7 +403,7 @@ static void tick(struct loop *loop, struct loop_timer *timer)
     loop_timer_start(loop, timer, mono_add_ms(now, TICK_MS));
 }
 
-/* --- life --- */
+/* --- Starting and freeing --- */
 
 static void connect_servers(struct redis_examination *exam)
 {

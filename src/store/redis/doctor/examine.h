@@ -1,4 +1,7 @@
-/* A read-only check of a Redis deployment for `electctl doctor`. Runs on the loop thread. */
+/*
+ * A read-only check of a Redis deployment for `electctl doctor`. The caller frees the examination. All calls
+ * and callbacks run on the loop's thread.
+ */
 #pragma once
 
 #include "base/error.h"
@@ -9,23 +12,26 @@ struct redis_examination;
 
 enum redis_grade {
     REDIS_GOOD,
-    REDIS_NOTE, /* elections are safe, and something could be better */
+    REDIS_NOTE, /* elections are safe, but something could be improved */
     REDIS_WRONG
 };
 
 struct redis_examine_options {
     struct loop *loop;
-    struct redis_options redis; /* outlives the examination */
-    /* `server` is "host:port"; NULL: it is about all of them. Printable, valid during the call. */
+    struct redis_options redis; /* its strings must outlive the examination */
+    /*
+     * Reports one finding. `server` is "host:port", or NULL if the finding concerns the whole deployment. The
+     * strings are printable, and valid only during the call.
+     */
     void (*tell)(void *user, enum redis_grade grade, const char *server, const char *text);
-    /* Everything is told, some seconds later. */
+    /* Called after the last finding, a few seconds after the start. */
     void (*done)(void *user);
     void *user;
 };
 
-/* EA_CONFIG: the URLs are none of a deployment, and why. */
+/* Starts an examination. Returns EA_CONFIG if the URLs, key prefix or TLS files are invalid. */
 enum err redis_examine(struct redis_examination **out, const struct redis_examine_options *options,
                        struct error *error) EA_MUST_CHECK;
 
-/* After `done`, not inside it. */
+/* Call this after `done` has returned, and not from within it. */
 void redis_examination_free(struct redis_examination *exam);

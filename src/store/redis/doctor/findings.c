@@ -9,11 +9,11 @@
 #include "store/redis/conn/handshake.h"
 
 #define CLOCK_OFFSET_MAX_S 60
-#define DRIFT_PERCENT      1 /* what elections allow for (store/redis/quorum/DESIGN.md) */
+#define DRIFT_PERCENT      1 /* the clock drift that leases tolerate (quorum/DESIGN.md) */
 #define FULL_PERCENT       90
 #define TEXT_BYTES         400
 
-/* --- facts --- */
+/* --- Reading facts --- */
 
 static uint64_t number_of(struct str info, const char *name)
 {
@@ -53,7 +53,7 @@ enum layout_value findings_layout(const struct server_facts *facts, size_t n)
     return layout_decide(values, nodes, true, LAYOUT_NONE).layout;
 }
 
-/* --- one server --- */
+/* --- Findings about one server --- */
 
 struct finding_context {
     const struct redis_examine_options *options;
@@ -90,7 +90,10 @@ emit(struct finding_context *context, enum redis_grade grade, const char *format
     context->has_problem |= grade == REDIS_WRONG;
 }
 
-/* The clock's distance from this machine's; and how much quicker than ours it runs, as far as the round trips let it be told. */
+/*
+ * Checks the offset of the server's clock from the local one, and its drift. Drift is reported only if it
+ * exceeds the uncertainty of the two round trips.
+ */
 static void check_clock(struct finding_context *context)
 {
     const struct clock_sample *first = &context->facts->first;
@@ -150,7 +153,7 @@ static void check_recovery(struct finding_context *context)
     }
 }
 
-/* The same server at another address, which was looked at before. */
+/* Returns an earlier entry that is the same server process under another address, or NULL. */
 static const struct server_facts *find_duplicate(const struct server_facts *all,
                                                  const struct server_facts *facts)
 {
@@ -187,7 +190,7 @@ static const char *const layouts[] = {
     [LAYOUT_KIND] = "key layout kind",
 };
 
-/* True if the server can be counted on. */
+/* Reports the findings for one server. Returns true if it can be part of the quorum. */
 static bool check_server(struct finding_context *context, const struct server_facts *all)
 {
     const struct server_facts *facts = context->facts;
@@ -198,7 +201,7 @@ static bool check_server(struct finding_context *context, const struct server_fa
              facts->reason[0] != '\0' ? facts->reason : "no response from the server");
         return false;
     }
-    /* Any server of a cluster will do to ask for the others. */
+    /* A cluster seed may be a replica, because it is used only to find the other servers. */
     const char *unfit = options->redis.mode == REDIS_CLUSTER && !facts->hello.master
                             ? NULL
                             : quorum_hello_unfit(&facts->hello, options->redis.allow_eviction);
@@ -228,7 +231,7 @@ static bool check_server(struct finding_context *context, const struct server_fa
     return !context->has_problem;
 }
 
-/* --- all together --- */
+/* --- Findings about the whole deployment --- */
 
 static void check_layouts(struct finding_context *context, const struct server_facts *all, size_t n)
 {
@@ -249,7 +252,10 @@ static void check_layouts(struct finding_context *context, const struct server_f
     }
 }
 
-/* After a crash, the new primary has one replica fewer. */
+/*
+ * min-replicas-to-write must be less than the number of replicas, because after a crash the new primary has
+ * one replica fewer.
+ */
 static void check_min_replicas(struct finding_context *context, const struct server_facts *facts)
 {
     if (!facts->limits_writes) {
@@ -270,7 +276,7 @@ static void check_min_replicas(struct finding_context *context, const struct ser
     }
 }
 
-/* Names the setup and the guarantee that applies to it. */
+/* Reports the type of deployment and the guarantee that applies to it. */
 static void describe_setup(struct finding_context *context, const struct server_facts *facts, size_t nodes)
 {
     bool cluster = context->options->redis.mode == REDIS_CLUSTER;

@@ -1,43 +1,46 @@
-/* Turns the facts collected by examine.c into findings. Pure logic. */
+/*
+ * Turns the facts that examine.c has collected into findings. The functions do no I/O and keep no state. The
+ * caller owns the facts.
+ */
 #pragma once
 
 #include "store/redis/doctor/examine.h"
 #include "store/redis/quorum/quorum.h"
 #include "store/redis/schema/layout.h"
 
-#define EXAMINE_TIMES      3 /* a clock is asked so often at a time; the quickest answer counts */
-#define EXAMINE_HANDSHAKES 5 /* the first listens on the channel */
+#define EXAMINE_TIMES      3 /* TIME is sent this often per reading, and the fastest round trip is used */
+#define EXAMINE_HANDSHAKES 5 /* the first trial connection also subscribes to the channel */
 
-/* What a server said of its clock. */
+/* One reading of a server's clock. */
 struct clock_sample {
-    int64_t took_us;   /* the round trip; 0: it was not asked */
-    int64_t at_us;     /* when, by a clock that is never set */
-    int64_t server_us; /* since 1970 */
-    int64_t local_us;  /* the same by this machine */
+    int64_t took_us;   /* the round-trip time, or 0 if there is no reading */
+    int64_t at_us;     /* the local monotonic time in the middle of the round trip */
+    int64_t server_us; /* the server's time, in microseconds since 1970 */
+    int64_t local_us;  /* the local wall clock at the same moment */
 };
 
 struct server_facts {
     size_t node;
-    size_t position; /* in mode sharding: which shard */
+    size_t position; /* the shard, in sharding mode */
     const char *name;
     bool responds;
     struct quorum_hello hello;
-    char reason[sizeof((struct error *)0)->text]; /* it does not answer */
+    char reason[sizeof((struct error *)0)->text]; /* why the server does not respond */
     char rejection[sizeof((struct error *)0)->text];
-    char handshake_error[sizeof((struct error *)0)
-                             ->text]; /* a second connection is refused as an agent's would be */
-    char subscribe_error[sizeof((struct error *)0)->text]; /* so is one that listens */
-    bool sentinel;                                         /* found through a Sentinel URL */
+    /* The error from a trial connection that performed an agent's handshake. */
+    char handshake_error[sizeof((struct error *)0)->text];
+    char subscribe_error[sizeof((struct error *)0)->text]; /* the error from the trial subscription */
+    bool sentinel;                                         /* the server was found through a Sentinel URL */
     bool skip_verify;
-    bool recovering;       /* its marker is not final, or it has evicted keys */
-    int64_t holdoff_ms;    /* left */
+    bool recovering;       /* it has not finished recovering, or has evicted keys */
+    int64_t holdoff_ms;    /* the time left of a hold-off */
     bool limits_writes;    /* min-replicas-to-write is set */
-    uint64_t min_replicas; /* its value; 0 if CONFIG GET is denied */
+    uint64_t min_replicas; /* the value of min-replicas-to-write, or 0 if CONFIG GET is denied */
     bool multiple_servers;
     enum layout_value layout;
     struct clock_sample first;
     struct clock_sample later;
-    /* INFO */
+    /* These fields come from INFO. */
     char version[48];
     uint64_t major;
     uint64_t replicas;
@@ -45,18 +48,21 @@ struct server_facts {
     uint64_t memory_max;
     bool persists;
     bool cannot_save;
-    bool denies_pexpiretime; /* PEXPIRETIME is refused, which agents do without */
+    bool denies_pexpiretime; /* agents then use the slower scripts for Redis 6.2 */
 };
 
-/* `about` is as `server` in redis_examine_options. */
+/* Formats and reports one finding. `about` names the server, or is NULL for the whole deployment. */
 void findings_emit(const struct redis_examine_options *options, enum redis_grade grade, const char *about,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
 
 void findings_read_info(struct server_facts *facts, struct str info);
 
-/* The layout that the deployment has; LAYOUT_NONE: none yet. */
+/* Returns the deployment's key layout, or LAYOUT_NONE if it has none yet. */
 enum layout_value findings_layout(const struct server_facts *facts, size_t n);
 
-/* Tells what is wrong with the n servers, node by node, of which each has so many, and of all together. */
+/*
+ * Reports the findings for each of the n servers, and then for the whole deployment. The servers are ordered
+ * by node, with `shards` of them per node.
+ */
 void findings_report(const struct server_facts *facts, size_t n, size_t shards,
                      const struct redis_examine_options *options);

@@ -9,7 +9,8 @@
 
 #define RECOMMENDED_DOWN_AFTER_MS 5000
 
-enum { REPLY_MYID, REPLY_CKQUORUM, REPLY_MASTER, REPLIES }; /* by the number of replies that follow */
+/* Each reply is identified by the number of replies that follow it. */
+enum { REPLY_MYID, REPLY_CKQUORUM, REPLY_MASTER, REPLIES };
 
 static void read_master(struct sentinel_facts *facts, const struct resp_value *fields)
 {
@@ -103,8 +104,9 @@ static void report_one(const struct sentinel_facts *facts, const struct sentinel
 }
 
 /*
- * A leader tolerates an outage of about half its term, because it renews every third and stops before the lease
- * expires. The vote, the promotion and reconnecting take up to 10 s more than the detection.
+ * Returns the shortest term that survives a failover. A leader tolerates an outage of about half its term,
+ * because it renews every third of the term and stops before the lease expires. The vote, the promotion and
+ * reconnecting take up to 10 s after the detection.
  */
 static uint64_t surviving_term_s(uint64_t down_after_ms)
 {
@@ -148,7 +150,9 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
         } else {
             report_one(&facts[i], &votes[i], majority, options);
         }
-        /* With one host down, a failover can depend on the slowest Sentinel. */
+        /*
+         * Use the highest setting, because with one host down a failover can depend on the slowest Sentinel.
+         */
         if (facts[i].down_after_ms > down_after_ms) {
             down_after_ms = facts[i].down_after_ms;
         }

@@ -1,4 +1,7 @@
-/* Examines every Sentinel of one URL, over the connections of its resolver. */
+/*
+ * Examines every Sentinel of one URL, over the connections of its resolver. The caller owns the facts, and
+ * calls these functions on the resolver's loop.
+ */
 #pragma once
 
 #include "store/redis/conn/resolver.h"
@@ -7,10 +10,10 @@
 struct sentinel_facts {
     struct redis_call call;
     bool queried;
-    struct error denied;    /* a diagnostic command failed */
-    struct error no_quorum; /* from SENTINEL CKQUORUM */
-    uint64_t id;            /* hash of SENTINEL MYID; 0: unknown */
-    /* From SENTINEL MASTER. */
+    struct error denied;    /* set if a diagnostic command failed */
+    struct error no_quorum; /* the error from SENTINEL CKQUORUM */
+    uint64_t id;            /* a hash of SENTINEL MYID, or 0 if it is unknown */
+    /* These fields come from SENTINEL MASTER. */
     bool primary_down;
     uint64_t down_after_ms;
     uint64_t other_sentinels;

@@ -7,17 +7,19 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-#define CONFIRM_WAIT_MS 100   /* so long the other nodes' notices are waited for; then the quorum is asked */
-#define UNCONFIRMED_MS  5000  /* so long a grant that the quorum does not confirm may still be under way */
-#define RETRY_MS        1000  /* the quorum could not say */
-#define BUSY_MS         10    /* too many questions at once */
-#define SOON_MS         1000  /* what ends sooner is asked for when it ends */
-#define BATCH_WINDOW_MS 250   /* else up to so much earlier, with others */
-#define VACANT_KEPT_MS  60000 /* an election without a leader: late doubles are still known as such */
-#define PENDING_MAX     64    /* of one election */
-#define SWEEP_BUCKETS   64    /* per turn */
+/* How long to wait for the other nodes' notices before reading from the quorum. */
+#define CONFIRM_WAIT_MS 100
+/* How long an unconfirmed change is kept, because its grant may still be in progress. */
+#define UNCONFIRMED_MS  5000
+#define RETRY_MS        1000  /* the delay after a read that had no clear result */
+#define BUSY_MS         10    /* the delay when a read could not be started */
+#define SOON_MS         1000  /* a lease that expires within this time is read exactly at its deadline */
+#define BATCH_WINDOW_MS 250   /* other leases are read up to this much earlier, in batches */
+#define VACANT_KEPT_MS  60000 /* how long a vacant election is remembered, to recognize late duplicates */
+#define PENDING_MAX     64    /* the number of unconfirmed changes kept per election */
+#define SWEEP_BUCKETS   64    /* hash buckets visited per loop iteration */
 
-/* What at least one node has published, and nothing was told of yet. */
+/* A change that at least one node has published, but that has not been reported yet. */
 struct merge_change {
     struct merge_change *next;
     enum election_action action;
@@ -25,18 +27,16 @@ struct merge_change {
     struct wall at;
     struct mono seen;
     int32_t term_ms;
-    uint16_t nodes; /* who has published it: a bit each */
-    bool confirmed; /* the quorum says so */
+    uint16_t nodes; /* a bit mask of the nodes that have published it */
+    bool confirmed; /* a quorum read has confirmed it */
     struct str leader;
     struct str previous;
     char bytes[];
 };
 
 /*
- * An election, and what was told of it last: a start (`has_leader`) or an end of `token`.
- *
- *     unknown ──any──► led ◄──start── vacant ──a minute──► (freed)
- *                       └────end────────►
+ * The state of one election. Once `known` is set, `token` and `leader` identify the last reported lease, and
+ * `has_leader` shows whether it is still active. An election that stays vacant for a minute is freed.
  */
 struct merge_item {
     struct election_key key;
@@ -45,18 +45,18 @@ struct merge_item {
     bool has_leader;
     bool reading;
     uint64_t token;
-    uint64_t resigned; /* token of a resignation that was dropped before it was confirmed */
-    char *leader;      /* of that tenure */
+    uint64_t resigned; /* the fencing token of a resignation that was dropped before it was confirmed */
+    char *leader;
     uint8_t leader_bytes;
     struct mono expires;
     struct wall expires_at;
-    struct mono read_at;          /* not before; MONO_NEVER: nothing to ask for */
-    struct mono forget_at;        /* vacant */
-    struct merge_change *pending; /* in order */
+    struct mono read_at;          /* the time of the next forced read, or MONO_NEVER if there is none */
+    struct mono forget_at;        /* when a vacant election is freed */
+    struct merge_change *pending; /* sorted by order() */
     unsigned n_pending;
 };
 
-/* --- the text form --- */
+/* --- Parsing notices --- */
 
 bool merge_notice_read(struct str text, struct merge_notice *out)
 {
@@ -93,7 +93,7 @@ bool merge_notice_read(struct str text, struct merge_notice *out)
     return true;
 }
 
-/* --- items and hints --- */
+/* --- Elections and their pending changes --- */
 
 static char *put(char **at, struct str s)
 {
@@ -127,7 +127,7 @@ static struct merge_item *find_or_add(struct merge *merge, struct str kind, stru
 
 static void set_leader(struct merge_item *item, struct str leader)
 {
-    char *copy = mem_dup(leader.p, leader.n); /* it may be a slice of the present one */
+    char *copy = mem_dup(leader.p, leader.n); /* copy first, because `leader` may point into item->leader */
     mem_free(item->leader);
     item->leader = copy;
     item->leader_bytes = (uint8_t)leader.n;
@@ -157,7 +157,10 @@ static bool is_end(enum election_action action)
     return action == ACTION_RESIGNED;
 }
 
-/* The order of an election's changes. A failed claim can share its token with another candidate's; those keep their arrival order. */
+/*
+ * Orders the changes of an election by fencing token, with a lease's start before its end. A failed claim can
+ * share its token with another candidate's, and those keep their order of arrival.
+ */
 static int order(const struct merge_notice *notice, const struct merge_change *change)
 {
     if (notice->token != change->token) {
@@ -169,13 +172,16 @@ static int order(const struct merge_notice *notice, const struct merge_change *c
     return str_eq(notice->leader, change->leader) ? 0 : 1;
 }
 
-/* Whether this token was reported with another leader. A majority can accept a claim that then times out and is undone. */
+/*
+ * Returns true if this fencing token was already reported with another leader. That happens when a majority
+ * accepts a claim that then times out and is undone.
+ */
 static bool contradicts(const struct merge_item *item, uint64_t token, struct str leader)
 {
     return item->known && token == item->token && !str_eq(leader, leader_of(item));
 }
 
-/* It was told, or something later was. */
+/* Returns true if this change, or a later one, has already been reported. */
 static bool is_stale(const struct merge_item *item, uint64_t token, bool end)
 {
     if (!item->known || token > item->token) {
@@ -210,7 +216,7 @@ static void add_pending(struct merge_item *item, struct mono now, unsigned node,
     item->n_pending++;
 }
 
-/* --- telling --- */
+/* --- Emitting events --- */
 
 static void emit_event(struct merge *merge, const struct merge_item *item, enum election_action action,
                        struct str leader, struct str previous, uint64_t token, struct wall at)
@@ -239,7 +245,10 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
                (struct str){NULL, 0}, item->token, at);
 }
 
-/* A tenure begins that was told of; nothing is known to have ended the one before. */
+/*
+ * Reports the end of the current lease when the next one starts without a notice of that end. If the same
+ * leader got a new lease before its deadline, it must have resigned. Otherwise the lease expired.
+ */
 static void end_lease_before(struct merge *merge, struct merge_item *item, struct str next, struct wall at)
 {
     bool is_same_leader_again = str_eq(next, leader_of(item)) && at.us < item->expires_at.us;
@@ -273,7 +282,7 @@ static void apply(struct merge *merge, struct merge_item *item, const struct mer
         item->expires_at.us = change->at.us + (int64_t)change->term_ms * 1000;
         return;
     }
-    if (!item->known || change->token > item->token) { /* its start was never heard of */
+    if (!item->known || change->token > item->token) { /* the start of this lease was never reported */
         if (item->has_leader) {
             end_lease_before(merge, item, change->leader, change->at);
         }
@@ -284,14 +293,17 @@ static void apply(struct merge *merge, struct merge_item *item, const struct mer
     end_lease(merge, item, ACTION_RESIGNED, change->at);
 }
 
-/* --- deciding --- */
+/* --- Confirming changes --- */
 
 static unsigned popcount(unsigned bits)
 {
     return (unsigned)__builtin_popcount(bits);
 }
 
-/* Who has published something later will not publish this any more. */
+/*
+ * Returns true if a majority can still publish this change. Nodes publish in order, so one that has published
+ * a later change will not publish this one.
+ */
 static bool can_be_confirmed(const struct merge *merge, const struct merge_change *change)
 {
     unsigned passed = 0;
@@ -301,8 +313,11 @@ static bool can_be_confirmed(const struct merge *merge, const struct merge_chang
     return merge->nodes - popcount(passed & ~(unsigned)change->nodes) >= merge->quorum;
 }
 
-/* Nearly every tenure has been extended long before it should end. So many are asked for at one moment, a little early, which
- * costs little; one that nobody has extended is asked for again when it ends. */
+/*
+ * Returns when to check whether the lease has expired. Most leases are renewed long before their deadline, so
+ * the time is rounded down to let many checks share a batch. A lease that was not renewed is checked again at
+ * its deadline.
+ */
 static struct mono expiry_check_time(const struct merge_item *item, struct mono now)
 {
     bool soon = mono_before(item->expires, mono_add_ms(now, SOON_MS));
@@ -318,7 +333,8 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
     if (item->pending != NULL) {
         at = mono_min(at, mono_add_ms(item->pending->seen, CONFIRM_WAIT_MS));
     }
-    if (item->read_at.us != MONO_NEVER.us) { /* it is not to be asked before */
+    /* a forced read overrides the other times, so that retries are not too frequent */
+    if (item->read_at.us != MONO_NEVER.us) {
         at = item->read_at;
     }
     if (at.us == MONO_NEVER.us) {
@@ -335,7 +351,10 @@ static void report_lag(const struct merge *merge, const struct merge_item *item)
     }
 }
 
-/* After a stall, one node's whole backlog is read before another node can confirm any of it. */
+/*
+ * Handles a change that is dropped because too many are pending. This happens after a stall, when one node's
+ * whole backlog is read before another node can confirm any of it.
+ */
 static void overflow(const struct merge *merge, struct merge_item *item, const struct merge_change *dropped)
 {
     if (is_end(dropped->action) && dropped->token == item->token) {
@@ -344,7 +363,10 @@ static void overflow(const struct merge *merge, struct merge_item *item, const s
     report_lag(merge, item);
 }
 
-/* Tells what is certain by now. */
+/*
+ * Reports the leading pending changes that are confirmed, and discards those that are stale or can no longer
+ * be confirmed.
+ */
 static void emit_confirmed(struct merge *merge, struct merge_item *item, struct mono now)
 {
     while (item->pending != NULL) {
@@ -377,9 +399,12 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
     }
 }
 
-/* --- what the quorum says --- */
+/* --- Results of quorum reads --- */
 
-/* The hints in the light of who leads now (0: nobody). */
+/*
+ * Confirms or discards pending changes according to the current lease. `token` is 0 if the election is
+ * vacant.
+ */
 static void reconcile_pending(struct merge_item *item, struct merge_now now, uint64_t token,
                               struct str leader)
 {
@@ -409,11 +434,18 @@ static void set_expiry(struct merge_item *item, struct merge_now now, const stru
     item->expires_at.us = now.wall.us + mono_sub(item->expires, now.mono);
 }
 
-/* True if it could be used. */
+/*
+ * Applies a read that found a leader. Returns false if the result is inconclusive and the read should be
+ * repeated.
+ */
 static bool apply_leader(struct merge *merge, struct merge_item *item, struct merge_now now,
                          const struct merge_lease *lease)
 {
-    if (lease->token == 0) { /* a foreign agent's, or a tenure that stands on too few nodes at this moment */
+    /*
+     * Without a fencing token, the lease is another election agent's, or its grant is on too few nodes at the
+     * moment.
+     */
+    if (lease->token == 0) {
         if (item->has_leader && !str_eq(lease->leader, leader_of(item))) {
             end_lease(merge, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
         }
@@ -421,14 +453,14 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
     }
     reconcile_pending(item, now, lease->token, lease->leader);
     emit_confirmed(merge, item, now.mono);
-    if (lease->token < item->token) { /* older than what was told since */
+    if (lease->token < item->token) { /* the read is older than a change that was already reported */
         return false;
     }
     bool is_new_lease = item->known && (lease->token > item->token || !item->has_leader);
     if (contradicts(item, lease->token, lease->leader)) {
         set_leader(item, lease->leader);
         item->has_leader = true;
-        report_lag(merge, item); /* observers would discard a second start of this token */
+        report_lag(merge, item); /* observers would discard a second start with the same token */
     } else if (is_new_lease) {
         begin_lease(merge, item, ACTION_ELECTED, lease->leader, (struct str){NULL, 0}, lease->token,
                     now.wall);
@@ -483,9 +515,12 @@ void merge_track(struct merge *merge, struct merge_now now, struct str kind, str
     }
 }
 
-/* --- time --- */
+/* --- Timers --- */
 
-/* Nothing is in doubt but whether it was extended, and it was: through this agent. */
+/*
+ * XX
+ * Updates the expiry and returns true in that case.
+ */
 static bool was_renewed_locally(const struct merge *merge, struct merge_item *item, struct merge_now now)
 {
     if (!item->has_leader || item->pending != NULL || item->read_at.us != MONO_NEVER.us) {
@@ -565,7 +600,7 @@ struct mono merge_next(const struct merge *merge)
     return wheel_next(&merge->wheel);
 }
 
-/* --- life --- */
+/* --- Creating and freeing --- */
 
 void merge_init(struct merge *merge, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
                 struct mono now)

@@ -1,6 +1,6 @@
 /*
- * Merges the notices of all nodes into one event per leader change, in order per election (DESIGN.md,
- * "Change notices"). Pure logic, single-threaded.
+ * Merges the notices of all nodes into one event per leader change, in order per election (DESIGN.md, "Change
+ * notices"). The module does no I/O. The caller owns the struct and uses it on one thread.
  *
  * A node publishes only its own commits. A change is reported once a majority has published it or a quorum
  * read confirms it. Notices can be lost, so a change published by a minority triggers a read after a short
@@ -18,9 +18,12 @@
 #include "core/election_map.h"
 #include "core/event.h"
 
-#define MERGE_ELECTIONS_MAX 262144 /* more are not followed */
+#define MERGE_ELECTIONS_MAX 262144 /* changes of further elections are not reported */
 
-/* "action\ttoken\twall\tkind\telection\tleader\tprevious\tterm": see notice() in scripts/common.lua. */
+/*
+ * A message that a node publishes when it commits a change. Its tab-separated fields are action, token, time,
+ * kind, election, leader, previous leader and term.
+ */
 struct merge_notice {
     enum election_action action; /* ELECTED, HANDED_OVER or RESIGNED */
     uint64_t token;
@@ -32,17 +35,17 @@ struct merge_notice {
     int32_t term_ms; /* 0 for RESIGNED */
 };
 
-/* False: that is no notice of ours. */
+/* Parses a notice. Returns false if the text is some other message. */
 bool merge_notice_read(struct str text, struct merge_notice *out);
 
-/* What the quorum says. */
+/* The result of reading an election's lease from the quorum. */
 enum merge_result { MERGE_LED, MERGE_VACANT, MERGE_UNDECIDED };
 
 struct merge_lease {
     enum merge_result result;
     struct str leader;
-    uint64_t token;      /* 0: not known, or a foreign agent's */
-    struct mono expires; /* 0: not known */
+    uint64_t token;      /* 0 if it is unknown, or if another election agent granted the lease */
+    struct mono expires; /* 0 if it is unknown */
 };
 
 struct merge_now {
@@ -53,14 +56,19 @@ struct merge_now {
 struct merge_item;
 
 struct merge_hooks {
-    /* Slices are valid during the call. */
+    /* Reports a leader change. The event's strings are valid only during the call. */
     void (*event)(void *arg, const struct election_event *event);
-    /* Asks the quorum who leads; merge_on_read() follows, perhaps within the call. False: not now. */
+    /*
+     * Starts reading the lease from the quorum. The result must be passed to merge_on_read(), possibly within
+     * this call. Returns false if a read cannot be started now.
+     */
     bool (*read)(void *arg, struct merge_item *item, struct str kind, struct str election);
-    /* Until when this tenure runs for certain, without asking anybody; 0: that is not known. */
+    /*
+     * Returns the time until which this lease is known to be valid without a read, or 0 if that is unknown.
+     */
     struct mono (*valid_until)(void *arg, struct str kind, struct str election, uint64_t token);
     void *arg;
-    /* Changes of this election were dropped. NULL: not wanted. */
+    /* Optional. Reports that some changes of this election were dropped. */
     void (*lagged)(void *arg, struct str kind, struct str election);
 };
 
@@ -70,10 +78,10 @@ struct merge {
     struct merge_hooks hooks;
     struct election_map items;
     struct wheel wheel;
-    struct wheel_entry sweep; /* after a node could be heard again: all are asked for */
+    struct wheel_entry sweep; /* schedules a read of every election after a node is subscribed to again */
     uint64_t sweep_cursor;
     struct mono sweep_at;
-    uint64_t dropped; /* notices of elections over the bound */
+    uint64_t dropped; /* the number of notices ignored because of MERGE_ELECTIONS_MAX */
 };
 
 void merge_init(struct merge *merge, unsigned nodes, uint64_t seed, const struct merge_hooks *hooks,
@@ -83,15 +91,21 @@ void merge_fini(struct merge *merge);
 void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
                      const struct merge_notice *notice);
 
-/* Somebody learnt who leads, and will want to know how it goes on. Tells nothing that is not news. */
+/*
+ * Starts tracking a lease that a request has read, so that its end is reported. This emits an event only if
+ * the lease differs from the known one.
+ */
 void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
                  const struct merge_lease *lease);
 
 void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item *item,
                    const struct merge_lease *lease);
 
-/* A node is listened to (again): what it published meanwhile is lost. */
+/*
+ * Call this when a subscription to a node is established. Notices may have been missed, so all elections are
+ * read again.
+ */
 void merge_on_subscribed(struct merge *merge, struct merge_now now);
 
 void merge_timer(struct merge *merge, struct merge_now now);
-struct mono merge_next(const struct merge *merge); /* MONO_NEVER: no timer */
+struct mono merge_next(const struct merge *merge); /* returns MONO_NEVER if no timer is needed */

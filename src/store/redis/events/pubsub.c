@@ -8,14 +8,14 @@
 #include "store/redis/events/merge.h"
 #include "store/redis/metadata/metadata.h"
 
-#define READS_MAX 256 /* to the quorum at once */
+#define READS_MAX 256 /* the maximum number of concurrent quorum reads */
 
 struct node_subscription {
     struct redis_pubsub *pubsub;
     struct redis_conn conn;
     unsigned node;
-    size_t address;   /* cluster: which of the seeds */
-    bool loss_logged; /* was told */
+    size_t address;   /* in cluster mode, the index of the seed in use */
+    bool loss_logged; /* the loss of this subscription has been logged */
 };
 
 struct lease_read {
@@ -50,7 +50,7 @@ static void schedule_update(struct redis_pubsub *pubsub)
 static void update_timer(struct loop *loop, struct loop_task *task)
 {
     struct redis_pubsub *pubsub = CONTAINER_OF(task, struct redis_pubsub, update);
-    loop_timer_start(loop, &pubsub->timer, merge_next(&pubsub->merge)); /* MONO_NEVER stops it */
+    loop_timer_start(loop, &pubsub->timer, merge_next(&pubsub->merge)); /* MONO_NEVER stops the timer */
     if (pubsub->merge.dropped > 0 && !pubsub->overflow_logged) {
         pubsub->overflow_logged = true;
         log_warning("redis", "too many elections to track; some leader changes will not be reported",
@@ -65,7 +65,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     schedule_update(pubsub);
 }
 
-/* --- the news' hooks --- */
+/* --- Callbacks from merge.c --- */
 
 static void on_event(void *arg, const struct election_event *event)
 {
@@ -107,7 +107,10 @@ static void finish_read(struct election_request *request)
     schedule_update(pubsub);
 }
 
-/* The read can reveal a leader whose announcement was missed. */
+/*
+ * The read can reveal a new leader whose metadata announcement was missed, so fetch the metadata if it is not
+ * cached.
+ */
 static void on_read(struct election_request *request)
 {
     const struct lease_read *read = request->user;
@@ -125,7 +128,7 @@ static bool start_read(void *arg, struct merge_item *item, struct str kind, stru
     struct lease_read *read = slab_alloc(&pubsub->reads);
     *read = (struct lease_read){.pubsub = pubsub, .item = item};
     read->request = (struct election_request){
-        .op = OP_GET, /* of which many travel together */
+        .op = OP_GET, /* unlike OP_INFO, these reads are batched */
         .kind = kind,
         .election = election,
         .start = loop_now(worker->loop),
@@ -145,14 +148,15 @@ static struct mono lease_valid_until(void *arg, struct str kind, struct str elec
     return quorum_runs(group_of(pubsub->worker, kind, election)->quorum, kind, election, token);
 }
 
-/* --- the connections --- */
+/* --- Subscriptions --- */
 
 static void on_message(struct redis_conn *conn, struct str text)
 {
     struct node_subscription *subscription = conn->options.user;
     struct redis_pubsub *pubsub = subscription->pubsub;
     struct merge_notice notice;
-    if (merge_notice_read(text, &notice)) { /* what else stands on the channel is not ours */
+    /* the channel also carries metadata and messages between agents */
+    if (merge_notice_read(text, &notice)) {
         if (atomic_load_explicit(&pubsub->store->events_subscribed, memory_order_relaxed)) {
             merge_on_notice(&pubsub->merge, merge_now_of(pubsub), subscription->node, &notice);
             schedule_update(pubsub);
@@ -163,7 +167,10 @@ static void on_message(struct redis_conn *conn, struct str text)
     }
 }
 
-/* Requests stop waiting once a majority of every shard is subscribed, or every server has been tried. */
+/*
+ * Ends the wait of deferred requests (request.c) once a majority of every shard is subscribed, or every
+ * server has been tried.
+ */
 static void note_progress(struct redis_pubsub *pubsub)
 {
     size_t missing = 0;
@@ -178,7 +185,10 @@ static void note_progress(struct redis_pubsub *pubsub)
     }
 }
 
-/* Called when a subscription comes up: whether a majority's notices could have been missed until now. */
+/*
+ * Called when a subscription comes up. Returns true if a majority of subscriptions was down until now, so
+ * that changes may have been missed.
+ */
 static bool ends_gap(const struct node_subscription *subscription)
 {
     const struct redis_pubsub *pubsub = subscription->pubsub;
@@ -198,7 +208,8 @@ static void on_up(struct redis_conn *conn)
         log_info("redis", "Redis subscription restored",
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)));
     }
-    if (ends_gap(subscription)) { /* the merge rechecks only the elections that it knows */
+    /* All observers must read again, because merge.c rechecks only the elections that it already knows. */
+    if (ends_gap(subscription)) {
         on_lagged(subscription->pubsub, STR(""), STR(""));
     }
     note_progress(subscription->pubsub);
@@ -217,7 +228,8 @@ static void on_down(struct redis_conn *conn, const char *reason)
                  LOG_TEXT("why", reason));
     }
     note_progress(subscription->pubsub);
-    if (store->redis.mode == REDIS_CLUSTER) { /* any server of it will do */
+    /* Try the next seed, because any server of a cluster receives all messages. */
+    if (store->redis.mode == REDIS_CLUSTER) {
         const struct redis_url *url = &store->deployment.urls[subscription->node];
         subscription->address = (subscription->address + 1) % url->n_servers;
         conn->options.address = &url->servers[subscription->address];
@@ -239,7 +251,7 @@ static void open_subscription(struct redis_pubsub *pubsub, size_t index, unsigne
     conn_init(&subscription->conn, &options);
 }
 
-/* --- life --- */
+/* --- Opening and closing --- */
 
 struct redis_pubsub *pubsub_new(struct redis_store *store)
 {
@@ -265,7 +277,7 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
     return pubsub;
 }
 
-/* --- what other lanes learn --- */
+/* A message that passes the result of a read from any worker to worker 0. */
 
 struct leader_update {
     struct loop_message message;
@@ -341,7 +353,7 @@ void pubsub_free(struct redis_pubsub *pubsub)
     mem_free(pubsub);
 }
 
-/* --- messages to other agents --- */
+/* --- Publishing --- */
 
 void pubsub_publish(struct redis_group *group, struct str text)
 {

@@ -1,6 +1,6 @@
 /*
- * Records candidates on the servers, from lost campaigns and from heartbeats, and keeps a leader's metadata
- * from expiring. These writes are best effort: no grant depends on them.
+ * Records candidates on the servers, from lost campaigns and from heartbeats, and keeps the meta key of an
+ * election with a leader from expiring. These writes are best effort: no grant depends on them.
  *
  * To keep a lost campaign at one round trip, each candidate is recorded only occasionally (throttle.h), in
  * one script call per server and loop iteration.
@@ -14,8 +14,8 @@
 #include "store/redis/metadata/throttle.h"
 #include "store/redis/topology/topology.h"
 
-#define BACKLOG_MAX    ((size_t)64 * 1024) /* bytes: that server has enough to do */
-#define TTL_REFRESH_MS INT64_C(21600000)   /* of a day */
+#define BACKLOG_MAX    ((size_t)64 * 1024) /* bytes of unsent output */
+#define TTL_REFRESH_MS INT64_C(21600000)   /* six hours */
 #define WEEK_MS        INT64_C(604800000)
 
 /* Best-effort writes skip a server that is unknown or already has much unsent output. */
@@ -24,7 +24,7 @@ static bool has_capacity(const struct redis_server *server)
     return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX;
 }
 
-/* --- those that lost --- */
+/* --- Lost campaigns --- */
 
 void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority)
 {
@@ -63,10 +63,13 @@ void redis_candidates_flush(struct redis_group *group)
     buf_clear(&group->lost_candidates);
 }
 
-/* --- those that lead --- */
+/* --- Renewals --- */
 
-/* The meta is written when a tenure begins and must outlive it. To ask for that with every extension would be a command
- * more each time; so it is done by chance, four times a day on average for who extends once a term. */
+/*
+ * The meta key is written when a lease is granted, and must not expire before the lease ends. Extending it on
+ * every renewal would cost an extra command each time, so this does it at random: four times a day on average
+ * for a leader that renews once per term.
+ */
 void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command)
 {
     struct redis_worker *worker = server->worker;
@@ -83,9 +86,9 @@ void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_com
     }
 }
 
-/* --- heartbeats --- */
+/* --- Heartbeats --- */
 
-/* What the servers are told, until the last one has answered. */
+/* One heartbeat that was sent to all nodes. It is freed when the last of them has replied. */
 struct heartbeat_round {
     void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us);
     void (*done)(void *user);
@@ -103,7 +106,10 @@ static void release_round(struct heartbeat_round *round)
     }
 }
 
-/* "name\tpriority\tb"; others are of campaigns, with the time of another clock. */
+/*
+ * Parses "NAME\tPRIORITY\tb", where b marks a heartbeat. Entries without it come from campaigns, and are
+ * ignored because their times may be from another clock.
+ */
 static bool parse_candidate(struct str text, struct str *name, int32_t *priority)
 {
     struct str digits;

@@ -6,9 +6,10 @@
 
 #include "core/names.h"
 
-#define CANDIDATES_KEPT   64 /* besides the leader */
+#define CANDIDATES_KEPT   64 /* the number of candidates reported in addition to the leader */
 #define CANDIDATE_KEPT_US INT64_C(60000000)
-#define WEEK_US           INT64_C(604800000000) /* the fence outlives the lease by so much: scripts/common.lua */
+/* the fence key expires this long after the lease (common.lua) */
+#define WEEK_US INT64_C(604800000000)
 
 void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena)
 {
@@ -22,7 +23,7 @@ void redis_history_init(struct redis_history *history, unsigned nodes, struct ar
     }
 }
 
-/* --- what a node says --- */
+/* --- Parsing the replies of one node --- */
 
 static bool parse_wall(struct str text, struct wall *out)
 {
@@ -61,7 +62,7 @@ static bool starts_lease(enum election_action action)
     return action == ACTION_ELECTED || action == ACTION_HANDED_OVER;
 }
 
-/* "wall\taction\ttoken\tleader\tprevious" */
+/* The format is "TIME\tACTION\tTOKEN\tLEADER\tPREVIOUS". */
 static bool parse_event(struct str line, struct election_event *out)
 {
     struct str part[5];
@@ -76,8 +77,10 @@ static bool parse_event(struct str line, struct election_event *out)
            (part[4].n == 0 || is_name(part[4]));
 }
 
-/* Nodes may differ: one that had lost the old leader's tenure was elected on what the others handed over, or found a
- * tenure expired that the others saw resigned. The more they know, the greater. */
+/*
+ * Nodes can record the same change differently. A node that missed the previous lease records a handover as
+ * an election, and one that missed a resignation records an expiry. The more specific record ranks higher.
+ */
 static int detail_rank(const struct election_event *event)
 {
     return event->action == ACTION_HANDED_OVER || event->action == ACTION_RESIGNED ||
@@ -178,7 +181,7 @@ static void add_candidate(struct redis_history *history, struct str name, int32_
         .name = arena_str(history->arena, name), .priority = priority, .last_seen = seen};
 }
 
-/* "name\tpriority", with a third part if it comes from a sign of life (beat.lua). */
+/* The format is "NAME\tPRIORITY", with a third field if the entry comes from a heartbeat (beat.lua). */
 static void add_candidate_record(struct redis_history *history, struct str text, struct wall seen)
 {
     struct str name;
@@ -226,7 +229,7 @@ enum err redis_history_add_fence(struct redis_history *history, const struct res
     return EA_OK;
 }
 
-/* --- what they know together --- */
+/* --- Merging the nodes' data --- */
 
 static int compare_events(const void *a, const void *b)
 {
@@ -238,7 +241,10 @@ static int compare_events(const void *a, const void *b)
     return starts_lease(y->action) - starts_lease(x->action);
 }
 
-/* Whether a quorum can have held it: those that remember it, and those whose memory does not reach back so far. */
+/*
+ * Returns true if a quorum may have held the event's lease. A node counts if it recorded the lease, or if its
+ * history does not go back that far.
+ */
 static bool may_have_had_quorum(const struct redis_history *history, const struct election_event *event)
 {
     uint16_t nodes = 0;
@@ -252,7 +258,10 @@ static bool may_have_had_quorum(const struct redis_history *history, const struc
     return n >= history->quorum;
 }
 
-/* Of events in order: the one behind an end that only some nodes have noted says that the election was handed over. */
+/*
+ * Returns true if the next event in the sorted list is a handover from the leader of event `i`. An expiry
+ * that some nodes recorded for that lease is then wrong.
+ */
 static bool was_handed_over(const struct redis_history *history, size_t i)
 {
     const struct election_event *next = i + 1 < history->n_events ? &history->events[i + 1].event : NULL;
@@ -260,7 +269,10 @@ static bool was_handed_over(const struct redis_history *history, size_t i)
            str_eq(next->previous, history->events[i].event.leader);
 }
 
-/* Leaves what a quorum can have held; `current` is the current lease. */
+/*
+ * Keeps only the events of leases that a quorum may have held, and sorts them. `current` is the lease that
+ * the quorum reported.
+ */
 static void filter_and_sort(struct redis_history *history, const struct election_lease *current)
 {
     struct redis_history_event *kept = arena_alloc(history->arena, (history->n_events + 1) * sizeof *kept);
@@ -283,14 +295,18 @@ static void filter_and_sort(struct redis_history *history, const struct election
         }
     }
     history->n_events = n;
-    for (size_t i = 1; i < n; i++) { /* not every node knew who was the last one before */
+    /* Set the previous leader from the merged history, because a node may not have known it. */
+    for (size_t i = 1; i < n; i++) {
         if (kept[i].event.action == ACTION_ELECTED) {
             kept[i].event.previous = kept[i - 1].event.leader;
         }
     }
 }
 
-/* Until when a quorum had the last lease: a grant that failed on one node says nothing. 0: not known. */
+/*
+ * Returns the latest time until which a quorum of nodes held a lease, or 0 if it is unknown. This ignores a
+ * failed grant that reached only a minority.
+ */
 static struct wall last_lease_end(const struct redis_history *history)
 {
     struct wall best = {0};
@@ -306,7 +322,10 @@ static struct wall last_lease_end(const struct redis_history *history)
     return best;
 }
 
-/* Nobody leads, and nobody has noted how the last tenure ended. False: or it began a moment ago. */
+/*
+ * Builds the expiry event of the last lease, for a vacant election in which no node has recorded its end.
+ * Returns false if there is no such lease, or if it has only just been granted.
+ */
 static bool infer_expiry(const struct redis_history *history, struct wall now, struct election_event *out)
 {
     const struct election_event *last =
@@ -353,7 +372,10 @@ static void fill_lease(const struct redis_history *history, struct quorum_now no
             lease->elected_at = event->at;
         }
     }
-    /* A tenure that nothing is remembered of, or a foreign agent's. */
+    /*
+     * The stored term is for another lease if this one has no history, for example because another election
+     * agent granted it.
+     */
     if (lease->elected_at.us == 0 || lease->elected_at.us != history->elected_at.us) {
         return;
     }
@@ -372,8 +394,10 @@ static int most_recently_seen_first(const void *a, const void *b)
     return x->leading != y->leading ? (int)y->leading - (int)x->leading : str_cmp(x->name, y->name);
 }
 
-/* The leader is shown as its tenure says. What it said when it stood is older than its election, unless it says it with
- * every sign of life. */
+/*
+ * Adds the leader to the candidates. Its priority comes from its grant, unless a later heartbeat reported
+ * another.
+ */
 static void mark_leader(struct redis_history *history, const struct election_lease *lease, struct wall now)
 {
     struct wall seen = lease->renewed_at.us != 0 ? lease->renewed_at : now;

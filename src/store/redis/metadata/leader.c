@@ -14,20 +14,23 @@
 
 #define SLOTS_AGENT   32768
 #define SLOTS_LIBRARY 16 /* an instance of libelection has one election */
-#define WAYS          4  /* slots that an election can occupy */
+#define WAYS          4  /* the cache is set-associative, with this many slots per set */
 #define FETCH_MS      500
 #define ANNOUNCEMENT  "metadata\t" /* followed by "HASH LEASE TEXT" */
 
 struct leader_entry {
-    uint64_t hash;  /* of the election */
-    uint64_t lease; /* lease_id() */
+    uint64_t hash;  /* the hash of the election */
+    uint64_t lease; /* from lease_id() */
     struct mono at;
-    bool fetched; /* false: only announced, so the options are unknown */
+    bool fetched; /* false if the entry came from an announcement, which has no options */
     struct stored_options options;
     char *text;
 };
 
-/* A failed claim can have the same fencing token as another candidate's lease. */
+/*
+ * Identifies a lease by leader and fencing token, because a failed claim can have the same token as another
+ * candidate's lease.
+ */
 static uint64_t lease_id(struct str leader, uint64_t token)
 {
     return str_hash(leader, token);
@@ -38,7 +41,10 @@ static size_t slot_count(const struct redis_worker *worker)
     return worker->store->redis.heartbeats ? SLOTS_LIBRARY : SLOTS_AGENT;
 }
 
-/* Returns the lease's entry, or else the oldest one, which it would replace. */
+/*
+ * Returns the lease's cache entry. If it has none, returns the oldest entry of the set, which a new one would
+ * replace.
+ */
 static struct leader_entry *slot_of(struct redis_worker *worker, uint64_t hash, uint64_t lease)
 {
     if (worker->leaders == NULL) {
@@ -76,7 +82,7 @@ static struct str text_of(const struct leader_entry *entry)
     return entry != NULL && entry->text != NULL ? str_of(entry->text) : STR("");
 }
 
-/* Returns NULL if the text is not valid metadata. */
+/* Returns a NUL-terminated copy, or NULL if the text is not valid metadata. */
 static char *copy_text(struct str text)
 {
     if (text.n == 0 || text.n > METADATA_BYTES_MAX || !str_is_utf8(text)) {
@@ -105,7 +111,7 @@ void leader_metadata_fini(struct redis_worker *worker)
     mem_free(worker->leaders);
 }
 
-/* --- writing --- */
+/* --- Writing metadata --- */
 
 static bool begins_lease(const struct quorum_command *command)
 {
@@ -158,14 +164,14 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
     }
 }
 
-/* --- reading --- */
+/* --- Reading metadata --- */
 
 struct leader_fetch {
     struct redis_worker *worker;
     struct election_request *request;
     void (*done)(struct election_request *request);
     struct leader_entry entry;
-    char leader[]; /* the quorum's copy is valid only during its callback */
+    char leader[]; /* a copy, because the quorum's string is valid only during its callback */
 };
 
 static void apply(struct redis_worker *worker, struct election_request *request,

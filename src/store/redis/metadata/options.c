@@ -15,7 +15,7 @@ struct options_call {
     uint64_t hash;
 };
 
-/* Made when the first election has options. */
+/* Allocates the cache on first use, because most deployments never set options. */
 static struct options_cache *cache_of(struct redis_worker *worker)
 {
     if (worker->options_cache == NULL) {
@@ -50,7 +50,7 @@ struct election_options redis_options_cached(const struct redis_worker *worker, 
         .options;
 }
 
-/* --- telling the nodes --- */
+/* --- Sending options to the nodes --- */
 
 static enum err on_reply(void *user, const struct resp_value *value)
 {

@@ -33,7 +33,10 @@ static bool is_fresh(const struct options_cache_entry *entry, struct mono now)
     return mono_before(now, mono_add_ms(entry->updated_at, OPTIONS_CACHE_TTL_MS));
 }
 
-/* Of two places its own, or the one that was heard of longer ago. */
+/*
+ * An election can be in one of two slots. Returns the one that holds it, or else the less recently updated
+ * one.
+ */
 static const struct options_cache_entry *find_slot(const struct options_cache *cache, uint64_t hash)
 {
     const struct options_cache_entry *a = &cache->entries[hash % OPTIONS_CACHE_ENTRIES];

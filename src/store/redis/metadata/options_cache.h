@@ -1,6 +1,7 @@
 /*
- * A fixed-size, expiring cache of election options (core/options.h). Nodes store them as "SINCE OPTIONS";
- * if nodes disagree, the earliest entry applies. Pure logic, single-threaded.
+ * A fixed-size, expiring cache of election options (core/options.h). Nodes store them as "SINCE OPTIONS". If
+ * nodes disagree, the earliest entry applies. The module does no I/O. The caller owns the cache, which starts
+ * zeroed, and uses it on one thread.
  */
 #pragma once
 
@@ -10,39 +11,39 @@
 #include "base/clock.h"
 #include "core/options.h"
 
-#define OPTIONS_CACHE_ENTRIES    2048  /* elections; a power of two */
-#define OPTIONS_CACHE_TTL_MS     60000 /* without a word of it */
-#define OPTIONS_CACHE_RESEND_MS  60000 /* nodes are told again: one of them may have lost its memory */
+#define OPTIONS_CACHE_ENTRIES    2048  /* must be a power of two */
+#define OPTIONS_CACHE_TTL_MS     60000 /* an entry expires if it is not updated for this long */
+#define OPTIONS_CACHE_RESEND_MS  60000 /* options are sent again in case a node has lost its data */
 #define OPTIONS_CACHE_TEXT_BYTES (21 + ELECTION_OPTIONS_TEXT_BYTES)
 
-/* What a node keeps. */
+/* An election's options, as a node stores them. */
 struct stored_options {
-    uint64_t since; /* when they were named, in microseconds since 1970; 0: none are known */
+    uint64_t since; /* when they were set, in microseconds since 1970, or 0 if none are known */
     struct election_options options;
 };
 
-/* Zeroed is none. Takes what is earlier. */
+/* Replaces *stored with *other if that is earlier, or if *stored is empty (zeroed). */
 void stored_options_merge(struct stored_options *stored, const struct stored_options *other);
 
-/* Writes the text, and returns its length. */
+/* Formats the options as a node stores them, and returns the length. */
 size_t stored_options_write(const struct stored_options *stored, char out[OPTIONS_CACHE_TEXT_BYTES]);
 bool stored_options_read(struct str text, struct stored_options *out) __attribute__((warn_unused_result));
 
 struct options_cache {
     struct options_cache_entry {
-        uint64_t hash; /* of the election; 0: nothing */
+        uint64_t hash; /* the hash of the election, or 0 for an unused entry */
         struct mono updated_at;
-        struct mono sent_at; /* when nodes were told last; 0: never */
+        struct mono sent_at; /* when the options were last sent to the nodes, or 0 if never */
         struct stored_options stored;
     } entries[OPTIONS_CACHE_ENTRIES];
 };
 
-/* All zero is a new one. */
+/* Merges options that a node returned into the cache. */
 void options_cache_put(struct options_cache *cache, uint64_t hash, const struct stored_options *stored,
                        struct mono now);
 
-/* since 0: nothing is known. */
+/* Returns the cached options. Their `since` is 0 if there are none. */
 struct stored_options options_cache_find(const struct options_cache *cache, uint64_t hash, struct mono now);
 
-/* Whether the nodes are to be told now, and that is remembered. */
+/* Returns true if the options are due to be sent to the nodes, and then records that they were. */
 bool options_cache_should_send(struct options_cache *cache, uint64_t hash, struct mono now);

@@ -1,9 +1,12 @@
 /*
- * Checkpoints and changes of options. Each is a versioned register that is replicated on all nodes:
+ * Reads and writes checkpoints, and changes election options. Each is a versioned value that is replicated on
+ * all nodes. An operation has three steps:
  *
- *   1. Read the lease through the quorum. This checks that the group is available, and that a checkpoint's writer leads.
- *   2. Read the register, and take the latest version.
- *   3. Write the next version to a majority. A read writes back what it found, which repairs nodes that lost it.
+ *   1. Read the lease through the quorum. This checks that the group is available, and that the writer of
+ *      a checkpoint is the leader.
+ *   2. Read the value from the nodes, and take the newest version.
+ *   3. Write the next version to a majority. A read writes back what it found, which repairs nodes that
+ *      lost it.
  */
 #include <inttypes.h>
 
@@ -11,19 +14,25 @@
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
 
-/* The first majority to reply can include a node that restarted without its data. */
+/*
+ * A read waits this long for the remaining nodes, because the first majority can include one that restarted
+ * without its data.
+ */
 #define READ_LINGER_MS 250
 
-/* A random step up to this size keeps concurrent writes from getting the same version. */
+/*
+ * Versions advance by a random step up to this size, so that concurrent writes are unlikely to get the same
+ * one.
+ */
 #define STEP_MAX 100000
 
 struct stored_checkpoint {
-    uint64_t token; /* at least that of the writer's lease; 0: none is stored */
+    uint64_t token; /* at least the fencing token of the writer's lease, or 0 if there is no checkpoint */
     uint64_t sequence;
     struct str text;
 };
 
-/* Lives in the request's arena. */
+/* The state of one request. It is allocated from the request's arena. */
 struct register_operation {
     struct election_request *request;
     struct election_request lease;
@@ -68,7 +77,8 @@ static void finish(void *user, const char *failure)
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.text;
     if (request->op == OP_GET_CHECKPOINT) {
-        request->lease.leader = op->leader; /* for catalog/list.c */
+        /* a list of checkpoints also shows each leader (catalog/list.c) */
+        request->lease.leader = op->leader;
     }
     request->done(request);
 }
@@ -114,6 +124,7 @@ static void write_options(struct register_operation *op)
 {
     char text[OPTIONS_CACHE_TEXT_BYTES];
     struct loop *loop = op->group->worker->loop;
+    /* For options, the lowest `since` is the newest version, so a change decreases it. */
     uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
     if (since <= 1) {
         finish(op, "cannot change the options: their stored version was set to 1 by hand; delete the field "

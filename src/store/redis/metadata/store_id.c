@@ -1,6 +1,7 @@
 /*
- * The store ID, a field of the node key that is replicated like the memo (standby_state.c). Its version decreases with the time of its
- * creation, so all processes converge on the oldest ID, and a running process restores it after a data loss. Runs on lane 0.
+ * Maintains the store ID, which is a versioned field of the node key. A newer ID gets a lower version, so all
+ * processes converge on the oldest one, and a running process restores it after a data loss. Runs on worker
+ * 0.
  */
 #include <string.h>
 
@@ -10,10 +11,11 @@
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
 
-#define VERSION_MAX (INT64_C(1) << 53) /* Lua numbers are doubles */
+#define VERSION_MAX (INT64_C(1) << 53) /* the largest integer that a Lua number represents exactly */
 #define CONNECT_MS  20
-#define SOON_MS     1000 /* after a failure, and in case another process has created an ID at the same time */
-#define REFRESH_MS  30000
+/* The interval after a failure, and after a new ID in case another process created one at the same time. */
+#define SOON_MS    1000
+#define REFRESH_MS 30000
 
 struct redis_store_id {
     struct redis_store *store;
@@ -44,7 +46,10 @@ static void on_other_lease(void *user, const struct resp_value *value)
 
 static void ignore_outcome(void *user, const char *failure) {}
 
-/* libelection's default prefix differs from that of the agent and electctl, and each prefix is a separate store. */
+/*
+ * Warns if the election also has a leader under the other default key prefix. That mistake is easy to make,
+ * because libelection's default differs from that of the agent and electctl.
+ */
 static void check_other_prefix(struct redis_store *store)
 {
     struct redis_worker *worker = &store->workers[0];

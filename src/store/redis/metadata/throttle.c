@@ -1,6 +1,6 @@
 #include "store/redis/metadata/throttle.h"
 
-/* Its own mark, or the one that it may overwrite: the older of two. */
+/* A candidate can be in one of two slots. Returns the one that holds it, or else the older one. */
 static struct throttle_entry *entry_of(struct throttle *throttle, uint64_t hash)
 {
     struct throttle_entry *a = &throttle->entries[hash % THROTTLE_ENTRIES];
@@ -19,7 +19,7 @@ bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now)
     }
     struct mono free_at = mono_before(throttle->free_at, now) ? now : throttle->free_at;
     if (mono_sub(free_at, now) > (THROTTLE_BURST - 1) * THROTTLE_GAP_US) {
-        return false; /* and not remembered: its turn may come with its next campaign */
+        return false; /* nothing is recorded, so its next campaign can try again */
     }
     throttle->free_at = mono_add_us(free_at, THROTTLE_GAP_US);
     *entry = (struct throttle_entry){hash, now};

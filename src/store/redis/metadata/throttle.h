@@ -1,6 +1,7 @@
 /*
- * Limits how often candidates are recorded, per candidate and in total. The table has a fixed size; a
- * candidate evicted from it may pass early. Pure logic, single-threaded.
+ * Limits how often candidates are recorded, per candidate and in total. The table has a fixed size, so a
+ * candidate that is evicted from it may pass early. The caller owns the struct, which starts zeroed, and uses
+ * it on one thread.
  */
 #pragma once
 
@@ -9,21 +10,21 @@
 
 #include "base/clock.h"
 
-#define THROTTLE_INTERVAL_MS 10000        /* the same one passes again */
-#define THROTTLE_ENTRIES     16384        /* are remembered; a power of two */
-#define THROTTLE_GAP_US      INT64_C(500) /* from one to the next, on average */
-#define THROTTLE_BURST       256          /* that may pass at once */
+#define THROTTLE_INTERVAL_MS 10000        /* the minimum interval for one candidate */
+#define THROTTLE_ENTRIES     16384        /* the number of candidates remembered; must be a power of two */
+#define THROTTLE_GAP_US      INT64_C(500) /* the average interval between any two candidates */
+#define THROTTLE_BURST       256          /* how many candidates may pass at once */
 
-/* When somebody passed last. */
+/* When a candidate last passed. */
 struct throttle_entry {
     uint64_t hash;
     struct mono at;
 };
 
 struct throttle {
-    struct mono free_at; /* ahead of the present by what passed too early */
+    struct mono free_at; /* advances by THROTTLE_GAP_US for each pass, so it is in the future after a burst */
     struct throttle_entry entries[THROTTLE_ENTRIES];
 };
 
-/* All zero is a new one. True: pass, and that is remembered. */
+/* Returns true if the candidate with this hash may be recorded now, and then counts it as recorded. */
 bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now);

@@ -21,7 +21,7 @@ static const struct str reserved[] = {
         STR_INIT("info/"),
 };
 
-/* --- what is allowed --- */
+/* --- Validating prefixes and names --- */
 
 enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *error)
 {
@@ -32,19 +32,20 @@ enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *err
     if (!str_is_utf8(prefix) || str_has_control(prefix)) {
         return error_set(error, EA_CONFIG, "key_prefix: only UTF-8 without control characters is allowed");
     }
-    /* A tag of the prefix would put every key of a cluster into one slot. */
+    /* A hash tag in the prefix would put every key of a cluster into one slot. */
     if (tags && memchr(prefix.p, '{', prefix.n) != NULL) {
         return error_set(error, EA_CONFIG, "key_prefix: { is not allowed in mode cluster");
     }
     return EA_OK;
 }
 
-/* Of the name; in cluster mode alone. */
+/* Returns true if election names are written as hash tags. */
 static bool has_tag(const struct redis_keys *keys)
 {
     return keys->tags && keys->layout != REDIS_SHARED;
 }
 
+/* Returns true if the lease key has the short form PREFIX/NAME. */
 static bool has_short_lease_key(const struct redis_keys *keys, struct str kind)
 {
     return keys->layout == REDIS_FLAT && str_eq(kind, STR(KIND_DEFAULT));
@@ -53,8 +54,10 @@ static bool has_short_lease_key(const struct redis_keys *keys, struct str kind)
 enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, struct str election,
                                struct error *error)
 {
-    /* In cluster mode the brace keeps them apart, but the rule is the same in every mode, so that a
-     * deployment can move. */
+    /*
+     * In cluster mode the braces would prevent a collision, but the rule applies in every mode so that a
+     * deployment can change its mode.
+     */
     for (size_t i = 0; has_short_lease_key(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
         if (str_starts(election, reserved[i])) {
             return error_set(error, EA_INVALID,
@@ -71,7 +74,7 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
     return EA_OK;
 }
 
-/* --- writing --- */
+/* --- Building keys --- */
 
 static char *put(char *out, struct str s)
 {
@@ -101,7 +104,7 @@ static char *put_tag(char *out, uint32_t tag)
     return out;
 }
 
-/* Everything before the name. */
+/* Writes the part of the key that precedes the election name. */
 static char *put_head(const struct redis_keys *keys, enum redis_key which, struct str kind, char *out)
 {
     out = put(out, keys->prefix);
@@ -115,7 +118,7 @@ static char *put_head(const struct redis_keys *keys, enum redis_key which, struc
     return out;
 }
 
-/* p/tenure/{TAG}/KIND/NAME: in the slot of a lease that has no tag. */
+/* Writes a key such as p/fence/{TAG}/KIND/NAME, whose tag places it in the slot of the untagged lease key. */
 static size_t write_with_slot_tag(const struct redis_keys *keys, enum redis_key which, struct str kind,
                                   struct str election, char *out)
 {
@@ -161,9 +164,9 @@ size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *
     return write_info(keys, STR("probe"), tag, out);
 }
 
-/* --- finding --- */
+/* --- Finding elections by their keys --- */
 
-/* As it is, for SCAN MATCH. */
+/* Escapes the glob characters in `s`, so that SCAN MATCH compares it literally. */
 static char *put_glob_escaped(char *out, struct str s)
 {
     for (size_t i = 0; i < s.n; i++) {
@@ -180,7 +183,7 @@ size_t redis_key_write_any(const struct redis_keys *keys, char *out)
     return (size_t)(put(put_glob_escaped(out, keys->prefix), STR("/*")) - out);
 }
 
-/* In cluster mode the name stands in braces. */
+/* Removes the braces that enclose the name in cluster mode. Returns false if they are missing. */
 static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 {
     if (!has_tag(keys)) {
@@ -193,8 +196,10 @@ static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
     return true;
 }
 
-/* Where leases of the default kind stand bare, nothing tells them from all other keys below the prefix: so they are found by
- * their tenures. "lease/..." and "tenure/..." are the only words that begin so. */
+/*
+ * In the flat layout, a lease key of the default kind looks like any other key under the prefix, so those
+ * elections are found by their grant keys. The pattern [lt]e* matches only the segments `lease` and `tenure`.
+ */
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
 {
     bool short_keys = has_short_lease_key(keys, STR(KIND_DEFAULT));
@@ -202,7 +207,7 @@ size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
                     out);
 }
 
-/* Takes "WORD/" off. */
+/* Removes `segment` and the following slash from the start of *rest. Returns false if they are not there. */
 static bool skip_segment(struct str *rest, struct str segment)
 {
     bool present = rest->n > segment.n && str_starts(*rest, segment) && rest->p[segment.n] == SEPARATOR;
@@ -247,9 +252,11 @@ bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, s
            redis_keys_check_name(keys, *kind, *election, NULL) == EA_OK;
 }
 
-/* --- slots and shards --- */
+/* --- Slots and shards --- */
 
-/* CRC16-CCITT, polynomial 0x1021, as the Redis Cluster specification has it ("Key distribution model"). */
+/*
+ * CRC16-CCITT with the polynomial 0x1021, as in the Redis Cluster specification ("Key distribution model").
+ */
 static uint16_t crc16(struct str s)
 {
     uint16_t crc = 0;
@@ -302,7 +309,7 @@ uint64_t redis_hash(struct str kind, struct str election)
     char text[KIND_BYTES_MAX + NAME_BYTES_MAX + 1];
     assert(kind.n + election.n + 1 <= sizeof text);
     char *end = put(text, kind);
-    *end++ = SEPARATOR; /* a kind has none */
+    *end++ = SEPARATOR; /* unambiguous, because a kind cannot contain a slash */
     end = put(end, election);
     return XXH64(text, (size_t)(end - text), 0);
 }

@@ -1,19 +1,22 @@
 /*
- * The keys of an election, and where they lie (DESIGN.md, "Keys"). No I/O.
+ * Builds and parses the Redis keys of an election, and maps elections to shards and slots (DESIGN.md,
+ * "Keys"). The functions do no I/O, keep no state and write only to the caller's buffers. With the prefix p,
+ * the keys are:
  *
- *              flat, default kind   flat, other kinds       kind, shared
- *   lease      p/NAME               p/lease/KIND/NAME       p/lease/KIND/NAME
- *   others     p/tenure/KIND/NAME, p/fence/..., p/meta/..., p/candidates/...
+ *             flat, default kind   flat, other kinds       kind, shared
+ *   lease     p/NAME               p/lease/KIND/NAME       p/lease/KIND/NAME
+ *   others    `p/tenure/KIND/NAME` (the grant key), p/fence/..., p/meta/..., p/candidates/...
  *
- * In cluster mode NAME is {NAME}, so that one election's keys share a slot. In the layout `shared` the lease has no tag,
- * since other election agents write none; the others have a number that falls into its slot: p/tenure/{TAG}/KIND/NAME.
+ * In cluster mode, NAME is written as the hash tag {NAME}, so that the keys of one election share a slot. In
+ * the shared layout the lease key has no tag, because other election agents write none. The other keys then
+ * get a numeric tag in the lease's slot, as in p/fence/{TAG}/KIND/NAME.
  *
- * In sharding mode an election lives on the shard that the hash of kind and name picks; in the layout `shared`, as with other
- * agents, on that of the lease key's CRC16.
+ * In sharding mode, the hash of kind and name selects the shard. The shared layout uses the CRC16 of the
+ * lease key instead, as other election agents do.
  *
- * Of a node (cluster: of a slot of
- * a node) there are p/info/node, a hash of marker, floor, ceiling and max_term, and p/info/shards; in cluster
- * mode p/info/node/{TAG} with the least number TAG that falls into the slot.
+ * Each server also has the node key p/info/node, a hash with its recovery state, and p/info/shards. In
+ * cluster mode each slot has its own node key, p/info/node/{TAG}, where TAG is the lowest number that hashes
+ * to the slot.
  */
 #pragma once
 
@@ -28,7 +31,10 @@
 #define REDIS_SLOTS            16384
 #define REDIS_PREFIX_BYTES_MAX 200
 
-/* KEY(NAME, word) */
+/*
+ * The keys of an election, each with its path segment. The grant key holds the fencing token, owner and
+ * leader of the current lease.
+ */
 #define REDIS_KEYS(KEY)                \
     KEY(LEASE, "lease")                \
     KEY(GRANT, "tenure")               \
@@ -49,18 +55,21 @@ enum redis_key {
 struct redis_keys {
     struct str prefix;
     enum redis_layout layout;
-    bool tags;                 /* cluster mode */
-    const uint32_t *slot_tags; /* cluster mode, SHARED: see redis_slot_tags() */
+    bool tags;                 /* true in cluster mode, where keys have hash tags */
+    const uint32_t *slot_tags; /* needed for the shared layout in cluster mode; see redis_slot_tags() */
 };
 
-/* EA_CONFIG: empty, too long, or with bytes that would change what the keys mean. */
+/* Returns EA_CONFIG if the prefix is empty, too long or contains characters that are not allowed. */
 enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *error) EA_MUST_CHECK;
 
-/* EA_INVALID for names that this layout can't keep apart from its own keys; the message says why. */
+/*
+ * Returns EA_INVALID for an election name that would collide with the store's own keys or break their hash
+ * tag.
+ */
 enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, struct str election,
                                struct error *error) EA_MUST_CHECK;
 
-/* Writes a key (REDIS_KEY_BYTES_MAX suffice); returns its length. */
+/* Writes a key to `out`, which must hold REDIS_KEY_BYTES_MAX bytes, and returns its length. */
 size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, struct str kind,
                        struct str election, char *out);
 
@@ -71,34 +80,50 @@ static inline struct str redis_key_str(const struct redis_keys *keys, enum redis
     return (struct str){out, redis_key_write(keys, which, kind, election, out)};
 }
 
-/* The key of a node's facts. `tag`: see redis_slot_tag(); not looked at without tags. */
+/* Writes the node key. `tag` comes from redis_slot_tags(), and is ignored outside cluster mode. */
 size_t redis_key_write_node(const struct redis_keys *keys, uint32_t tag, char *out);
 
-/* A key where nothing ever is, in the same slot. */
+/*
+ * Writes a key that never exists, for the write probe. It is in the same slot as the node key with that tag.
+ */
 size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *out);
 
-/* Patterns for SCAN MATCH: of every key below the prefix; of keys that name all elections with a leader, and few others. */
+/*
+ * Patterns for SCAN MATCH. The first function matches every key under the prefix. The second matches a key of
+ * each election that has a leader, and few others.
+ */
 #define REDIS_PATTERN_BYTES_MAX (2 * REDIS_KEY_BYTES_MAX)
 size_t redis_key_write_any(const struct redis_keys *keys, char *out);
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out);
 
-/* What a key of the latter pattern names; false: nothing. */
+/*
+ * Extracts the kind and election from a key that matched the names pattern. Returns false if it is not an
+ * election's key.
+ */
 bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election);
 
-/* The same two functions for the keys of checkpoints. */
+/* Write the SCAN pattern for checkpoint keys, and extract the kind and election from such a key. */
 size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *out);
 bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, struct str *kind,
                                 struct str *election);
 
-/* CRC16 (XMODEM) of the hash tag, or of all of the key where there is none, modulo 16384. */
+/*
+ * Returns the cluster slot of a key: the CRC16 (XMODEM) of its hash tag, or of the whole key if it has none,
+ * modulo 16384.
+ */
 unsigned redis_slot(struct str key);
 unsigned redis_slot_of(const struct redis_keys *keys, struct str kind, struct str election);
 
-/* For each slot the least number whose decimal digits fall into it. `tags` has REDIS_SLOTS. */
+/*
+ * Fills `tags`, an array of REDIS_SLOTS, with the lowest number for each slot whose decimal form hashes to
+ * that slot.
+ */
 void redis_slot_tags(uint32_t *tags);
 
-/* The same in every agent and release. */
+/* Hashes the name of an election. All agents and releases must compute the same value. */
 uint64_t redis_hash(struct str kind, struct str election);
 
-/* Which of n shards an election lives on: the same in every agent and release. */
+/*
+ * Returns the shard, out of n, that holds an election. All agents and releases must compute the same value.
+ */
 unsigned redis_shard_of(const struct redis_keys *keys, struct str kind, struct str election, unsigned n);

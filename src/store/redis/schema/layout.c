@@ -32,7 +32,10 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
     if (count(values, n, LAYOUT_KIND) >= majority) {
         return (struct layout_decision){.step = LAYOUT_DECIDED, .layout = LAYOUT_KIND};
     }
-    /* Without a server that remembers nothing, they disagree, and one that is down has the say. */
+    /*
+     * Wait for the missing nodes. If none of the others is empty, they disagree, and only a missing node can
+     * complete a majority.
+     */
     if ((unknown > 0 && !timed_out) || n - unknown < majority || first_none == n) {
         return (struct layout_decision){.step = LAYOUT_WAIT};
     }

@@ -1,4 +1,7 @@
-/* Replies of a server: see wire.h. Nothing of them is trusted. */
+/*
+ * Decodes and validates the replies to quorum commands. See wire.h. Every reply is treated as untrusted
+ * input.
+ */
 #include "store/redis/schema/wire.h"
 
 #include <assert.h>
@@ -7,7 +10,7 @@
 #include "base/hlc.h"
 #include "base/mem.h"
 
-/* --- pieces --- */
+/* --- Helpers --- */
 
 static enum err read_error(const struct resp_value *value, struct quorum_reply *reply,
                            const struct redis_error **failure)
@@ -17,7 +20,10 @@ static enum err read_error(const struct resp_value *value, struct quorum_reply *
     return EA_OK;
 }
 
-/* A lease that holds what can be no candidate: its node can't tell who leads. */
+/*
+ * A lease key whose value is not a valid candidate name makes the command fail, because the node cannot
+ * report a leader.
+ */
 static enum err reject_invalid_name(struct quorum_reply *reply, const struct redis_error **failure)
 {
     reply->answer = QUORUM_FAILED;
@@ -31,15 +37,20 @@ static bool is_name(struct str name)
     return name_check("leader", name, &ignored) == EA_OK;
 }
 
-/* Tokens and fences: a damaged or missing one is none. One over the limit stays as it is, so that it is seen to
- * be too high. */
+/*
+ * Reads a fencing token or fence. A missing or damaged value reads as 0. A value above the limit is kept, so
+ * that the quorum sees that it is too high.
+ */
 static uint64_t number_of(const struct resp_value *value)
 {
     uint64_t number = 0;
     return resp_to_u64(value, &number) ? number : 0;
 }
 
-/* "<token> <owner> <name>[\n...]": the token, if it is `name`'s; else 0. */
+/*
+ * Returns the fencing token from a grant key, "TOKEN OWNER NAME[\n...]", or 0 if the grant is invalid or
+ * belongs to another name.
+ */
 static uint64_t token_of(const struct resp_value *grant, struct str name)
 {
     struct str rest = grant->type == RESP_STRING ? grant->str : (struct str){NULL, 0};
@@ -54,13 +65,13 @@ static uint64_t token_of(const struct resp_value *grant, struct str name)
     return number;
 }
 
-/* --- the words of scripts --- */
+/* --- Replies from scripts --- */
 
-/* What scripts answer with, and how many items that has. */
+/* A status string with which a script's reply can begin. */
 struct script_status {
     struct str text;
     enum quorum_answer answer;
-    size_t n; /* items with the word */
+    size_t n; /* the minimum number of items in the reply, including the status */
 };
 
 static const struct script_status statuses[] = {
@@ -71,7 +82,10 @@ static const struct script_status statuses[] = {
     {STR_INIT("name"), QUORUM_NAME, 4},   {STR_INIT("ok"), QUORUM_OK, 1},
 };
 
-/* One that has nothing to follow may come without an array. */
+/*
+ * Returns the status of a script's reply, or NULL if it is invalid. A status without further items may be a
+ * plain string instead of an array.
+ */
 static const struct script_status *status_of(const struct resp_value *value)
 {
     bool alone = value->type == RESP_STRING;
@@ -90,7 +104,8 @@ static const struct script_status *status_of(const struct resp_value *value)
 
 void wire_add_ttl(struct wire_partial *partial, const struct resp_value *value)
 {
-    bool known = value->type == RESP_INTEGER && value->integer >= 0; /* else it has gone, or never ends */
+    /* a negative PTTL means that the key is missing or has no expiry */
+    bool known = value->type == RESP_INTEGER && value->integer >= 0;
     if (partial->n_ttls < WIRE_READS_MAX) {
         partial->left_ms[partial->n_ttls++] = known ? value->integer : -1;
     }
@@ -101,7 +116,10 @@ static int64_t ttl_of(const struct wire_partial *partial, size_t i)
     return i < partial->n_ttls ? partial->left_ms[i] : -1;
 }
 
-/* Name and token behind the word: of OTHER and NO, and of handover's OK. A name may be empty: nobody. */
+/*
+ * Reads the leader's name and fencing token, which follow the status in replies that report a lease. An empty
+ * name means that there is no leader.
+ */
 static enum err read_holder(const struct resp_value *value, struct quorum_reply *reply,
                             const struct redis_error **failure)
 {
@@ -114,8 +132,11 @@ static enum err read_holder(const struct resp_value *value, struct quorum_reply 
     return reply->name.n == 0 || is_name(reply->name) ? EA_OK : reject_invalid_name(reply, failure);
 }
 
-/* Token and former expiry of a lease that was extended; then, if they are others than the token and the one who asked, fence
- * and owner. It has no word: there are many of them. */
+/*
+ * A successful renewal is the most common reply, so it has no status string. Its items are the fencing token,
+ * the previous expiry and the previous owner. The fence and the current owner follow only if they differ from
+ * the token and the requester.
+ */
 static bool is_renewed(const struct resp_value *value)
 {
     return value->type == RESP_ARRAY && (value->n == 3 || value->n == 5) &&
@@ -131,7 +152,8 @@ static enum err read_renewed(const struct resp_value *value, struct quorum_owner
         return EA_PROTOCOL;
     }
     if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
-        reply->replaced = requester; /* unreadable: it matches no earlier version */
+        /* the previous owner is unreadable, so use one that matches no earlier version */
+        reply->replaced = requester;
     }
     reply->fence = reply->token;
     reply->owner = requester;
@@ -170,7 +192,7 @@ static bool read_ms(const struct resp_value *value, int64_t max, int64_t *out)
     return resp_to_i64(value, out) && *out >= 0 && *out <= max;
 }
 
-/* The four additional items from a single node or one that can evict. */
+/* Reads the four additional items that a node returns if it is the only node or can evict keys. */
 static enum err read_loss(const struct resp_value *items, struct quorum_reply *reply)
 {
     if (!read_ms(&items[1], INT32_MAX, &reply->recent_term_ms) ||
@@ -204,7 +226,7 @@ static enum err read_node(const struct resp_value *value, struct quorum_reply *r
     return value->n == 10 ? read_loss(&value->items[6], reply) : EA_OK;
 }
 
-/* The answers that each script may give. */
+/* A bit mask of the results that each verb's script may return. */
 static const uint32_t allowed[QUORUM_VERB_COUNT] = {
 #define A(result) (UINT32_C(1) << QUORUM_##result)
     [QUORUM_CLAIM] = A(OK) | A(NO) | A(CHANGED) | A(LOW) | A(AMNESIAC),
@@ -288,7 +310,7 @@ static enum err read_script_reply(enum quorum_verb verb, const struct resp_value
     return EA_OK;
 }
 
-/* --- plain commands --- */
+/* --- Replies from native commands --- */
 
 static enum err read_lease(const struct resp_value *lease, enum quorum_answer if_absent,
                            struct quorum_reply *reply, const struct redis_error **failure)
@@ -305,7 +327,10 @@ static enum err read_lease(const struct resp_value *lease, enum quorum_answer if
     return is_name(lease->str) ? EA_OK : reject_invalid_name(reply, failure);
 }
 
-/* [lease, fence, tenure]; of the script for old servers also what is left of the lease. */
+/*
+ * Reads [lease, fence, grant]. The SET script for older servers adds the lease's remaining time as a fourth
+ * item.
+ */
 static enum err read_lease_fence_grant(const struct resp_value *value, enum quorum_answer if_absent,
                                        struct quorum_reply *reply, const struct redis_error **failure)
 {
@@ -324,7 +349,10 @@ static enum err read_lease_fence_grant(const struct resp_value *value, enum quor
     return err;
 }
 
-/* SET's own reply: the old value, or nil when it was set. Kept until the other one comes. */
+/*
+ * Saves the reply to SET ... NX GET until the call's last reply arrives. It is the existing value, or nil if
+ * the key was set.
+ */
 static enum err read_set_reply(const struct resp_value *value, struct wire_partial *partial)
 {
     struct quorum_reply reply = {.answer = QUORUM_FAILED};
@@ -341,7 +369,10 @@ static enum err read_set_reply(const struct resp_value *value, struct wire_parti
     return err;
 }
 
-/* [fence, tenure] behind SET. If the SET was executed and this was not, the set still counts. */
+/*
+ * Reads the reply [fence, grant] that follows SET. If this read failed, the result of the SET is still
+ * reported.
+ */
 static enum err read_fence_and_grant(const struct resp_value *value, struct wire_partial *partial,
                                      struct quorum_reply *reply, const struct redis_error **failure)
 {
@@ -364,7 +395,7 @@ static enum err read_fence_and_grant(const struct resp_value *value, struct wire
     return EA_OK;
 }
 
-/* --- a scan --- */
+/* --- Replies to scans --- */
 
 const struct resp_value *wire_read_scan(const struct resp_value *value, uint64_t *cursor)
 {
@@ -380,7 +411,9 @@ void wire_fini(struct wire_partial *partial)
     partial->elections_max = 0;
 }
 
-/* [cursor, [key...]], or of a slot [key...] alone. */
+/*
+ * Reads the result of NODE_SCAN, which is a SCAN reply, or in cluster mode a plain array of the slot's keys.
+ */
 static enum err read_scan(const struct wire *wire, const struct resp_value *value,
                           struct wire_partial *partial, struct quorum_reply *reply,
                           const struct redis_error **failure)
@@ -393,7 +426,7 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
         return EA_PROTOCOL;
     }
     if (wire->keys->tags && found->n >= WIRE_SLOT_KEYS_MAX) {
-        return EA_OK; /* QUORUM_FAILED: not all of them */
+        return EA_OK; /* the list may be truncated, so the result stays QUORUM_FAILED */
     }
     if (found->n > partial->elections_max) {
         partial->elections = mem_realloc(partial->elections, found->n * sizeof partial->elections[0]);
@@ -410,7 +443,7 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
     return EA_OK;
 }
 
-/* --- what a command is answered --- */
+/* --- Selecting the decoder for a command --- */
 
 static enum err read_last_reply(const struct quorum_command *command, enum redis_edition edition,
                                 const struct resp_value *value, struct wire_partial *partial,
@@ -460,7 +493,7 @@ enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, co
                         size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,
                         const struct redis_error **failure)
 {
-    bool plain = verb == QUORUM_READ; /* two values each: lease, tenure */
+    bool plain = verb == QUORUM_READ; /* MGET returns two values per election: the lease and the grant */
     *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
     if (value->type == RESP_ERROR) {

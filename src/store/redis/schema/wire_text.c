@@ -1,11 +1,11 @@
-/* The text forms of markers and owners: see wire.h. */
+/* The text forms in which markers, hold-off records and owners are stored in Redis. See wire.h. */
 #include "store/redis/schema/wire.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-/* "run_id replication_id nonce blank" */
+/* The format is "RUN_ID REPLICATION_ID NONCE BLANK". */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES])
 {
     if (!marker->there) {
@@ -46,7 +46,7 @@ void wire_marker_read(struct str text, struct quorum_marker *marker)
     marker->blank = blank.p[0] == '1';
 }
 
-/* "nonce start synced term factor" */
+/* The format is "NONCE START SYNCED TERM FACTOR". */
 size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HOLDOFF_BYTES])
 {
     return (size_t)snprintf(out, WIRE_HOLDOFF_BYTES,
@@ -72,7 +72,10 @@ struct quorum_holdoff wire_holdoff_read(struct str text)
     return valid ? h : (struct quorum_holdoff){0};
 }
 
-/* "%016llu.%016llx": by hand, since it is in every command. */
+/*
+ * Equivalent to the format "%016llu.%016llx". It avoids snprintf() because nearly every command contains an
+ * owner.
+ */
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1])
 {
     uint64_t clock = owner.clock;

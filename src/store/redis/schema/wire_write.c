@@ -1,11 +1,14 @@
-/* Commands on their way to a server: see wire.h; the scripts' arguments are named at their head. */
+/*
+ * Encodes quorum commands as Redis commands. See wire.h. The first lines of each Lua script describe its
+ * arguments.
+ */
 #include "store/redis/schema/wire.h"
 
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
-/* --- pieces --- */
+/* --- Helpers --- */
 
 static void add_key(const struct wire *wire, enum redis_key which, const struct quorum_names *names,
                     struct buf *out)
@@ -22,7 +25,7 @@ static void add_node_key(const struct wire *wire, const struct wire_node *node, 
     resp_add(out, (struct str){key, n});
 }
 
-/* No owner is the empty word. */
+/* A zero owner is sent as an empty string. */
 static void add_owner(struct quorum_owner owner, struct buf *out)
 {
     char text[WIRE_OWNER_BYTES + 1] = "";
@@ -58,7 +61,10 @@ static void begin_script(const struct wire_node *node, enum redis_script_name na
     resp_add_u64(out, keys);
 }
 
-/* The script of an election: keys node, lease, tenure, fence; the first argument is the marker. */
+/*
+ * Starts a script call for one election. The keys are the node, lease, grant and fence keys, followed by the
+ * meta and candidates keys if `with_history` is set. The first argument is the node's marker.
+ */
 static void begin_election(const struct wire *wire, const struct wire_node *node, enum redis_script_name name,
                            const struct quorum_command *command, bool with_history, size_t args,
                            struct buf *out)
@@ -87,10 +93,12 @@ static void add_notice(const struct wire *wire, const struct quorum_command *com
     resp_add_i64(out, command->priority);
 }
 
-/* --- round 1 --- */
+/* --- The first round of a campaign --- */
 
-/* What is left of the lease: who loses, and who asks, is told for how long the leader leads. Its reply comes before that of the
- * command behind it. Not of one that was redirected: ASKING lets a single command through. */
+/*
+ * Adds a PTTL of the lease, so that the response can report when it expires, and returns the number of added
+ * replies. A redirected command gets none, because ASKING applies to only one command.
+ */
 static unsigned write_pttl(const struct wire *wire, const struct quorum_command *command, struct buf *out)
 {
     if (command->redirects > 0) {
@@ -102,7 +110,7 @@ static unsigned write_pttl(const struct wire *wire, const struct quorum_command 
     return 1;
 }
 
-/* 7.0 and later take NX with GET: native commands. */
+/* Redis 7.0 and later accept NX together with GET, so they need no script. */
 static unsigned write_set(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *command, struct buf *out)
 {
@@ -143,7 +151,7 @@ static unsigned write_peek(const struct wire *wire, const struct quorum_command 
     return replies;
 }
 
-/* --- many as one call --- */
+/* --- Batches --- */
 
 static void add_lease_keys(const struct wire *wire, const struct quorum_names *names, struct buf *out)
 {
@@ -243,7 +251,7 @@ unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
     }
 }
 
-/* --- scripts --- */
+/* --- Scripts for a single election or node --- */
 
 static void write_repair(const struct wire *wire, const struct wire_node *node,
                          const struct quorum_command *command, struct buf *out)
@@ -358,7 +366,10 @@ static void write_node(const struct wire *wire, const struct wire_node *node,
     }
 }
 
-/* Keys that name every election with a leader, whosever it is. Those of a slot come all at once: it holds few. */
+/*
+ * Lists keys that name every election with a leader, whichever agent granted it. A cluster slot holds few
+ * keys, so one command returns them all.
+ */
 static void write_scan(const struct wire *wire, const struct wire_node *node,
                        const struct quorum_command *command, struct buf *out)
 {

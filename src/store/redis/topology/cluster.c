@@ -1,6 +1,6 @@
 /*
  * The Redis Cluster topology. Each URL lists the seeds of one cluster. The slot map is read from any
- * reachable server and refreshed after a redirect (../worker/redirect.c).
+ * reachable server, and refreshed periodically and after a redirect.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -11,23 +11,24 @@
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
 
-#define REFRESH_MS       INT64_C(10000) /* a failover is noticed by the broken connection; a planned one by MOVED */
+/* This can be long, because a broken connection or a MOVED error reveals a failover sooner. */
+#define REFRESH_MS       INT64_C(10000)
 #define REFRESH_MIN_MS   INT64_C(100)
 #define UNUSED_SERVER_MS INT64_C(15000)
 
 struct redis_cluster {
     struct redis_worker *worker;
     unsigned node;
-    struct redis_server *servers; /* seeds first; later ones are added in front */
-    struct redis_server **owners; /* by slot; NULL: nobody known */
+    struct redis_server *servers; /* the discovered servers, followed by the seeds */
+    struct redis_server **owners; /* indexed by slot; an entry is NULL if the owner is unknown */
     bool refreshing;
     bool has_map;
-    bool source_suspect; /* the map of `source`: another server is asked next */
+    bool source_suspect; /* the map from `source` may be wrong, so the next request goes to another server */
     struct loop_timer refresh;
-    struct redis_server *source; /* last; NULL: none yet, or gone */
+    struct redis_server *source; /* the server that was last asked for the map, or NULL */
 };
 
-/* --- the map --- */
+/* --- The slot map --- */
 
 static struct redis_server *find_server(struct redis_cluster *cluster, struct str host, uint64_t port)
 {
@@ -100,7 +101,7 @@ static void assign_members(struct redis_cluster *cluster)
     }
 }
 
-/* --- servers that left --- */
+/* --- Servers that have left the cluster --- */
 
 static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_server *server)
 {
@@ -112,8 +113,10 @@ static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_
     return false;
 }
 
-/* A server that owns nothing, and that no map and no redirection has named for a while, is no part of the cluster
- * any more: its connection is not tried for ever. Seeds stay: configuration names them. */
+/*
+ * Closes the servers that own no slot and that no map or redirect has named for a while, so that they are not
+ * retried forever. Seeds always stay, because they are configured.
+ */
 static void close_unused_servers(struct redis_cluster *cluster)
 {
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
@@ -144,7 +147,10 @@ static void free_closed_servers(struct redis_cluster *cluster)
     }
 }
 
-/* It was taken out of the cluster, or its cluster is not made yet: what others say of it may still hold. */
+/*
+ * A server returns an empty map if it was removed from its cluster, or if the cluster has not been created
+ * yet. Any earlier map stays in effect.
+ */
 static void handle_empty_map(struct redis_cluster *cluster)
 {
     cluster->source_suspect = true;
@@ -193,8 +199,10 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
-/* The same one as before, so that servers that see different things (one is cut off from the rest) do not take turns;
- * unless what it says does not serve. */
+/*
+ * Keeps using the same server for the slot map unless its map is suspect. Otherwise the map could alternate
+ * between two views during a network partition.
+ */
 static struct redis_server *choose_source(const struct redis_cluster *cluster)
 {
     struct redis_server *first = cluster->source != NULL ? cluster->source : cluster->servers;
@@ -240,7 +248,8 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
     }
     cluster->source_suspect = cluster->source_suspect || !complete;
     request_slot_map(cluster);
-    health_update_worker(cluster->worker); /* it may have waited for a server that can't be reached */
+    /* is_up() may have been waiting for a connection that has now failed */
+    health_update_worker(cluster->worker);
     schedule_refresh(cluster, complete ? REFRESH_MS : 5 * REFRESH_MIN_MS);
 }
 
@@ -248,12 +257,12 @@ static void on_error(struct redis_server *server, const struct redis_error *erro
 {
     struct redis_worker *worker = server->worker;
     struct redis_cluster *cluster = &worker->clusters[server->node];
-    bool down = redis_error_is(error, "CLUSTERDOWN"); /* it may be partitioned from its cluster */
+    bool down = redis_error_is(error, "CLUSTERDOWN"); /* the server may be partitioned from its cluster */
     if ((!down && !redis_error_is(error, "MOVED")) || worker->store->closing) {
         return;
     }
     cluster->source_suspect = cluster->source_suspect || (down && cluster->source == server);
-    conn_recheck(&server->conn); /* it may have become a replica */
+    conn_recheck(&server->conn); /* the server may have become a replica */
     struct mono soon = mono_add_ms(loop_now(worker->loop), REFRESH_MIN_MS);
     if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
         schedule_refresh(cluster, REFRESH_MIN_MS);
@@ -293,7 +302,8 @@ static void on_up(struct redis_server *server)
         request_slot_map(cluster);
     }
     if (server->members == NULL && first != NULL && first->members[server->node].state == QUORUM_NODE_READY) {
-        health_report_server(server, QUORUM_NODE_READY, "connected"); /* no slot of it is in use, to say so */
+        /* no group uses this server, so none would report that it is back */
+        health_report_server(server, QUORUM_NODE_READY, "connected");
     }
     health_update_worker(server->worker);
 }
@@ -310,7 +320,10 @@ static struct redis_server *server_for(const struct redis_worker *worker, unsign
     return cluster->owners != NULL ? cluster->owners[group] : NULL;
 }
 
-/* Some slot will have a quorum once the first connections are established. */
+/*
+ * Returns true if some slot has no connected majority yet, but will have one if the pending connection
+ * attempts succeed.
+ */
 static bool has_connecting_majority(const struct redis_worker *worker)
 {
     unsigned n = (unsigned)worker->store->deployment.n_nodes;
@@ -329,14 +342,17 @@ static bool has_connecting_majority(const struct redis_worker *worker)
     return false;
 }
 
-/* Slot 0 involves only one server per cluster, but the first request may be for any slot. */
+/*
+ * The group of slot 0 involves only one server per cluster, but the first request may be for any slot. At
+ * startup, the worker therefore also waits for the other connection attempts.
+ */
 static bool is_up(const struct redis_worker *worker)
 {
     return worker->groups[0] != NULL && worker->groups[0]->is_up &&
            (worker->was_up || !has_connecting_majority(worker));
 }
 
-/* --- life --- */
+/* --- Opening and closing --- */
 
 static void open_worker(struct redis_worker *worker)
 {
@@ -354,7 +370,8 @@ static void open_worker(struct redis_worker *worker)
         }
         schedule_refresh(cluster, 5 * REFRESH_MIN_MS);
     }
-    worker->groups[0] = group_new(worker, 0); /* shows whether there is a quorum at all */
+    /* this group is permanent, and shows whether there is a quorum */
+    worker->groups[0] = group_new(worker, 0);
 }
 
 static void close_worker(struct redis_worker *worker)

@@ -1,24 +1,30 @@
 /*
- * Verifies that no server has two addresses. Long-lived connections may all stay on one backend of a load
- * balancer, or on a former primary, so a scout connection reconnects periodically and reports to conn/lineage.c.
+ * Detects an address that leads to several servers. Long-lived connections may all stay on one backend of a
+ * load balancer, or on a former primary. A probe connection therefore reconnects periodically, and each
+ * handshake reports the server that it reached to conn/lineage.c.
  */
 #include <string.h>
 
 #include "base/mem.h"
 #include "store/redis/topology/topology.h"
 
-#define INTERVAL_MS   INT64_C(30000)
-#define REPLICATED_MS INT64_C(2000) /* a failover does not always close existing connections */
-/* At the start, and when it met another server than the one that we use: more of them sooner. */
+#define INTERVAL_MS INT64_C(30000)
+/*
+ * The interval for a replicated server. It is shorter because a failover does not always close existing
+ * connections.
+ */
+#define REPLICATED_MS INT64_C(2000)
+/*
+ * At startup, and after reaching a different server than the data connection uses, the next few probes come
+ * sooner.
+ */
 #define FAST_INTERVAL_MS INT64_C(500)
 #define FAST_PROBES      5
-
-/* --- scouts --- */
 
 struct identity_probe {
     struct redis_conn conn;
     struct redis_server *server;
-    unsigned fast_probes_left; /* so many more */
+    unsigned fast_probes_left;
 };
 
 static enum err on_identified(struct redis_conn *conn, struct error *error)
@@ -26,7 +32,11 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
     struct identity_probe *probe = conn->options.user;
     probe->fast_probes_left -= probe->fast_probes_left > 0;
     if (strcmp(conn->hello.run_id, probe->server->conn.hello.run_id) != 0) {
-        conn_recheck(&probe->server->conn); /* does the other one live as well? */
+        /*
+         * Check whether the data connection's server is still running too. If it is, the address leads to two
+         * servers.
+         */
+        conn_recheck(&probe->server->conn);
         probe->fast_probes_left = FAST_PROBES;
     }
     conn->options.probe_interval_ms = probe->fast_probes_left > 0 ? FAST_INTERVAL_MS
@@ -36,7 +46,7 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
 }
 
 static void on_probe_down(struct redis_conn *conn, const char *reason) {
-} /* the server's own connection tells it */
+} /* the data connection reports failures */
 
 void identity_probes_open(struct redis_worker *worker)
 {

@@ -16,7 +16,7 @@ void layout_guard_write(struct redis_server *server, const struct quorum_command
     if (!keys.tags || keys.layout != REDIS_SHARED) {
         return;
     }
-    keys.layout = REDIS_KIND; /* FLAT has the same fence */
+    keys.layout = REDIS_KIND; /* REDIS_FLAT uses the same fence key */
     char text[REDIS_KEY_BYTES_MAX];
     struct str key =
         redis_key_str(&keys, REDIS_KEY_FENCE, command->names->kind, command->names->election, text);

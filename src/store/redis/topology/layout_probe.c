@@ -1,7 +1,7 @@
 /*
- * Reads the key layout before the lanes open; schema/layout.c evaluates the replies. Each node stores it on
- * its first shard, or in slot 0 of a Redis Cluster. If no node has one, all servers are scanned for the keys
- * of other election agents. Runs on lane 0 with temporary connections.
+ * Detects the key layout before the workers open. Each node stores it on its first shard, or in slot 0 of a
+ * Redis Cluster, and schema/layout.c evaluates the replies. If no node has one, all servers are scanned for
+ * the keys of other election agents. The probe runs on worker 0, with temporary connections.
  */
 #include <string.h>
 
@@ -13,7 +13,8 @@
 #include "store/redis/worker/health.h"
 #include "store/redis/worker/scan.h"
 
-#define UNREACHABLE_MS INT64_C(1000) /* for servers that can't be reached: as long as a connection may take */
+/* How long to wait for unreachable servers. It equals the connect timeout. */
+#define UNREACHABLE_MS INT64_C(1000)
 #define RETRY_MS       200
 
 struct probed_server {
@@ -24,9 +25,9 @@ struct probed_server {
     const struct redis_address *address;
     bool owns_address;
     bool stores_layout;
-    bool pending; /* the call is under way */
-    bool failed;  /* its last answer was an error */
-    bool paused;  /* until the timer fires */
+    bool pending; /* a command or scan is in progress */
+    bool failed;  /* its last reply was an error */
+    bool paused;  /* send nothing until the retry timer fires */
     bool scanned;
     struct redis_conn conn;
     struct redis_scan scan;
@@ -39,7 +40,7 @@ struct redis_layout_probe {
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
     bool scanning;
-    unsigned flat_leases; /* nodes that were initialized by a process with the flat layout */
+    unsigned flat_leases; /* the number of nodes that were initialized by a process with the flat layout */
     bool rejected;
     bool foreign;
     bool timed_out;
@@ -53,7 +54,7 @@ static void schedule_evaluation(struct redis_layout_probe *probe)
     loop_at_end(probe->worker->loop, LOOP_STAGE_STORE, &probe->evaluate);
 }
 
-/* --- visits --- */
+/* --- Connections --- */
 
 static void report_state(const struct probed_server *server, enum quorum_node_state state, const char *reason)
 {
@@ -79,7 +80,10 @@ static void on_up(struct redis_conn *conn)
     schedule_evaluation(server->probe);
 }
 
-/* Any server of a cluster knows who keeps the word. */
+/*
+ * Falls back to a seed after the server that stores the layout has failed, and to the next seed if that was a
+ * seed. Any server of a cluster can redirect to the right one.
+ */
 static void try_next_seed(struct probed_server *server)
 {
     const struct redis_url *url = &server->probe->store->deployment.urls[server->node];
@@ -125,7 +129,10 @@ static struct probed_server *add_server(struct redis_layout_probe *probe, unsign
     return server;
 }
 
-/* A server that a cluster names; the same one if it is visited already. An empty host is that of the server that answered. */
+/*
+ * Returns the entry for a server that a cluster reported, and connects to it if it is new. An empty host
+ * means the host of `from`. Returns NULL for an invalid address.
+ */
 static struct probed_server *find_or_add_server(struct probed_server *from, struct str host, uint64_t port)
 {
     if (host.n == 0) {
@@ -146,9 +153,12 @@ static struct probed_server *find_or_add_server(struct probed_server *from, stru
     return server;
 }
 
-/* --- questions --- */
+/* --- Commands --- */
 
-/* The word is kept by another server of the cluster. What else is refused is asked again, since it may pass. */
+/*
+ * After MOVED, the layout is read from the server that the error names. Any other error is reported, and the
+ * command is retried later.
+ */
 static void handle_rejection(struct probed_server *server, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
@@ -167,7 +177,7 @@ static void handle_rejection(struct probed_server *server, struct str error)
     char message[REDIS_MESSAGE_BYTES];
     redis_error_message(error, message);
     report_rejection(server, failure, message);
-    /* It may have been taken out of its cluster, which the others know. */
+    /* This server may have been removed from its cluster, so drop the connection to try another seed. */
     if (is_cluster(server->probe) && redis_error_is(failure, "CLUSTERDOWN") &&
         server->probe->store->deployment.urls[server->node].n_servers > 1) {
         conn_abort(&server->conn, failure->advice);
@@ -270,7 +280,7 @@ static void start_scan(struct probed_server *server)
     }
 }
 
-/* --- deciding --- */
+/* --- Deciding on the layout --- */
 
 static void scan_all_shards(struct redis_layout_probe *probe)
 {
@@ -283,14 +293,14 @@ static void scan_all_shards(struct redis_layout_probe *probe)
     }
 }
 
-/* It answers, or may do so in a moment. */
+/* Returns true if the server is responding, or if its first connection attempt is still in progress. */
 static bool may_respond(const struct probed_server *server)
 {
     bool responds = conn_is_ready(&server->conn) && !server->failed;
     return responds || conn_is_first_attempt(&server->conn);
 }
 
-/* All that can be reached were searched. */
+/* Returns true once every reachable server has been scanned. */
 static bool is_scan_complete(const struct redis_layout_probe *probe)
 {
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
@@ -389,7 +399,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     schedule_evaluation(probe);
 }
 
-/* --- life --- */
+/* --- Opening and closing --- */
 
 struct redis_layout_probe *layout_probe_new(struct redis_store *store,
                                             void (*on_layout)(struct redis_store *store,

@@ -9,7 +9,8 @@ struct broadcast_round {
     struct loop *loop;
     struct loop_timer timer;
     size_t nodes;
-    size_t pending; /* the round is freed with the last reply, which can be long after `done` */
+    /* The number of outstanding replies. The last one frees the round, which can be long after `done`. */
+    size_t pending;
     size_t replies;
     bool finished;
     char cause[160];

@@ -55,7 +55,7 @@ static struct counted_lease *find(const struct redis_counts *counts, uint64_t ha
     return node != NULL ? CONTAINER_OF(node, struct counted_lease, node) : NULL;
 }
 
-/* REDIS_COUNTS_KINDS_MAX: no room. With the lock. */
+/* Finds or adds a kind. Returns REDIS_COUNTS_KINDS_MAX if the table is full. The caller holds the lock. */
 static unsigned kind_index(struct redis_counts *counts, struct str kind)
 {
     for (unsigned i = 0; i < counts->n_kinds; i++) {

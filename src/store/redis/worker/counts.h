@@ -1,6 +1,6 @@
 /*
- * Counts the leases that one lane granted or renewed, per kind, for metrics. The lane's thread writes; any
- * thread may read.
+ * Counts the leases that one worker has granted or renewed, per kind, for metrics. The worker owns the struct
+ * and is the only writer. Any thread may call redis_counts_report().
  */
 #pragma once
 
@@ -14,31 +14,31 @@
 #include "base/str.h"
 #include "core/names.h"
 
-#define REDIS_COUNTS_KINDS_MAX 100 /* more of them are not counted apart: as the metric has it */
+#define REDIS_COUNTS_KINDS_MAX 100 /* further kinds are not counted; the metric has the same limit */
 
 struct redis_counts {
-    uv_mutex_t lock; /* of kinds and their counts */
+    uv_mutex_t lock; /* guards `kinds` and `n_kinds` */
     struct {
         char kind[KIND_BYTES_MAX];
         uint8_t n;
         uint64_t elections;
     } kinds[REDIS_COUNTS_KINDS_MAX];
     unsigned n_kinds;
-    struct map leases; /* by the hash of kind and election */
+    struct map leases; /* keyed by the hash of kind and election */
     struct slab entries;
-    uint64_t cursor; /* of the sweep */
+    uint64_t cursor; /* where the next sweep continues */
 };
 
 void redis_counts_init(struct redis_counts *counts);
 void redis_counts_fini(struct redis_counts *counts);
 
-/* It is led until then, or by nobody any more. */
+/* Count an election as having a leader until `until`, or stop counting it. */
 void redis_counts_put(struct redis_counts *counts, uint64_t hash, struct str kind, struct mono until);
 void redis_counts_remove(struct redis_counts *counts, uint64_t hash);
 
-/* Forgets some of those whose time is over; called now and then. */
+/* Removes some of the expired leases. Call it periodically. */
 void redis_counts_sweep(struct redis_counts *counts, struct mono now);
 
-/* A row for each kind. */
+/* Calls `row` once for each kind. */
 void redis_counts_report(struct redis_counts *counts, void (*row)(void *arg, struct str kind, uint64_t n),
                          void *arg);

@@ -1,19 +1,26 @@
-/* A quorum object and the servers that are its nodes: see state.h. */
+/*
+ * Connects one instance of the quorum protocol to its servers, its timer and the store's status. See group.h.
+ */
 
 #include "store/redis/worker/group.h"
 #include "base/mem.h"
 #include "store/redis/worker/health.h"
 
-/* In cluster mode there may be a quorum for each of 16384 slots, each with few elections. */
+/*
+ * In cluster mode each of the 16,384 slots can have its own quorum with few elections, so its limits are
+ * lower.
+ */
 #define CLUSTER_KNOWN_LEASES 65536
 #define CLUSTER_UNDOS        4096
 
-/* A slot that nobody uses costs nothing: its quorum is freed, and made anew at its next use. One that still has to bring
- * nodes back is looked at now and then. */
+/*
+ * In cluster mode, the group of an unused slot is freed, and created again at its next use. An unused group
+ * that is still recovering a node stays, but polls less often.
+ */
 #define UNUSED_MS      INT64_C(60000) /* longer than any request takes */
 #define UNUSED_POLL_MS INT64_C(10000)
 
-/* --- the quorum's hooks --- */
+/* --- Callbacks from the quorum --- */
 
 static void send_command(void *arg, struct quorum_command *command)
 {
@@ -62,7 +69,7 @@ static const char *explain(void *arg)
     return health_explain(group->worker);
 }
 
-/* --- calls into the quorum --- */
+/* --- Calls into the quorum --- */
 
 void group_schedule_update(struct redis_group *group)
 {
@@ -73,7 +80,7 @@ static void mark_used(struct redis_group *group, int64_t term_ms)
 {
     const struct redis_worker *worker = group->worker;
     if (worker->clusters == NULL) {
-        return; /* it is never freed */
+        return; /* groups are freed only in cluster mode */
     }
     int64_t ms = UNUSED_MS + worker->store->redis.operation_timeout_ms + term_ms;
     struct mono until = mono_add_ms(loop_now(worker->loop), ms);
@@ -82,7 +89,9 @@ static void mark_used(struct redis_group *group, int64_t term_ms)
     }
 }
 
-/* The first slot's says whether a quorum can be had at all, and stays. */
+/*
+ * The group of slot 0 is never considered unused, because it shows whether the cluster has a quorum at all.
+ */
 static bool is_unused(const struct redis_group *group)
 {
     return group->worker->clusters != NULL && group->index != 0 &&
@@ -110,7 +119,10 @@ bool group_is_new(const struct redis_group *group)
     return !group->was_up && age_ms < worker->store->redis.operation_timeout_ms;
 }
 
-/* What was no news while it was new. */
+/*
+ * Logs the nodes that are still recovering. health_report_member() suppressed these reports while the group
+ * was new.
+ */
 static void report_slow_start(struct redis_group *group)
 {
     for (unsigned i = 0; i < group->worker->store->deployment.n_nodes; i++) {
@@ -160,8 +172,10 @@ bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
     return any;
 }
 
-/* Nothing is under way or owed, no seat is on its way anywhere; and what a recovering node waits for is known to the
- * group alone. */
+/*
+ * Returns true if the group can be freed without losing anything. A group with a recovering node must stay,
+ * because only the group knows how far the recovery has progressed.
+ */
 static bool is_idle(const struct redis_group *group)
 {
     if (!quorum_idle(group->quorum) || group->unrouted.head != NULL) {
@@ -210,11 +224,14 @@ static void schedule_timer(struct redis_group *group, bool unused)
     }
     if (next.us != group->timer_at.us) {
         group->timer_at = next;
-        loop_timer_start(group->worker->loop, &group->timer, next); /* MONO_NEVER stops it */
+        loop_timer_start(group->worker->loop, &group->timer, next); /* MONO_NEVER stops the timer */
     }
 }
 
-/* For the metrics: what has changed since the last turn. An unsigned difference takes away, too. */
+/*
+ * Adds the change since the last call to the store's metrics. A decrease works too, because unsigned
+ * arithmetic wraps around.
+ */
 static void publish_counts(struct redis_group *group, uint64_t claims_low, uint64_t undos,
                            uint64_t under_replicated)
 {
@@ -235,7 +252,7 @@ static void publish_counts(struct redis_group *group, uint64_t claims_low, uint6
     }
 }
 
-/* The lane tells of the group that takes longest. */
+/* Updates the worker's estimate of when recovery ends. The worker reports the group that takes longest. */
 static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 {
     struct redis_worker *worker = group->worker;
@@ -247,7 +264,10 @@ static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
     }
 }
 
-/* True if a majority can be counted on. Where one is ready and refuses what elections need, requests are told so. */
+/*
+ * Returns true if a majority of the nodes is ready and accepts writes. If a majority is ready but too many of
+ * them reject writes, the quorum is set to fail campaigns immediately with that reason.
+ */
 static bool check_quorum(struct redis_group *group, const struct quorum_status *status)
 {
     struct redis_worker *worker = group->worker;
@@ -264,6 +284,10 @@ static bool check_quorum(struct redis_group *group, const struct quorum_status *
     return up;
 }
 
+/*
+ * Runs at the end of a loop iteration in which the group was used. It frees an unused group, and otherwise
+ * updates its timer, metrics and status.
+ */
 static void update_group(struct loop *loop, struct loop_task *task)
 {
     struct redis_group *group = CONTAINER_OF(task, struct redis_group, update);
@@ -289,7 +313,7 @@ static void update_group(struct loop *loop, struct loop_task *task)
     }
 }
 
-/* --- seats --- */
+/* --- Members --- */
 
 void member_up(struct redis_member *member)
 {
@@ -348,8 +372,12 @@ void member_move(struct redis_member *member, struct redis_server *server)
     if (server != NULL) {
         member->next = server->members;
         server->members = member;
-        if (member->up) {                /* in a moment, and not within an answer of the old server */
-            conn_recheck(&server->conn); /* it may have been a replica until now */
+        /*
+         * The timer notifies the quorum later, because this may be running inside a reply from the old
+         * server.
+         */
+        if (member->up) {
+            conn_recheck(&server->conn); /* the new server may have been a replica until now */
             member->moving = true;
             loop_timer_start(member->group->worker->loop, &member->retry,
                              loop_now(member->group->worker->loop));
@@ -359,7 +387,7 @@ void member_move(struct redis_member *member, struct redis_server *server)
     }
 }
 
-/* --- life --- */
+/* --- Creating and finding groups --- */
 
 struct redis_group *group_new(struct redis_worker *worker, unsigned index)
 {

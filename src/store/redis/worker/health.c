@@ -1,11 +1,4 @@
-/*
- * What is told about nodes. Every lane has its own connections and its own view; a change is told once: by the
- * first lane that sees it.
- *
- * A Redis Cluster is one node in thousands of slots, each with a quorum of its own that is made when it is used. That
- * such a quorum looks at its nodes, and begins with them, is no change of theirs: only the first slot's, which is always
- * there, tells of that; another tells what is wrong, and that it is over.
- */
+/* Logs changes in the state of the nodes, and derives the store's status from them. See health.h. */
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
@@ -19,7 +12,7 @@ static struct redis_health *health_of(struct redis_store *store, unsigned node, 
     return &store->health[node * store->deployment.shards + position];
 }
 
-/* True if that is news. With the lock. */
+/* Returns true if the state or its reason has changed. The caller holds the store's lock. */
 static bool set_state(struct redis_health *health, enum quorum_node_state state, const char *reason)
 {
     bool changed =
@@ -43,7 +36,7 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     uv_mutex_lock(&store->lock);
     enum quorum_node_state before = health->state;
     bool changed = set_state(health, state, reason);
-    /* A replica may be promoted. */
+    /* An unfit replica is not a permanent failure, because it may be promoted. */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
     bool starting = store->workers_started < store->n_workers;
@@ -54,7 +47,7 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     }
     const char *state_name = quorum_node_state_word(state);
     if (state == QUORUM_NODE_READY && rejects_writes) {
-        return; /* what it refuses was told, and that it is ready comes when that is over */
+        return; /* health_set_rejects_writes() logs that the node is ready once it accepts writes again */
     }
     if (state == QUORUM_NODE_READY) {
         log_info("redis", "node is ready", LOG_TEXT("node", name),
@@ -66,7 +59,7 @@ static void report_state(struct redis_store *store, struct redis_health *health,
                     LOG_TEXT("node", name), LOG_TEXT("state", state_name),
                     LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", reason));
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
-        /* Every new deployment begins so, and is over it in a moment: nothing to be alarmed by. */
+        /* Every node of a new deployment briefly recovers at startup, so this is not a warning. */
         log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", state_name),
                  LOG_TEXT("why", reason));
     } else {
@@ -93,8 +86,12 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
     struct redis_store *store = group->worker->store;
     const struct redis_server *server = group->members[node].server;
     if (state == QUORUM_NODE_DOWN || server == NULL) {
-        return; /* told by the connection, which knows why */
+        return; /* the server's connection reports this, because it knows the reason */
     }
+    /*
+     * In a cluster, each slot's group checks its nodes when it is created. That is routine and does not mean
+     * that a node has changed, so only the permanent group of slot 0 reports it.
+     */
     bool joining = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
     if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
         return;
@@ -106,7 +103,10 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
                  status.holding_off ? status.wait_ms : 0);
 }
 
-/* The server's words say what happened, the cure what helps. Of errors without a word of their own each is news. */
+/*
+ * A rejection is logged only when the kind of error changes. Errors without an error code are distinguished
+ * by their text.
+ */
 void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
                              const struct redis_conn *conn, const char *command_name,
                              const struct redis_error *failure, const char *message)
@@ -159,7 +159,7 @@ void health_set_rejects_writes(struct redis_server *server, bool rejects_writes)
     }
 }
 
-/* --- the store --- */
+/* --- The status of the whole store --- */
 
 void health_on_status_message(struct loop *loop, struct loop_message *message)
 {
@@ -195,7 +195,7 @@ static bool is_usable(const struct redis_health *health)
     return health->state == QUORUM_NODE_READY && !health->rejects_writes;
 }
 
-/* Returns the number of servers that are not ready. */
+/* Describes the servers that are not ready, and returns their number. The caller holds the store's lock. */
 static size_t explain(const struct redis_store *store, char *out, size_t cap)
 {
     size_t n = store->deployment.n_nodes * store->deployment.shards;
@@ -235,7 +235,7 @@ const char *health_explain(struct redis_worker *worker)
     return worker->explanation[0] != '\0' ? worker->explanation : NULL;
 }
 
-/* Sets `permanent` and `readmitting`. With the lock. */
+/* Sets out->permanent and out->readmitting. The caller holds the store's lock. */
 static void classify(struct redis_store *store, struct store_status *out)
 {
     for (unsigned shard = 0; shard < store->deployment.shards; shard++) {

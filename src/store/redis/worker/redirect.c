@@ -1,15 +1,13 @@
 /*
- * Redirections of a Redis Cluster. A command that is answered MOVED, ASK or TRYAGAIN was not executed; it stays
- * under way, and is sent where it belongs:
+ * Handles the redirects of a Redis Cluster. A command that receives one of these errors was not executed, so
+ * it is sent again:
  *
- *   ASK       its slot is on its way to another server, and its keys are there: ASKING and the command go to
- *             that server, as what it was, since the memory of the slot is the one that was known: each key is
- *             on one of the two.
- *   TRYAGAIN  its keys are on both: again after a moment.
- *   MOVED     the slot is another server's. Whether that has the slot's memory, or is a replica that was made
- *             its master and lacks the last writes, can't be seen from here. So the quorum looks at it first
- *             (quorum_node_moved), and what was refused is sent when it has: everything to a server that is
- *             proven; to another what a recovering node may be asked, which is all but SET.
+ *   ASK       The slot is being migrated, and the keys are already on the other server. The command is sent
+ *             there after ASKING. No data was lost, because each key is on one of the two servers.
+ *   TRYAGAIN  The keys are split between the two servers. The command is retried after a short delay.
+ *   MOVED     The slot has a new owner, which may be a promoted replica that lacks the last writes. The
+ *             quorum first checks it (quorum_node_moved). If it is ready, all held commands are sent. If it
+ *             is recovering, all are sent except SET, which a recovering node must not receive.
  */
 #include <string.h>
 
@@ -17,11 +15,11 @@
 #include "store/redis/worker/group.h"
 
 #define REDIRECTS_MAX \
-    200 /* of one command; those without a deadline are tried again with the node's next look */
+    200 /* The limit for one command. The quorum later retries a failed command that has no deadline. */
 #define RETRY_MS   20
 #define ARRIVAL_MS 2
 
-/* --- what the error says --- */
+/* --- Parsing redirects --- */
 
 bool redirect_read(struct str error, struct str *host, uint64_t *port)
 {
@@ -49,7 +47,7 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
                : NULL;
 }
 
-/* --- commands that wait --- */
+/* --- Held commands --- */
 
 static bool is_expired(const struct redis_member *member, const struct quorum_command *command)
 {
@@ -71,13 +69,13 @@ void redirect_hold(struct redis_member *member, struct quorum_command *command, 
     schedule_retry(member, ms);
 }
 
-/* Nothing was executed. */
+/* QUORUM_FAILED reports to the quorum that the command was not executed. */
 static void fail_command(struct redis_member *member, struct quorum_command *command)
 {
     group_reply(member, command, &(struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1});
 }
 
-/* The quorum's verdict on where the seat is now. */
+/* Sends, fails or keeps each held command, depending on the quorum's check of the member's current server. */
 static void resend_redirected(struct redis_member *member)
 {
     bool ready = member->state == QUORUM_NODE_READY;
@@ -111,7 +109,7 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     resend_redirected(member);
 }
 
-/* --- redirections --- */
+/* --- Following redirects --- */
 
 bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
               struct redis_server *target)
@@ -127,7 +125,7 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
         server->worker->store->topology->set_owner(target, member->group->index);
         member_move(member, target);
     }
-    /* What is asked about a node is meant for the very server that it was when it was asked. */
+    /* A command about the node applies to one particular server, so it must not follow MOVED to another. */
     bool is_node_command = command->names == NULL;
     if (++command->redirects > REDIRECTS_MAX || is_expired(member, command) ||
         (moved && (is_node_command || member->server == server))) {
@@ -153,7 +151,7 @@ static bool drop_redirected(struct redis_member *member)
     return any;
 }
 
-/* An answer may make the quorum send more, until it knows. */
+/* Completing a command can make the quorum send more, so this repeats until none is left. */
 void redirect_drop_all(struct redis_member *member)
 {
     struct redis_worker *worker = member->group->worker;

@@ -1,10 +1,11 @@
 /*
- * A server as one lane sees it. Commands collect in a queue and leave in one write at the end of the turn.
+ * Sends the quorum's commands to one server. Commands collect in a queue, and are sent in one write at the
+ * end of the loop iteration.
  *
- * The order of the queue is kept, but for this: looks of one turn travel as one script call, claims as another and
- * reads as one MGET, where the first of them stood. A command joins such a call only if nothing else of its election,
- * and nothing of the node itself, was queued behind that call's place; so the commands of one election never change
- * their order. A small set of hashes remembers which elections were (it may say yes in error, never no).
+ * Commands keep their order, except that renewals are batched into one script call, claims into another, and
+ * reads into one MGET. A batch is sent at the position of its first command. A later command may join it only
+ * if no other command for the same election, and no command about the node itself, was queued in between. The
+ * commands of one election therefore never change their order.
  */
 #include <assert.h>
 #include <string.h>
@@ -13,42 +14,48 @@
 #include "store/redis/worker/group.h"
 #include "store/redis/worker/health.h"
 
-/* The server takes nothing: what is queued waits, and its deadlines pass. */
+/*
+ * While more than this much output is unsent, commands stay in the queue, where their deadlines can expire.
+ */
 #define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)
 #define RETRY_MS          10
 #define GATHER_US         500
 #define CALLS_KEEP        256
 #define FILTER_LENGTH     16
-#define LOADS_MAX         3 /* somebody may flush them again and again */
+#define LOADS_MAX         3 /* how often a command is retried after NOSCRIPT */
 
 enum call_kind { CALL_SINGLE, CALL_BATCH };
 
 struct call_item {
-    struct quorum_command *command; /* NULL: handed back already */
-    size_t index;                   /* among what was asked; equal reads share one */
+    struct quorum_command *command; /* NULL once the command has been completed */
+    size_t index;                   /* its position in the batch; identical reads share a position */
 };
 
+/* One call on the connection, which carries either a single quorum command or a batch of them. */
 struct server_call {
     struct redis_call call;
     struct redis_server *server;
     enum call_kind kind;
-    enum quorum_verb verb; /* CALL_BATCH: of all of them */
+    enum quorum_verb verb; /* the verb of all commands in a batch */
     enum redis_edition edition;
     struct mono sent;
-    struct server_call *next;    /* of this turn */
-    struct redis_server *target; /* where the first of two replies sends it */
+    struct server_call *next;    /* the next call in the same send_plan */
+    struct redis_server *target; /* the server that a MOVED or ASK reply named, or NULL */
     struct call_item one;
-    struct call_item *items; /* &one, or a block of the heap */
+    struct call_item *items; /* points to `one`, or to a heap array for a batch */
     size_t n;
     size_t n_distinct;
 };
 
-/* Which elections have commands behind an open batch. */
+/* A Bloom filter of election hashes. A false positive only starts a new batch unnecessarily. */
 struct election_filter {
     uint64_t bits[FILTER_LENGTH];
 };
 
-/* The call that commands of one verb may still join; NULL: none. */
+/*
+ * The batch that commands of one verb may still join. `open` is NULL if there is none. `blocked` holds the
+ * elections that must not join, because they have a command after the batch.
+ */
 struct open_batch {
     enum quorum_verb verb;
     struct server_call *open;
@@ -57,12 +64,13 @@ struct open_batch {
 
 #define BATCHES 3
 
+/* The calls for one write, in the order in which they are sent. */
 struct send_plan {
     QUEUE(struct server_call) calls;
     struct open_batch batches[BATCHES];
 };
 
-/* --- answers to the quorum --- */
+/* --- Completing commands --- */
 
 static void complete_unsent(struct quorum_command *command, enum quorum_answer result)
 {
@@ -98,12 +106,18 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
     if (redis_error_is(failure, "READONLY") || redis_error_is(failure, "MASTERDOWN")) {
         conn_recheck(&server->conn);
     }
-    bool has_message =
-        !redis_error_is(failure, "WRONGTYPE"); /* of a lease that holds no name we say it ourselves */
+    /*
+     * wire_read.c also reports an invalid leader name as WRONGTYPE, and in that case the server sent no error
+     * text.
+     */
+    bool has_message = !redis_error_is(failure, "WRONGTYPE");
     write_probe_note_rejected(server, quorum_verb_word(verb), failure, has_message ? server->last_error : "");
 }
 
-/* NOSCRIPT: nothing ran. The scripts are loaded, and behind them the command goes out once more. */
+/*
+ * After NOSCRIPT, reloads the scripts and queues the command again, which is safe because it was not
+ * executed. Returns true if it did.
+ */
 static bool retry_after_noscript(struct redis_server *server, struct quorum_command *command,
                                  const struct redis_error *failure)
 {
@@ -116,7 +130,10 @@ static bool retry_after_noscript(struct redis_server *server, struct quorum_comm
     return true;
 }
 
-/* True if the command was not executed, and is on its way again: here, or where the server sent it. */
+/*
+ * Returns true if the command was not executed and is being retried, either on this server or on the one that
+ * a redirect named.
+ */
 static bool retry_elsewhere(struct server_call *work, struct call_item *item,
                             const struct quorum_reply *reply, const struct redis_error *failure)
 {
@@ -143,9 +160,9 @@ static void complete_item(struct server_call *work, struct call_item *item, cons
     }
 }
 
-/* --- replies of the server --- */
+/* --- Handling replies --- */
 
-/* Who begins to lead is told the election's options, if it has any, as the last word of its answer. */
+/* If the election has options, a successful claim or handover returns them as the last item of its reply. */
 static void pass_on_options(const struct server_call *work, const struct quorum_command *command,
                             const struct resp_value *value)
 {
@@ -176,7 +193,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
     struct quorum_reply reply;
     const struct redis_error *failure;
     unsigned remaining = call->replies;
-    if (work->one.command == NULL) { /* handed back already */
+    if (work->one.command == NULL) { /* the command was already completed by server_drop_commands() */
         if (remaining == 0) {
             wire_partial_reset(&server->partial);
             free_work(work);
@@ -188,7 +205,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
     enum err err = wire_read(&server->worker->store->wire, work->one.command, work->edition, remaining, value,
                              &server->partial, &reply, &failure);
     if (err != EA_OK) {
-        reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* what it did we can't tell */
+        reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* the outcome is unknown */
     } else if (remaining == 0 && retry_elsewhere(work, &work->one, &reply, failure)) {
         free_work(work);
         return EA_OK;
@@ -196,7 +213,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
         handle_failure(server, verb, failure);
         report_operation(work, verb, reply.answer != QUORUM_FAILED);
     }
-    if (remaining == 0) { /* else it is still the connection's */
+    if (remaining == 0) { /* the connection owns the call until its last reply */
         if (reply.answer == QUORUM_OK) {
             pass_on_options(work, work->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
@@ -259,14 +276,17 @@ static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
     free_work(work);
 }
 
-/* --- a turn's commands as calls --- */
+/* --- Grouping queued commands into calls --- */
 
 static void plan_init(struct send_plan *plan)
 {
     *plan = (struct send_plan){.batches = {{QUORUM_LOOK}, {QUORUM_CLAIM}, {QUORUM_READ}}};
 }
 
-/* Redirected ones go alone: others' keys must not stand in their way. */
+/*
+ * A redirected command is sent alone, because the keys of other commands could make the server reject the
+ * whole call.
+ */
 static bool may_batch(const struct quorum_command *command)
 {
     return command->redirects == 0;
@@ -303,7 +323,7 @@ static void add_item(struct server_call *work, struct quorum_command *command, s
     }
 }
 
-/* In cluster mode a call must stay in one slot. */
+/* Redis Cluster requires all keys of a call to be in one slot. */
 static bool is_same_slot(const struct server_call *batch, const struct quorum_command *command)
 {
     const struct redis_member *member = command->user;
@@ -311,7 +331,10 @@ static bool is_same_slot(const struct server_call *batch, const struct quorum_co
     return member->group->worker->store->redis.mode != REDIS_CLUSTER || member == other;
 }
 
-/* Equal reads are asked once. Looks and claims are not equal: each has an owner. */
+/*
+ * Identical reads share one position in the batch. Renewals and claims never do, because each has its own
+ * owner.
+ */
 static size_t index_in_batch(const struct server_call *batch, const struct quorum_command *command)
 {
     for (size_t i = 0; command->verb == QUORUM_READ && i < batch->n; i++) {
@@ -324,14 +347,17 @@ static size_t index_in_batch(const struct server_call *batch, const struct quoru
     return batch->n_distinct;
 }
 
-/* What comes later does not pass it: of its election nothing, by joining a call that stands before it; if it is about the
- * node itself, nothing at all. `except`: the call that it has joined. */
+/*
+ * Prevents later commands from overtaking `command` by joining an earlier batch. A command about an election
+ * blocks only that election, and a command about the node closes all batches. `except` is the batch that
+ * `command` itself has joined.
+ */
 static void block_batches(struct send_plan *plan, const struct quorum_command *command,
                           const struct open_batch *except)
 {
     for (size_t i = 0; i < BATCHES; i++) {
         struct open_batch *batch = &plan->batches[i];
-        if (command->names == NULL) { /* the node itself */
+        if (command->names == NULL) { /* a command about the node */
             batch->open = NULL;
         } else if (batch != except) {
             filter_add(&batch->blocked, command->names->hash);
@@ -400,7 +426,7 @@ static void write_work(struct redis_server *server, struct server_call *work)
     conn_sent(&server->conn, &work->call);
 }
 
-/* --- the queue --- */
+/* --- The command queue --- */
 
 void server_queue(struct redis_server *server, struct quorum_command *command)
 {
@@ -419,7 +445,10 @@ static bool is_expired(const struct redis_server *server, const struct quorum_co
     return !mono_before(loop_now(server->worker->loop), command->deadline);
 }
 
-/* Hands back what is too late, or all of it; the rest stays in order. */
+/*
+ * Drops the queued commands whose deadline has passed, or all of them if `all` is set. The rest keep their
+ * order.
+ */
 static void drop_queued(struct redis_server *server, bool all)
 {
     struct quorum_command *command = queue_take(&server->queue);
@@ -434,7 +463,10 @@ static void drop_queued(struct redis_server *server, bool all)
     }
 }
 
-/* Its marker is compared with the ids that we know: a server that was a replica for a moment has others. */
+/*
+ * A command about the node compares the stored marker with the IDs from INFO. Those must be current, because
+ * a server that was briefly a replica has new ones.
+ */
 static bool has_node_command(const struct redis_queue *queue)
 {
     const struct quorum_command *command = queue->head;
@@ -466,8 +498,11 @@ static void send_queue(struct redis_server *server)
     }
 }
 
-/* Renewals of many holders are due together, and fire over several turns: the first ones wait for the others, since each write
- * costs agent and server more than a renewal does. */
+/*
+ * Renewals of many leaders often fall due together, but their timers fire over several loop iterations. The
+ * first ones wait briefly for the rest, because a write costs both the agent and the server more than a
+ * renewal does.
+ */
 static bool is_gathering(const struct redis_server *server, struct loop *loop)
 {
     return loop_has_due_timers(loop) && server->queue.head != NULL &&
@@ -500,7 +535,10 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     loop_at_end(loop, LOOP_STAGE_STORE, &server->flush);
 }
 
-/* ASKING is for one command: SET's second, which only reads, is refused then, and the set counts all the same. */
+/*
+ * ASKING applies only to the next Redis command. A quorum SET is followed by a read, which the server then
+ * rejects. The SET still counts (see wire_read.c).
+ */
 void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {
     struct send_plan plan;
@@ -554,20 +592,24 @@ bool server_drop_commands(struct redis_server *server, struct redis_member *memb
         }
     }
     while (group_drop_commands(member, &server->queue)) {
-        any = true; /* and what an answer makes the quorum send meanwhile */
+        any = true; /* completing a command can make the quorum queue more */
     }
     return any;
 }
 
-/* --- the connection --- */
+/* --- Connection callbacks --- */
 
 static void on_up(struct redis_conn *conn)
 {
     struct redis_server *server = conn->options.user;
     wire_partial_reset(&server->partial);
-    write_probe_start(server); /* ahead of the quorum's questions: who refuses is known before it counts */
+    /*
+     * Probe before the quorum sends anything, so that a server that rejects writes is never counted as
+     * usable.
+     */
+    write_probe_start(server);
     for (struct redis_member *member = server->members; member != NULL; member = member->next) {
-        if (!member->moving) { /* its timer sees to it */
+        if (!member->moving) { /* the retry timer in redirect.c handles a moving member */
             member_up(member);
         }
     }
@@ -587,7 +629,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
     struct redis_server *server = conn->options.user;
     write_probe_stop(server);
     while (server->queue.head != NULL) {
-        drop_queued(server, true); /* an answer may make the quorum send more, until it knows */
+        drop_queued(server, true); /* completing a command can make the quorum queue more */
     }
     if (server->worker->store->topology->is_needed(server)) {
         health_report_server(server, QUORUM_NODE_DOWN, reason);
@@ -597,12 +639,15 @@ static void on_down(struct redis_conn *conn, const char *reason)
     }
 }
 
+/* One server that is listed as two nodes would count twice toward a majority. */
 static enum err reject_duplicate_node(struct redis_conn *conn, struct error *error)
 {
     const struct redis_server *server = conn->options.user;
     for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
          other = worker_next_server(server->worker, other)) {
-        /* Of the names of one cluster's servers several may be of one, which is not two nodes. */
+        /*
+         * Two addresses within the same cluster may lead to one server, because both belong to the same node.
+         */
         if (other->node != server->node && conn_is_ready(&other->conn) &&
             strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
             return redis_error_duplicate_node(server_name(other), error);
@@ -615,7 +660,8 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
                                              const struct redis_address *address)
 {
     struct redis_store *store = worker->store;
-    struct redis_lineage *lineage = NULL; /* clusters and Sentinels report the primary themselves */
+    /* Clusters and Sentinels report their primary, so only a plain address needs the lineage check. */
+    struct redis_lineage *lineage = NULL;
     if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
         size_t shard = (size_t)(address - store->deployment.urls[node].servers);
         lineage = &store->health[(size_t)node * store->deployment.shards + shard].lineage;

@@ -29,7 +29,7 @@ static void set_rejects_writes(struct redis_server *server, bool rejects_writes)
     }
 }
 
-/* --- what commands were answered --- */
+/* --- Results of other commands --- */
 
 void write_probe_note_rejected(struct redis_server *server, const char *command_name,
                                const struct redis_error *failure, const char *message)
@@ -59,7 +59,7 @@ void write_probe_note_accepted(struct redis_server *server, const char *command_
     }
 }
 
-/* --- the probe --- */
+/* --- The probe --- */
 
 static const char probe_command_name[] = "probe";
 
@@ -103,7 +103,10 @@ static enum err on_reply(void *user, const struct resp_value *value)
                str_plain(value->items[0].str) == value->items[0].str.n) {
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
-        /* What was refused besides, if anything, may still be: that tells its own command. */
+        /*
+         * If the probe had been failing, its success clears the logged rejection, whichever command caused
+         * it. Otherwise the rejection stays until that command succeeds.
+         */
         if (server->rejects_writes) {
             server->rejected_command = probe_command_name;
         }
@@ -116,7 +119,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
-/* In cluster mode the key is one of a slot that the server has. */
+/* In cluster mode, the probe's key must be in a slot that this server owns. */
 static void send_probe(struct redis_server *server)
 {
     const struct redis_store *store = server->worker->store;
