@@ -144,7 +144,7 @@ void conn_abort(struct redis_conn *conn, const char *reason)
 
 void conn_use_edition_6(struct redis_conn *conn)
 {
-    conn->options.old = true;
+    conn->options.force_edition_6 = true;
     drop(conn, "PEXPIRETIME is denied; using slower scripts instead");
 }
 

@@ -53,13 +53,13 @@ struct redis_conn_options {
     struct str server_name;        /* the expected name in the certificate; if empty, the host is used */
     int64_t timeout_ms;            /* how long the server may be silent while a reply is due */
     bool cluster;                  /* whether the server must be part of a Redis Cluster */
-    bool old;                      /* treat the server as older than Redis 7.0 */
+    bool force_edition_6;          /* treat the server as older than Redis 7.0 */
     struct str shard_position_key; /* the key in which the server stores its shard position */
     /*
      * The expected shard position, such as "2 of 3". The handshake fails if the server has a different one.
      * If this is empty, it is not checked.
      */
-    struct str shards;
+    struct str shard_position;
     bool read_only;     /* do not store the shard position if the server has none */
     struct str channel; /* If set, the connection subscribes to this channel and carries no other commands. */
     /*

@@ -116,7 +116,7 @@ static enum err check_version(struct redis_conn *conn, struct str version, struc
             "unsupported server: version is too old; use Redis 6.2 or later, Valkey, or another store",
             version);
     }
-    conn->edition = major >= 7 && !conn->options.old ? REDIS_EDITION_7 : REDIS_EDITION_6;
+    conn->edition = major >= 7 && !conn->options.force_edition_6 ? REDIS_EDITION_7 : REDIS_EDITION_6;
     return EA_OK;
 }
 
@@ -326,10 +326,10 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
         resp_command(out, RESP_ARGV(STR("SUBSCRIBE"), conn->options.channel));
         return replies + 1;
     }
-    if (conn->options.shards.n > 0) {
+    if (conn->options.shard_position.n > 0) {
         if (conn->hello.master && !conn->options.read_only) {
-            resp_command(out, RESP_ARGV(STR("SET"), conn->options.shard_position_key, conn->options.shards,
-                                        STR("NX")));
+            resp_command(out, RESP_ARGV(STR("SET"), conn->options.shard_position_key,
+                                        conn->options.shard_position, STR("NX")));
             replies++;
         }
         resp_command(out, RESP_ARGV(STR("GET"), conn->options.shard_position_key));
@@ -358,17 +358,18 @@ static enum err check_shards(const struct redis_conn *conn, const struct resp_va
     if (value->type == RESP_ERROR) {
         return rejection_error(error, "GET", value);
     }
-    if (value->type == RESP_STRING && !str_eq(value->str, conn->options.shards)) {
+    if (value->type == RESP_STRING && !str_eq(value->str, conn->options.shard_position)) {
         char stored[40];
         bool kind = is_kind_layout(value->str);
-        if (kind != is_kind_layout(conn->options.shards)) {
+        if (kind != is_kind_layout(conn->options.shard_position)) {
             return handshake_layout_error(kind, error);
         }
         (void)str_escape(value->str, stored, sizeof stored);
         return error_set(error, EA_CONFIG,
                          "shard mismatch: server was shard %s and is now configured as %.*s; restore "
                          "redis.urls, or stop every agent for the longest term and delete %.*s",
-                         stored, STR_ARG(conn->options.shards), STR_ARG(conn->options.shard_position_key));
+                         stored, STR_ARG(conn->options.shard_position),
+                         STR_ARG(conn->options.shard_position_key));
     }
     return EA_OK;
 }
@@ -382,7 +383,7 @@ enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
             remaining == 0 && value->type == RESP_ERROR ? rejection_error(error, "SUBSCRIBE", value) : EA_OK;
     } else if (remaining < REDIS_SCRIPT_COUNT) {
         err = value->type == RESP_ERROR ? rejection_error(error, "SCRIPT LOAD", value) : EA_OK;
-    } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shards.n > 0) {
+    } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shard_position.n > 0) {
         err = check_shards(conn, value, error);
     } /* Errors from CLIENT KILL and SET are ignored. The write probe reports a server that rejects writes. */
     if (err == EA_OK && remaining == 0) {

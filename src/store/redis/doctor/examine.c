@@ -299,7 +299,7 @@ static void start_trials(struct examined_server *server)
             options.message = ignore_message;
         } else if (!is_cluster(server)) {
             options.shard_position_key = str_of(exam->deployment.shard_position_key);
-            options.shards = str_of(exam->deployment.shard_positions[server->facts->position]);
+            options.shard_position = str_of(exam->deployment.shard_positions[server->facts->position]);
         }
         conn_init(&trial->conn, &options);
     }

@@ -275,30 +275,31 @@ static bool was_handed_over(const struct redis_history *history, size_t i)
  */
 static void filter_and_sort(struct redis_history *history, const struct election_lease *current)
 {
-    struct redis_history_event *kept = arena_alloc(history->arena, (history->n_events + 1) * sizeof *kept);
+    struct redis_history_event *events =
+        arena_alloc(history->arena, (history->n_events + 1) * sizeof *events);
     size_t n = 0;
     for (size_t i = 0; i < history->n_events; i++) {
         const struct election_event *event = &history->events[i].event;
         bool is_current = event->token == current->token;
         if (is_current ? starts_lease(event->action) && str_eq(event->leader, current->leader)
                        : may_have_had_quorum(history, event)) {
-            kept[n++] = history->events[i];
+            events[n++] = history->events[i];
         }
     }
-    history->events = kept;
+    history->events = events;
     history->n_events = n;
-    qsort(kept, n, sizeof *kept, compare_events);
+    qsort(events, n, sizeof *events, compare_events);
     n = 0;
     for (size_t i = 0; i < history->n_events; i++) {
-        if (kept[i].event.action != ACTION_EXPIRED || !was_handed_over(history, i)) {
-            kept[n++] = kept[i];
+        if (events[i].event.action != ACTION_EXPIRED || !was_handed_over(history, i)) {
+            events[n++] = events[i];
         }
     }
     history->n_events = n;
     /* Set the previous leader from the merged history, because a node may not have known it. */
     for (size_t i = 1; i < n; i++) {
-        if (kept[i].event.action == ACTION_ELECTED) {
-            kept[i].event.previous = kept[i - 1].event.leader;
+        if (events[i].event.action == ACTION_ELECTED) {
+            events[i].event.previous = events[i - 1].event.leader;
         }
     }
 }

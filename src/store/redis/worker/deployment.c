@@ -90,7 +90,7 @@ struct redis_conn_options deployment_conn_options(const struct redis_deployment 
         .server_name = str_of(options->tls_server_name),
         .timeout_ms = options->operation_timeout_ms,
         .cluster = options->mode == REDIS_CLUSTER,
-        .old = options->old_servers,
+        .force_edition_6 = options->old_servers,
     };
 }
 

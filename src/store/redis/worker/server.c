@@ -32,14 +32,14 @@ struct call_item {
 };
 
 /* One call on the connection, which carries either a single quorum command or a batch of them. */
-struct server_call {
+struct pipeline_entry {
     struct redis_call call;
     struct redis_server *server;
     enum call_kind kind;
     enum quorum_verb verb; /* the verb of all commands in a batch */
     enum redis_edition edition;
     struct mono sent;
-    struct server_call *next;    /* the next call in the same send_plan */
+    struct pipeline_entry *next; /* the next call in the same send_plan */
     struct redis_server *target; /* the server that a MOVED or ASK reply named, or NULL */
     struct call_item one;
     struct call_item *items; /* points to `one`, or to a heap array for a batch */
@@ -58,7 +58,7 @@ struct election_filter {
  */
 struct open_batch {
     enum quorum_verb verb;
-    struct server_call *open;
+    struct pipeline_entry *open;
     struct election_filter blocked;
 };
 
@@ -66,7 +66,7 @@ struct open_batch {
 
 /* The calls for one write, in the order in which they are sent. */
 struct send_plan {
-    QUEUE(struct server_call) calls;
+    QUEUE(struct pipeline_entry) calls;
     struct open_batch batches[BATCHES];
 };
 
@@ -77,21 +77,21 @@ static void complete_unsent(struct quorum_command *command, enum quorum_answer r
     group_reply(command->user, command, &(struct quorum_reply){.answer = result, .left_ms = -1});
 }
 
-static void free_work(struct server_call *work)
+static void free_entry(struct pipeline_entry *entry)
 {
-    if (work->items != &work->one) {
-        mem_free(work->items);
+    if (entry->items != &entry->one) {
+        mem_free(entry->items);
     }
-    slab_free(&work->server->calls, work);
+    slab_free(&entry->server->calls, entry);
 }
 
-static void report_operation(const struct server_call *work, enum quorum_verb verb, bool ok)
+static void report_operation(const struct pipeline_entry *entry, enum quorum_verb verb, bool ok)
 {
-    const struct redis_worker *worker = work->server->worker;
+    const struct redis_worker *worker = entry->server->worker;
     const struct store_options *options = &worker->store->options;
     if (options->on_operation != NULL) {
-        options->on_operation(options->user, worker->index, worker->store->health[work->server->node].name,
-                              quorum_verb_word(verb), ok, mono_sub(loop_now(worker->loop), work->sent));
+        options->on_operation(options->user, worker->index, worker->store->health[entry->server->node].name,
+                              quorum_verb_word(verb), ok, mono_sub(loop_now(worker->loop), entry->sent));
     }
 }
 
@@ -134,27 +134,28 @@ static bool retry_after_noscript(struct redis_server *server, struct quorum_comm
  * Returns true if the command was not executed and is being retried, either on this server or on the one that
  * a redirect named.
  */
-static bool retry_elsewhere(struct server_call *work, struct call_item *item,
+static bool retry_elsewhere(struct pipeline_entry *entry, struct call_item *item,
                             const struct quorum_reply *reply, const struct redis_error *failure)
 {
     struct quorum_command *command = item->command;
     if (command == NULL || failure == NULL || reply->answer != QUORUM_FAILED ||
-        (!retry_after_noscript(work->server, command, failure) &&
-         !redirect(work->server, command, failure, work->target))) {
+        (!retry_after_noscript(entry->server, command, failure) &&
+         !redirect(entry->server, command, failure, entry->target))) {
         return false;
     }
     item->command = NULL;
-    work->server->worker->store->topology->on_error(work->server, failure);
+    entry->server->worker->store->topology->on_error(entry->server, failure);
     return true;
 }
 
-static void complete_item(struct server_call *work, struct call_item *item, const struct quorum_reply *reply)
+static void complete_item(struct pipeline_entry *entry, struct call_item *item,
+                          const struct quorum_reply *reply)
 {
     struct quorum_command *command = item->command;
     item->command = NULL;
     if (command != NULL) {
         if (command->verb == QUORUM_LOOK && reply->answer == QUORUM_OK) {
-            work->server->worker->store->hooks.renewed(work->server, command);
+            entry->server->worker->store->hooks.renewed(entry->server, command);
         }
         group_reply(command->user, command, reply);
     }
@@ -163,24 +164,24 @@ static void complete_item(struct server_call *work, struct call_item *item, cons
 /* --- Handling replies --- */
 
 /* If the election has options, a successful claim or handover returns them as the last item of its reply. */
-static void pass_on_options(const struct server_call *work, const struct quorum_command *command,
+static void pass_on_options(const struct pipeline_entry *entry, const struct quorum_command *command,
                             const struct resp_value *value)
 {
     size_t n = command != NULL && command->verb == QUORUM_CLAIM      ? 2
                : command != NULL && command->verb == QUORUM_HANDOVER ? 4
                                                                      : 0;
     if (n > 0 && value->type == RESP_ARRAY && value->n == n) {
-        work->server->worker->store->hooks.options_received(work->server->worker, command->names,
-                                                            &value->items[n - 1]);
+        entry->server->worker->store->hooks.options_received(entry->server->worker, command->names,
+                                                             &value->items[n - 1]);
     }
 }
 
-static void note_error(struct server_call *work, const struct resp_value *value)
+static void note_error(struct pipeline_entry *entry, const struct resp_value *value)
 {
     if (value->type == RESP_ERROR) {
-        redis_error_message(value->str, work->server->last_error);
-        if (work->target == NULL) {
-            work->target = redirect_target(work->server, redis_error_of(value->str), value->str);
+        redis_error_message(value->str, entry->server->last_error);
+        if (entry->target == NULL) {
+            entry->target = redirect_target(entry->server, redis_error_of(value->str), value->str);
         }
     }
 }
@@ -188,37 +189,37 @@ static void note_error(struct server_call *work, const struct resp_value *value)
 static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call,
                                 const struct resp_value *value)
 {
-    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
-    struct redis_server *server = work->server;
+    struct pipeline_entry *entry = CONTAINER_OF(call, struct pipeline_entry, call);
+    struct redis_server *server = entry->server;
     struct quorum_reply reply;
     const struct redis_error *failure;
     unsigned remaining = call->replies;
-    if (work->one.command == NULL) { /* the command was already completed by server_drop_commands() */
+    if (entry->one.command == NULL) { /* the command was already completed by server_drop_commands() */
         if (remaining == 0) {
             wire_partial_reset(&server->partial);
-            free_work(work);
+            free_entry(entry);
         }
         return EA_OK;
     }
-    enum quorum_verb verb = work->one.command->verb;
-    note_error(work, value);
-    enum err err = wire_read(&server->worker->store->wire, work->one.command, work->edition, remaining, value,
-                             &server->partial, &reply, &failure);
+    enum quorum_verb verb = entry->one.command->verb;
+    note_error(entry, value);
+    enum err err = wire_read(&server->worker->store->wire, entry->one.command, entry->edition, remaining,
+                             value, &server->partial, &reply, &failure);
     if (err != EA_OK) {
         reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* the outcome is unknown */
-    } else if (remaining == 0 && retry_elsewhere(work, &work->one, &reply, failure)) {
-        free_work(work);
+    } else if (remaining == 0 && retry_elsewhere(entry, &entry->one, &reply, failure)) {
+        free_entry(entry);
         return EA_OK;
     } else if (remaining == 0) {
         handle_failure(server, verb, failure);
-        report_operation(work, verb, reply.answer != QUORUM_FAILED);
+        report_operation(entry, verb, reply.answer != QUORUM_FAILED);
     }
     if (remaining == 0) { /* the connection owns the call until its last reply */
         if (reply.answer == QUORUM_OK) {
-            pass_on_options(work, work->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
+            pass_on_options(entry, entry->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
-        complete_item(work, &work->one, &reply);
-        free_work(work);
+        complete_item(entry, &entry->one, &reply);
+        free_entry(entry);
     }
     return err;
 }
@@ -226,54 +227,54 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
 static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
                                const struct resp_value *value)
 {
-    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
+    struct pipeline_entry *entry = CONTAINER_OF(call, struct pipeline_entry, call);
     const struct redis_error *batch_failure = NULL;
-    enum quorum_verb verb = work->verb;
+    enum quorum_verb verb = entry->verb;
     enum err err = EA_OK;
-    note_error(work, value);
+    note_error(entry, value);
     if (call->replies > 0) {
-        wire_add_ttl(&work->server->partial, value);
+        wire_add_ttl(&entry->server->partial, value);
         return EA_OK;
     }
-    for (size_t i = 0; i < work->n; i++) {
+    for (size_t i = 0; i < entry->n; i++) {
         struct quorum_reply reply = {.answer = QUORUM_LOST, .left_ms = -1};
         const struct redis_error *failure = NULL;
-        const struct call_item *item = &work->items[i];
+        const struct call_item *item = &entry->items[i];
         struct quorum_owner requester = {0, 0};
         if (item->command != NULL) {
             requester = item->command->owner;
         }
-        enum err e = wire_read_item(verb, requester, value, item->index, work->n_distinct,
-                                    &work->server->partial, &reply, &failure);
+        enum err e = wire_read_item(verb, requester, value, item->index, entry->n_distinct,
+                                    &entry->server->partial, &reply, &failure);
         if (e != EA_OK) {
             reply.answer = QUORUM_LOST;
             err = e;
         }
-        if (e == EA_OK && retry_elsewhere(work, &work->items[i], &reply, failure)) {
+        if (e == EA_OK && retry_elsewhere(entry, &entry->items[i], &reply, failure)) {
             continue;
         }
         if (failure != NULL) {
             batch_failure = failure;
         }
         if (verb == QUORUM_CLAIM && reply.answer == QUORUM_OK) {
-            pass_on_options(work, item->command, &value->items[item->index]);
+            pass_on_options(entry, item->command, &value->items[item->index]);
         }
-        complete_item(work, &work->items[i], &reply);
+        complete_item(entry, &entry->items[i], &reply);
     }
-    wire_partial_reset(&work->server->partial);
-    handle_failure(work->server, verb, batch_failure);
-    report_operation(work, verb, batch_failure == NULL && err == EA_OK);
-    free_work(work);
+    wire_partial_reset(&entry->server->partial);
+    handle_failure(entry->server, verb, batch_failure);
+    report_operation(entry, verb, batch_failure == NULL && err == EA_OK);
+    free_entry(entry);
     return err;
 }
 
 static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
 {
-    struct server_call *work = CONTAINER_OF(call, struct server_call, call);
-    for (size_t i = 0; i < work->n; i++) {
-        complete_item(work, &work->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
+    struct pipeline_entry *entry = CONTAINER_OF(call, struct pipeline_entry, call);
+    for (size_t i = 0; i < entry->n; i++) {
+        complete_item(entry, &entry->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
     }
-    free_work(work);
+    free_entry(entry);
 }
 
 /* --- Grouping queued commands into calls --- */
@@ -302,29 +303,29 @@ static bool filter_contains(const struct election_filter *filter, uint64_t hash)
     return (filter->bits[hash / 64 % FILTER_LENGTH] >> (hash % 64) & 1) != 0;
 }
 
-static struct server_call *add_work(struct redis_server *server, struct send_plan *plan, enum call_kind kind,
-                                    size_t capacity)
+static struct pipeline_entry *add_entry(struct redis_server *server, struct send_plan *plan,
+                                        enum call_kind kind, size_t capacity)
 {
-    struct server_call *work = slab_alloc(&server->calls);
-    *work = (struct server_call){.server = server, .kind = kind, .edition = server->conn.edition};
-    work->call.replies = 1;
-    work->call.reply = kind == CALL_BATCH ? on_batch_reply : on_single_reply;
-    work->call.lost = on_call_lost;
-    work->items = capacity == 1 ? &work->one : mem_alloc(capacity * sizeof *work->items);
-    QUEUE_PUSH(&plan->calls, work, next);
-    return work;
+    struct pipeline_entry *entry = slab_alloc(&server->calls);
+    *entry = (struct pipeline_entry){.server = server, .kind = kind, .edition = server->conn.edition};
+    entry->call.replies = 1;
+    entry->call.reply = kind == CALL_BATCH ? on_batch_reply : on_single_reply;
+    entry->call.lost = on_call_lost;
+    entry->items = capacity == 1 ? &entry->one : mem_alloc(capacity * sizeof *entry->items);
+    QUEUE_PUSH(&plan->calls, entry, next);
+    return entry;
 }
 
-static void add_item(struct server_call *work, struct quorum_command *command, size_t index)
+static void add_item(struct pipeline_entry *entry, struct quorum_command *command, size_t index)
 {
-    work->items[work->n++] = (struct call_item){command, index};
-    if (index >= work->n_distinct) {
-        work->n_distinct = index + 1;
+    entry->items[entry->n++] = (struct call_item){command, index};
+    if (index >= entry->n_distinct) {
+        entry->n_distinct = index + 1;
     }
 }
 
 /* Redis Cluster requires all keys of a call to be in one slot. */
-static bool is_same_slot(const struct server_call *batch, const struct quorum_command *command)
+static bool is_same_slot(const struct pipeline_entry *batch, const struct quorum_command *command)
 {
     const struct redis_member *member = command->user;
     const struct redis_member *other = batch->items[0].command->user;
@@ -335,7 +336,7 @@ static bool is_same_slot(const struct server_call *batch, const struct quorum_co
  * Identical reads share one position in the batch. Renewals and claims never do, because each has its own
  * owner.
  */
-static size_t index_in_batch(const struct server_call *batch, const struct quorum_command *command)
+static size_t index_in_batch(const struct pipeline_entry *batch, const struct quorum_command *command)
 {
     for (size_t i = 0; command->verb == QUORUM_READ && i < batch->n; i++) {
         const struct quorum_names *names = batch->items[i].command->names;
@@ -380,12 +381,12 @@ static void plan_command(struct redis_server *server, struct send_plan *plan, st
 {
     struct open_batch *batch = batch_of(plan, command);
     if (batch == NULL) {
-        add_item(add_work(server, plan, CALL_SINGLE, 1), command, 0);
+        add_item(add_entry(server, plan, CALL_SINGLE, 1), command, 0);
     } else {
         size_t max_items = wire_batch_max(command);
         if (batch->open == NULL || batch->open->n == max_items ||
             filter_contains(&batch->blocked, command->names->hash) || !is_same_slot(batch->open, command)) {
-            batch->open = add_work(server, plan, CALL_BATCH, max_items);
+            batch->open = add_entry(server, plan, CALL_BATCH, max_items);
             batch->open->verb = command->verb;
             memset(&batch->blocked, 0, sizeof batch->blocked);
         }
@@ -394,36 +395,36 @@ static void plan_command(struct redis_server *server, struct send_plan *plan, st
     block_batches(plan, command, batch);
 }
 
-static void each_with_metadata(const struct server_call *work,
+static void each_with_metadata(const struct pipeline_entry *entry,
                                void (*visit)(struct redis_server *server,
                                              const struct quorum_command *command))
 {
-    for (size_t i = 0; i < work->n; i++) {
-        const struct quorum_command *command = work->items[i].command;
+    for (size_t i = 0; i < entry->n; i++) {
+        const struct quorum_command *command = entry->items[i].command;
         if (command->names != NULL && command->names->metadata.n > 0) {
-            visit(work->server, command);
+            visit(entry->server, command);
         }
     }
 }
 
-static void write_work(struct redis_server *server, struct server_call *work)
+static void write_entry(struct redis_server *server, struct pipeline_entry *entry)
 {
     const struct wire *wire = &server->worker->store->wire;
     struct buf *out = &server->conn.output;
-    const struct redis_member *member = work->items[0].command->user;
+    const struct redis_member *member = entry->items[0].command->user;
     const struct quorum_command *commands[WIRE_READS_MAX];
-    commands[0] = work->items[0].command;
-    for (size_t i = 0; i < work->n; i++) {
-        work->items[i].command->sent = true;
-        commands[work->items[i].index] = work->items[i].command;
+    commands[0] = entry->items[0].command;
+    for (size_t i = 0; i < entry->n; i++) {
+        entry->items[i].command->sent = true;
+        commands[entry->items[i].index] = entry->items[i].command;
     }
-    if (work->kind == CALL_SINGLE) {
-        work->call.replies = wire_write(wire, &member->wire, commands[0], out);
+    if (entry->kind == CALL_SINGLE) {
+        entry->call.replies = wire_write(wire, &member->wire, commands[0], out);
     } else {
-        work->call.replies = wire_write_batch(wire, &member->wire, commands, work->n_distinct, out);
+        entry->call.replies = wire_write_batch(wire, &member->wire, commands, entry->n_distinct, out);
     }
-    work->sent = loop_now(server->worker->loop);
-    conn_sent(&server->conn, &work->call);
+    entry->sent = loop_now(server->worker->loop);
+    conn_sent(&server->conn, &entry->call);
 }
 
 /* --- The command queue --- */
@@ -491,10 +492,10 @@ static void send_queue(struct redis_server *server)
         plan_command(server, &plan, command);
         command = next;
     }
-    for (struct server_call *work = plan.calls.head; work != NULL; work = work->next) {
-        each_with_metadata(work, hooks->before_metadata);
-        write_work(server, work);
-        each_with_metadata(work, hooks->after_metadata);
+    for (struct pipeline_entry *entry = plan.calls.head; entry != NULL; entry = entry->next) {
+        each_with_metadata(entry, hooks->before_metadata);
+        write_entry(server, entry);
+        each_with_metadata(entry, hooks->after_metadata);
     }
 }
 
@@ -544,9 +545,9 @@ void server_send_redirected(struct redis_server *server, struct quorum_command *
     struct send_plan plan;
     plan_init(&plan);
     redis_command(&server->conn, RESP_ARGV(STR("ASKING")), NULL, NULL);
-    struct server_call *work = add_work(server, &plan, CALL_SINGLE, 1);
-    add_item(work, command, 0);
-    write_work(server, work);
+    struct pipeline_entry *entry = add_entry(server, &plan, CALL_SINGLE, 1);
+    add_item(entry, command, 0);
+    write_entry(server, entry);
     loop_at_end(server->worker->loop, LOOP_STAGE_STORE, &server->flush);
 }
 
@@ -582,11 +583,11 @@ bool server_drop_commands(struct redis_server *server, struct redis_member *memb
         if (call->lost != on_call_lost) {
             continue;
         }
-        struct server_call *work = CONTAINER_OF(call, struct server_call, call);
-        for (size_t i = 0; i < work->n; i++) {
-            if (work->items[i].command != NULL && work->items[i].command->user == member) {
+        struct pipeline_entry *entry = CONTAINER_OF(call, struct pipeline_entry, call);
+        for (size_t i = 0; i < entry->n; i++) {
+            if (entry->items[i].command != NULL && entry->items[i].command->user == member) {
                 any = true;
-                complete_item(work, &work->items[i],
+                complete_item(entry, &entry->items[i],
                               &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
             }
         }
@@ -686,7 +687,7 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     server->address = address;
     server->flush.run = flush;
     server->retry.fire = on_retry_timer;
-    slab_init(&server->calls, sizeof(struct server_call), CALLS_KEEP);
+    slab_init(&server->calls, sizeof(struct pipeline_entry), CALLS_KEEP);
     struct redis_conn_options options = redis_conn_options(worker, node, address);
     options.admit = reject_duplicate_node;
     options.up = on_up;
@@ -695,7 +696,7 @@ struct redis_server *server_new(struct redis_worker *worker, unsigned node, unsi
     options.user = server;
     if (store->redis.mode != REDIS_CLUSTER) {
         options.shard_position_key = str_of(store->deployment.shard_position_key);
-        options.shards = str_of(store->deployment.shard_positions[position]);
+        options.shard_position = str_of(store->deployment.shard_positions[position]);
     }
     conn_init(&server->conn, &options);
     return server;
