@@ -74,10 +74,12 @@ struct redis_conn_options {
      * closes the connection.
      */
     enum err (*admit)(struct redis_conn *conn, struct error *error);
-    /* Shared by all connections to this address, so that all of them leave a former primary. May be NULL. */
+    /*
+     * Optional. All connections to this address share it, so that they all disconnect from a former primary.
+     */
     struct redis_lineage *lineage;
     uv_mutex_t *lineage_lock;
-    /* Sentinel URLs: supplies the address to connect to, instead of `address`. */
+    /* Set for a Sentinel URL. It supplies the address to connect to, instead of `address`. */
     struct redis_resolver *resolver;
     /* Set if the peer is a Sentinel. Receives each address that it reports, and frees it. */
     void (*on_primary)(struct redis_conn *conn, struct redis_address *primary);

@@ -30,7 +30,7 @@ const struct redis_error *redis_error_of(struct str error);
 
 bool redis_error_is(const struct redis_error *failure, const char *code);
 
-/* True for errors that last until credentials, permissions or the configuration change. */
+/* Returns true for errors that last until credentials, permissions or the configuration change. */
 bool redis_error_is_permanent(const struct redis_error *failure);
 
 /*

@@ -21,8 +21,8 @@ static bool succeeds(const struct lineage_entry *a, const struct lineage_entry *
 }
 
 /*
- * Whether `a` is the working primary and `b` has only restarted in that role. A replica that restarts as a
- * primary from its RDB file reports the same IDs as a promoted one, and differs only in its uptime.
+ * Returns true if `a` is the working primary and `b` has only restarted in that role. A replica that restarts
+ * as a primary from its RDB file reports the same IDs as a promoted one, and differs only in its uptime.
  */
 static bool outranks(const struct lineage_entry *a, const struct lineage_entry *b, struct mono now)
 {
@@ -75,7 +75,10 @@ void lineage_observe(struct redis_lineage *lineage, const struct lineage_server 
     if (accepted_before && (index == lineage->last || !mono_before(lineage->since, sent_at))) {
         return; /* no change, or a reply that was already in flight when the other server was seen */
     }
-    /* A run_id never returns after a restart, so seeing one again proves that both servers are running. */
+    /*
+     * A restart always changes the run_id. Seeing an earlier server again therefore proves that both are
+     * running.
+     */
     if (accepted_before && !lineage->entries[lineage->last].rejected &&
         mono_sub(now, lineage->since) < LINEAGE_OVERLAP_MS * 1000) {
         lineage->split_until = mono_add_ms(now, LINEAGE_SPLIT_MS);

@@ -518,8 +518,8 @@ void merge_track(struct merge *merge, struct merge_now now, struct str kind, str
 /* --- Timers --- */
 
 /*
- * XX
- * Updates the expiry and returns true in that case.
+ * Returns true if no read is needed, because no change is pending and this worker has itself renewed the
+ * lease. It then updates the expiry.
  */
 static bool was_renewed_locally(const struct merge *merge, struct merge_item *item, struct merge_now now)
 {

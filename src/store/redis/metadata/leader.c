@@ -13,10 +13,11 @@
 #include "store/redis/worker/broadcast.h"
 
 #define SLOTS_AGENT   32768
-#define SLOTS_LIBRARY 16 /* an instance of libelection has one election */
+#define SLOTS_LIBRARY 16 /* an instance of libelection has only one election */
 #define WAYS          4  /* the cache is set-associative, with this many slots per set */
 #define FETCH_MS      500
-#define ANNOUNCEMENT  "metadata\t" /* followed by "HASH LEASE TEXT" */
+/* The prefix of a pub/sub announcement. It is followed by "HASH LEASE TEXT". */
+#define ANNOUNCEMENT "metadata\t"
 
 struct leader_entry {
     uint64_t hash;  /* the hash of the election */

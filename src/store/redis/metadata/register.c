@@ -103,7 +103,10 @@ static void write_checkpoint(struct register_operation *op)
     struct str command[7] = {STR("EVAL"), redis_script_source(REDIS_SCRIPT_CHECKPOINT), STR("1"), op->key};
     size_t n = 4;
     if (request->op == OP_SET_CHECKPOINT) {
-        /* The stored token is higher than the lease's if a host with a wrong clock wrote it and the fence has expired since. */
+        /*
+         * Never lower the stored token. It can exceed the lease's if a host with a wrong clock wrote it, and
+         * the election's fence key has since expired.
+         */
         uint64_t token =
             op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
         *checkpoint =

@@ -34,7 +34,7 @@ struct wire {
     struct str channel; /* the pub/sub channel for change notices */
     bool single;        /* the deployment has only one node */
     bool allow_eviction;
-    bool dry; /* NODE_READ must not write */
+    bool dry; /* NODE_READ must not write anything; the doctor sets this */
 };
 
 /* The facts about one server that its commands depend on. */

@@ -1,9 +1,10 @@
 /*
  * Keeps older versions from electing a second leader in a Redis Cluster with the shared layout.
  *
- * They do not check a cluster's layout, and would keep the same election under other keys in another slot. No
- * version grants a token at or below an election's fence, so the fence that they would use is set above every
- * token. Outside cluster mode, the shard position stored on each server already rejects them.
+ * Older versions do not check a cluster's layout, and would store the same election under other keys in
+ * another slot. No version grants a fencing token at or below the value of an election's fence key, so this
+ * sets the fence key that they would use above every possible token. Outside cluster mode, the shard position
+ * stored on each server already rejects them.
  */
 #include "base/hlc.h"
 #include "store/redis/topology/topology.h"
