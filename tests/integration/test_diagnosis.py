@@ -114,6 +114,11 @@ def test_an_embedded_store_keeps_its_own_id(agents):
     assert store_id(first.start()) == known
 
 
+@pytest.mark.parametrize("layout", ["auto", "flat", "kind"])
+def test_redis_has_an_id_with_every_key_layout(on, redis, layout):
+    assert STORE_ID.fullmatch(store_id(on("agent", redis.url, REDIS_KEY_LAYOUT=layout)))
+
+
 def test_a_running_agent_restores_the_id_that_redis_lost(on, redis, prefix, clock):
     known = store_id(on("first", redis.url))
     redis.call("HDEL", f"{prefix}/info/node", "id")

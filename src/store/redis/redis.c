@@ -272,6 +272,9 @@ static void open_worker(struct redis_worker *worker)
 {
     worker->open = true;
     worker->store->topology->open(worker);
+    if (worker->index == 0) {
+        redis_store_id_start(worker->store);
+    }
 }
 
 static void start_worker(struct loop *loop, struct loop_message *message)
@@ -280,9 +283,6 @@ static void start_worker(struct loop *loop, struct loop_message *message)
     struct redis_store *self = worker->store;
     if (!self->closing) {
         open_worker(worker);
-        if (worker->index == 0) {
-            redis_store_id_start(self);
-        }
         if (worker->index == 0 && atomic_load_explicit(&self->subscription_requested, memory_order_relaxed) &&
             !atomic_load_explicit(&self->subscribe_posted, memory_order_relaxed)) {
             self->pubsub = pubsub_new(self);
