@@ -1,4 +1,8 @@
-/* Queued reads and writes as one transaction (R5). Each statement takes its operations as one JSON array. */
+/*
+ * Sends the queued reads and writes as one transaction (R5). Each statement receives its operations as one text, with a line
+ * per operation and tabs between the fields. Keys and values are printable ASCII (codec.h), so they need no escaping, and the
+ * server splits such a text much faster than it parses JSON.
+ */
 #include "store/postgres/internal.h"
 
 #define URGENT_SHARE 90 /* of a batch, while other operations are waiting */
@@ -7,7 +11,9 @@
 #define READ_ONLY_TEXT "the store was opened for reading only"
 
 /* clang-format off */
-#define OPS       "json_to_recordset($1) b(op int, key text, old text, value text)"
+#define LINES     "unnest(string_to_array($1, chr(10))) line"
+#define FIELD(n)  "split_part(line, chr(9), " #n ")"
+#define OPS       "(SELECT " FIELD(1) "::int, " FIELD(2) ", " FIELD(3) ", " FIELD(4) " FROM " LINES ") b(op, key, old, value)"
 #define IN_EPOCH  " WHERE EXISTS (SELECT FROM $E e WHERE id = $I AND " PG_EPOCH_IS_VALID ")"
 #define NEW_ROWS  "key, value, pg_current_xact_id(), $I::uuid, clock_timestamp() FROM " OPS IN_EPOCH
 #define STAMP     "version = pg_current_xact_id(), epoch = $I, written = clock_timestamp()"
@@ -21,12 +27,16 @@
 static const char *const write_sql[PG_NO_WRITE] = {
     [PG_INSERT] = "INSERT INTO $R AS r SELECT " NEW_ROWS " ORDER BY key ON CONFLICT DO NOTHING" RETURNING,
     [PG_PUT] = "WITH m AS MATERIALIZED (SELECT DISTINCT ON (b.key) b.key, b.value FROM " OPS ", LATERAL (SELECT FROM $R r"
-               " WHERE r.key = b.key FOR UPDATE SKIP LOCKED) l" IN_EPOCH " ORDER BY b.key, op DESC) " UPDATE
-               "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " AND NOT EXISTS (SELECT FROM $R x WHERE x.key = b.key)"
-               " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING,
+               " WHERE r.key = b.key FOR UPDATE SKIP LOCKED) l" IN_EPOCH " ORDER BY b.key, op DESC) " UPDATE,
     [PG_UPDATE] = MATCHING UPDATE,
     [PG_DELETE] = MATCHING "DELETE FROM $R r WHERE " MATCHED RETURNING,
 };
+
+/* Follows write_sql[PG_PUT], and inserts the rows that do not exist yet. OFFSET forces one index lookup per key: a join that was
+ * planned for a small table would read the whole index. */
+static const char put_missing_sql[] =
+    "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " AND NOT EXISTS (SELECT FROM $R x WHERE x.key = b.key OFFSET 0)"
+    " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING;
 
 /* The lock limits a process to one abandoned backend while commits wait for a missing synchronous standby. */
 static const char begin_write_sql[] =
@@ -38,10 +48,10 @@ static const char probe_sql[] =
     " ON CONFLICT (key) DO UPDATE SET version = excluded.version, written = excluded.written;";
 
 static const char read_sql[] =
-    "SELECT b.op, " PG_ROW " FROM json_to_recordset($1) b(op int, low text, high text), LATERAL"
+    "SELECT b.op, " PG_ROW " FROM (SELECT " FIELD(1) "::int, " FIELD(2) ", " FIELD(3) " FROM " LINES ") b(op, low, high), LATERAL"
     " (SELECT * FROM $R WHERE key BETWEEN b.low AND b.high ORDER BY written DESC LIMIT 100) r ORDER BY b.op;";
 
-static const char notify_sql[] = "SELECT count(pg_notify('$C', key)) FROM json_array_elements_text($1) key;";
+static const char notify_sql[] = "SELECT count(pg_notify('$C', line)) FROM " LINES ";";
 
 static const char sweep_sql[] =
     "DELETE FROM $R WHERE key = ANY (ARRAY(SELECT key FROM $R WHERE (key LIKE 'alive/%' OR key LIKE 'message/%')"
@@ -109,15 +119,12 @@ static void take(struct postgres *pg, struct list *queue, size_t limit)
     }
 }
 
-/* `elements` has a comma before each element. It is released. */
-static void add_statement(struct postgres *pg, const char *template, struct buf *elements)
+/* Appends the statement unless `lines` is empty. Each line ends with a newline. */
+static void add_statement(struct postgres *pg, const char *template, const struct buf *lines)
 {
-    if (elements->n > 0) {
-        elements->p[0] = '[';
-        buf_add_str(elements, STR("]"));
-        pg_add(pg, template, buf_str(elements));
+    if (lines->n > 0) {
+        pg_execute(pg, template, str_from(lines->p, lines->n - 1));
     }
-    buf_fini(elements);
 }
 
 static void add_sweep(struct postgres *pg)
@@ -143,7 +150,7 @@ void pg_batch_build(struct postgres *pg)
     take(pg, &pg->queue, PG_BATCH_MAX);
     take(pg, &pg->urgent, PG_BATCH_MAX);
     for (size_t i = 0; i < pg->n_batch; i++) {
-        struct pg_op *op = pg->batch[i]; /* its key needs no JSON escaping: see pg_escape() */
+        struct pg_op *op = pg->batch[i];
         if (op->write != PG_NO_WRITE && pg->cas.options.read_only) {
             op->outcome = CAS_FAILED;
             op->reason = READ_ONLY_TEXT;
@@ -151,32 +158,37 @@ void pg_batch_build(struct postgres *pg)
         }
         if (op->write != PG_NO_WRITE) {
             struct buf *out = &writes[op->write];
-            buf_format(out, ",{\"op\":%zu,\"key\":\"%.*s\",\"old\":\"%s\",\"value\":", i, STR_ARG(op->key),
-                       op->version);
-            buf_add_json(out, buf_str(&op->value));
-            buf_add_str(out, STR("}"));
+            buf_format(out, "%zu\t%.*s\t%s\t", i, STR_ARG(op->key), op->version);
+            buf_add_str(out, buf_str(&op->value));
+            buf_add_str(out, STR("\n"));
             writing = true;
         }
         if (op->read_bytes > 0) {
             struct str low = str_from(op->key.p, op->read_bytes);
-            buf_format(&reads, ",{\"op\":%zu,\"low\":\"%.*s\",\"high\":\"%.*s%s\"}", i, STR_ARG(low),
-                       STR_ARG(low), low.n < op->key.n ? "~" : "");
+            buf_format(&reads, "%zu\t%.*s\t%.*s%s\n", i, STR_ARG(low), STR_ARG(low),
+                       low.n < op->key.n ? "~" : "");
         }
         if (op->notify) {
-            buf_format(&notified, ",\"%.*s\"", STR_ARG(op->key));
+            buf_format(&notified, "%.*s\n", STR_ARG(op->key));
         }
     }
     if (writing) {
-        pg_add(pg, begin_write_sql, str_of(pg->process));
+        pg_execute(pg, begin_write_sql, str_of(pg->process));
     }
     for (size_t i = 0; i < PG_NO_WRITE; i++) {
         add_statement(pg, write_sql[i], &writes[i]);
+        if (i == PG_PUT) {
+            add_statement(pg, put_missing_sql, &writes[i]);
+        }
+        buf_fini(&writes[i]);
     }
     if (writing && !mono_before(loop_now(pg->cas.loop), pg->sweep_at)) {
         add_sweep(pg);
     }
     add_statement(pg, notify_sql, &notified);
     add_statement(pg, read_sql, &reads);
+    buf_fini(&notified);
+    buf_fini(&reads);
 }
 
 /* --- the response --- */

@@ -120,6 +120,11 @@ static inline void pg_add(struct postgres *pg, const char *template, struct str 
     pg_sql_add(&pg->sql, pg->connection.conn, template, value);
 }
 
+static inline void pg_execute(struct postgres *pg, const char *template, struct str value)
+{
+    pg_sql_execute(&pg->sql, pg->connection.conn, template, value);
+}
+
 /* 0 if the age is negative or NULL. */
 static inline int64_t pg_age_us(const PGresult *rows, int row, int column)
 {

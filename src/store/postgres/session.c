@@ -17,7 +17,8 @@
 
 /* clang-format off */
 /* Poolers lose session settings. The tables' statistics change too quickly for the planner, so it is told to use the indexes. */
-#define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;"
+#define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;" \
+                 "SET LOCAL plan_cache_mode = force_generic_plan;"
 #define USE_INDEXES "SET LOCAL enable_seqscan = off;"
 
 static const char begin_sql[] =
@@ -30,10 +31,13 @@ static const char poll_sql[] =
 static const char load_sql[] = POLLED "$R r WHERE key LIKE 'election/%'";
 
 /* The rows that the snapshot $1 did not see. OFFSET keeps the planner from using the primary key instead. */
-static const char changed_sql[] =
-    USE_INDEXES POLLED "(SELECT * FROM $R WHERE version >= pg_snapshot_xmax($1)"
-    " UNION ALL SELECT * FROM $R WHERE version = ANY (ARRAY(SELECT pg_snapshot_xip($1))) OFFSET 0) r WHERE true";
-static const char changed_without_index_sql[] = POLLED "$R r WHERE NOT pg_visible_in_snapshot(version, $1)";
+#define FEED_ROWS "epoch = $I AND key NOT LIKE 'alive/%'"
+#define CHANGED   POLLED "(SELECT * FROM $R WHERE version >= pg_snapshot_xmax($1::pg_snapshot) UNION ALL SELECT * FROM $R" \
+                  " WHERE version = ANY (ARRAY(SELECT pg_snapshot_xip($1::pg_snapshot))) OFFSET 0) r WHERE " FEED_ROWS
+#define IN_ORDER  " ORDER BY written;"
+static const char changed_sql[] = USE_INDEXES CHANGED;
+static const char all_changed_sql[] = CHANGED IN_ORDER;
+static const char changed_without_index_sql[] = POLLED "$R r WHERE NOT pg_visible_in_snapshot(version, $1) AND " FEED_ROWS;
 
 static const char new_epoch_sql[] =
     "INSERT INTO $E AS e VALUES (true, gen_random_uuid(), pg_current_xact_id(), clock_timestamp())"
@@ -41,7 +45,7 @@ static const char new_epoch_sql[] =
     " WHERE NOT " PG_EPOCH_IS_VALID " OR e.id::text = $1;";
 
 static const char epoch_sql[] =
-    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot() FROM $E e WHERE " PG_EPOCH_IS_VALID;
+    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot() FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
 /* clang-format on */
 enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT };
 
@@ -82,7 +86,7 @@ static void send_message(struct postgres *pg, enum pg_message message)
     pg->message = message;
     pg->sent_at = loop_now(pg->cas.loop);
     if (message == PG_POLL || message == PG_BATCH) {
-        pg_add(pg, epoch_sql, STR(""));
+        pg_execute(pg, epoch_sql, STR(""));
     }
     pg_send(&pg->connection, pg->sql.text.p);
     buf_clear(&pg->sql.text);
@@ -125,21 +129,30 @@ static void send_new_epoch(struct postgres *pg, struct str rejected)
     send_message(pg, PG_NEW_EPOCH);
 }
 
-static void send_poll(struct postgres *pg)
+static void add_poll_query(struct postgres *pg)
 {
-    pg->poll_due = false;
-    begin(pg, poll_sql);
+    if (pg->snapshot != NULL && pg->server.has_index && pg->scope.n == 0) { /* an agent's usual poll */
+        pg_add(pg, USE_INDEXES, STR(""));
+        pg_execute(pg, all_changed_sql, str_of(pg->snapshot));
+        return;
+    }
     if (pg->snapshot == NULL) {
         pg_add(pg, load_sql, STR(""));
     } else {
         pg_add(pg, pg->server.has_index ? changed_sql : changed_without_index_sql, str_of(pg->snapshot));
-        pg_add(pg, " AND epoch = $I AND key NOT LIKE 'alive/%'", STR(""));
     }
     if (pg->scope.n > 0) {
         pg_add(pg, " AND (key = $1", buf_str(&pg->scope));
         pg_add(pg, " OR key BETWEEN $1 AND $1 || '~')", buf_str(&pg->scope_messages));
     }
-    pg_add(pg, " ORDER BY written;", STR(""));
+    pg_add(pg, IN_ORDER, STR(""));
+}
+
+static void send_poll(struct postgres *pg)
+{
+    pg->poll_due = false;
+    begin(pg, poll_sql);
+    add_poll_query(pg);
     send_message(pg, PG_POLL);
 }
 
@@ -274,6 +287,7 @@ static void take_inspection(struct postgres *pg, PGresult *const *results, size_
         return;
     }
     pg->pooled = server->pooled;
+    pg_sql_begin_session(&pg->sql, !server->pooled);
     if (yields && server->crowded && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
         server->uptime_ms < YIELD_MAX_MS) {
         pg_failure_set(&failure, PG_NO_SLOT,

@@ -1,5 +1,7 @@
 #include "store/postgres/sql.h"
 
+#include <assert.h>
+
 #include "store/postgres/options.h"
 
 #define PREFIX_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-:."
@@ -67,7 +69,8 @@ static void add_literal(struct pg_sql *sql, PGconn *conn, struct str value)
     libpq.freemem(literal);
 }
 
-void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct str value)
+/* If `value` is NULL, $1 and $I become the parameters of a prepared statement. */
+static void expand(struct pg_sql *sql, PGconn *conn, const char *template, const struct str *value)
 {
     for (const char *mark; (mark = strchr(template, '$')) != NULL; template = mark + 2) {
         buf_add(&sql->text, template, (size_t)(mark - template));
@@ -82,15 +85,47 @@ void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct s
             buf_add_str(&sql->text, str_of(pg_sql_base(sql)));
         } else if (mark[1] == 'C') {
             buf_format(&sql->text, "%s_changes", sql->prefix);
+        } else if (mark[1] == 'S') {
+            add_literal(sql, conn, str_of(sql->schema));
+        } else if (value == NULL) {
+            buf_add_str(&sql->text, mark[1] == 'I' ? STR("$2") : STR("$1"));
         } else {
-            add_literal(sql, conn,
-                        mark[1] == 'I'   ? str_of(sql->epoch)
-                        : mark[1] == 'S' ? str_of(sql->schema)
-                                         : value);
+            add_literal(sql, conn, mark[1] == 'I' ? str_of(sql->epoch) : *value);
         }
     }
     buf_add_str(&sql->text, str_of(template));
     *buf_reserve(&sql->text, 1) = '\0';
+}
+
+void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct str value)
+{
+    expand(sql, conn, template, &value);
+}
+
+void pg_sql_begin_session(struct pg_sql *sql, bool can_prepare)
+{
+    sql->can_prepare = can_prepare;
+    sql->n_prepared = 0;
+}
+
+void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, struct str value)
+{
+    if (!sql->can_prepare) {
+        pg_sql_add(sql, conn, template, value);
+        return;
+    }
+    size_t i = 0;
+    while (i < sql->n_prepared && sql->prepared[i] != template) {
+        i++;
+    }
+    if (i == sql->n_prepared) { /* if this message fails, the connection is closed */
+        assert(i < PG_PREPARED_MAX);
+        sql->prepared[sql->n_prepared++] = template;
+        buf_format(&sql->text, "PREPARE election_%zu(text, uuid) AS ", i);
+        expand(sql, conn, template, NULL);
+    }
+    buf_format(&sql->text, "EXECUTE election_%zu", i);
+    pg_sql_add(sql, conn, sql->epoch[0] != '\0' ? "($1, $I);" : "($1, NULL);", value);
 }
 
 enum err postgres_schema(const char *prefix, const char *role, struct buf *out, struct error *error)

@@ -7,12 +7,16 @@
 #define PG_PREFIX_BYTES_MAX 50 /* with a suffix, within PostgreSQL's 63 bytes for a name */
 #define PG_UUID_BYTES       37
 #define PG_SCHEMA_BYTES     256 /* 63 characters in any client encoding */
+#define PG_PREPARED_MAX     16
 
 struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];
     char schema[PG_SCHEMA_BYTES]; /* of the tables; empty: not known yet, so names are unqualified */
     char epoch[PG_UUID_BYTES];    /* empty: not known yet */
     struct buf text;              /* terminated */
+    bool can_prepare;             /* the session belongs to this connection, so no pooler is in between */
+    const char *prepared[PG_PREPARED_MAX]; /* the templates that the session has prepared */
+    size_t n_prepared;
 };
 
 enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error) EA_MUST_CHECK;
@@ -29,6 +33,15 @@ const char *pg_sql_base(const struct pg_sql *sql);
  *   $1       `value` as a literal
  */
 void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct str value);
+
+/*
+ * Like pg_sql_add(), for a static template of one frequent statement, in which $1 has the type text. If possible, the
+ * statement is prepared on first use, because parsing and planning cost the server more than a small batch does.
+ */
+void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, struct str value);
+
+/* Forgets the prepared statements of the previous connection. */
+void pg_sql_begin_session(struct pg_sql *sql, bool can_prepare);
 
 /* Creates the tables. The database's first epoch has no hold-off. */
 extern const char pg_sql_schema[];
