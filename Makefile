@@ -77,8 +77,8 @@ docs: build
 
 bench: build
 	@tools/deps.sh test all bench
+	@$(if $(BENCH_ARGS),,$(PYTHON) bench/compare.py)
 	@$(PYTHON) bench/run.py $(BENCH_ARGS)
-	@$(if $(BENCH_ARGS),,$(PYTHON) bench/postgres_store.py)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/shards.py)
 
 fuzz: deps-all

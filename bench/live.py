@@ -1,50 +1,30 @@
-"""Live leadership: how soon the next one leads and everybody knows, and what it costs to hold and to observe.
+"""Failover times, and the cost of Hold and Observe streams. run.py runs these benchmarks.
 
-    closed, resigned      from the sending of it to the answer that elects the candidate who waits
-    killed, fast_release  from `kill -9` of the holder's process to the same
-    killed                the same from the end of the validity that the holder was told last
-    a change              from the sending of a campaign or resignation until the last of OBSERVERS has read it, each on a connection of its own; and
-                          the agents' processor time for each of them, since the observers' is spent on this machine, too
-    memory                RssAnon of the agent, without the kernel's buffers
-    holders               processor time of agents and servers, while HOLDERS renew terms of 10 s and send a heartbeat every third of it; beside it that
-                          of echo.c for as many messages on as many connections
-
-On the embedded store with its file, and on three redis-servers that keep nothing on disk, with two agents: who leads and who waits are at
-different ones.
+On Redis, the leader and the waiting candidate use different agents. Memory is the agent's anonymous resident memory, without the
+kernel's socket buffers.
 """
 import argparse
 import collections
 import multiprocessing
 import os
-import pathlib
-import select
 import signal
-import socket
 import struct
-import subprocess
 import time
 from collections.abc import Callable
 from typing import Any
 
-import common  # before the harness, which it finds
-from harness import proto
-from harness.redis import Server
+import common
+from deployments import OnEmbedded, OnRedis, pb
 from harness.streams import Crowd, Link
 
 OBSERVERS = 10000
 HOLDERS = 10000
 TERM_MS = 10000
 SHORT_MS = 1000
-QUIET_S = 2  # before a change: connections have come to rest
-AT_ONCE = 20  # killed holders whose terms run out within a second
+IDLE_S = 6  # until the agent has released the buffers of idle connections
+AT_ONCE = 20  # processes that wait for an expiry concurrently
 
-pb: Any = proto.load()[0]
 Agents = list[common.Agent]
-
-
-def row(name: str, found: list[float]) -> None:
-    found = sorted(found)
-    print(f"{name:60} {len(found):6} {found[len(found) // 2]:9.2f} {found[int(len(found) * 0.99)]:9.2f} {found[-1]:9.2f}", flush=True)
 
 
 def hold(election: str, candidate: str, term: int, **more: Any) -> bytes:
@@ -52,7 +32,7 @@ def hold(election: str, candidate: str, term: int, **more: Any) -> bytes:
 
 
 class Candidates:
-    """Those of one agent, on one connection."""
+    """The candidates of one agent, on one connection."""
 
     def __init__(self, port: int) -> None:
         self.link = Link(port)
@@ -73,7 +53,7 @@ class Candidates:
             self.read()
 
     def answer(self, stream: int, kind: Any) -> Any:
-        """Of a call that has one."""
+        """The response to a unary call."""
         while stream not in self.heard:
             self.read(kind)
         return self.heard[stream][0]
@@ -106,11 +86,11 @@ def resigned(agents: Agents, runs: int) -> list[float]:
         won = leader.link.open("Campaign", pb.CampaignRequest(candidate="a", **request).SerializeToString())
         token = leader.answer(won, pb.CampaignResult).token
         heir = waiting.link.open("Campaign", pb.CampaignRequest(candidate="b", wait=60000, **request).SerializeToString())
-        time.sleep(0.02)  # nothing tells that it waits
+        time.sleep(0.02)  # a waiting campaign sends no response
         start = time.monotonic()
         leader.link.open("Resign", pb.ResignRequest(election=request["election"], leader="a", token=token).SerializeToString())
         if not waiting.answer(heir, pb.CampaignResult).elected:
-            raise SystemExit("who waited was not elected")
+            raise SystemExit("the waiting candidate was not elected")
         found.append((time.monotonic() - start) * 1000)
     leader.link.close()
     waiting.link.close()
@@ -126,7 +106,7 @@ class Victim:
         if self.pid == 0:
             try:
                 os.dup2(its, 3)
-                os.closerange(4, 1 << 20)  # a connection lives as long as anybody has it open
+                os.closerange(4, 1 << 20)  # inherited sockets would keep the parent's connections open
                 self.lead(port, election, term, fast)
             finally:
                 os._exit(1)
@@ -151,7 +131,7 @@ class Victim:
                     os.close(3)
 
     def kill(self) -> float:
-        """When it was."""
+        """Returns the time of the kill."""
         at = time.monotonic()
         os.kill(self.pid, signal.SIGKILL)
         return at
@@ -176,14 +156,14 @@ def killed_fast(agents: Agents, runs: int) -> list[float]:
 
 
 def killed_slow(agents: Agents, runs: int) -> list[float]:
-    """Several processes wait at a time: each time takes a term."""
+    """Each measurement takes a term, so several run concurrently."""
     with multiprocessing.get_context("fork").Pool(AT_ONCE) as pool:
         each = pool.starmap(expired, [(agents[0].grpc_port, agents[-1].grpc_port, n, -(-runs // AT_ONCE)) for n in range(AT_ONCE)], 1)
     return [gap for one in each for gap in one]
 
 
 def expired(port: int, other: int, number: int, runs: int) -> list[float]:
-    time.sleep(number * SHORT_MS / 1000 / AT_ONCE)  # one after the other: else each waits for a processor that starts the others
+    time.sleep(number * SHORT_MS / 1000 / AT_ONCE)  # staggered, so that the processes do not compete for the CPU
     heirs, found = Candidates(other), []
     for run in range(10 * runs):
         election = f"slow-{number}-{run}"
@@ -193,7 +173,7 @@ def expired(port: int, other: int, number: int, runs: int) -> list[float]:
         at = victim.kill()
         victim.bury()
         heirs.wait(heir, "elected")
-        if at < victim.valid - 0.75 * SHORT_MS / 1000:  # else it may have been renewed meanwhile
+        if at < victim.valid - 0.75 * SHORT_MS / 1000:  # otherwise the lease may have been renewed
             found.append((time.monotonic() - victim.valid) * 1000)
         heirs.link.end(heir)
         if len(found) == runs:
@@ -201,9 +181,9 @@ def expired(port: int, other: int, number: int, runs: int) -> list[float]:
     raise SystemExit("this machine is too busy to kill a holder before its first renewal")
 
 
-def observed(store: str, agents: Agents, runs: int, quiet: int) -> None:
-    """Half of the observers at each agent. `quiet`: so many seconds before each change."""
-    crowd, found, used, election = Crowd(), [], 0.0, f"observed-{quiet}"
+def observed(agents: Agents, runs: int) -> list[float]:
+    """Times from sending a campaign or resignation until the last observer has read the change. Each has its own connection."""
+    crowd, found, election = Crowd(), [], "observed"
     request = pb.ObserveRequest(election=election).SerializeToString()
     for number in range(1, OBSERVERS + 1):
         crowd.add(agents[number % len(agents)].grpc_port).open("Observe", request)
@@ -213,191 +193,90 @@ def observed(store: str, agents: Agents, runs: int, quiet: int) -> None:
     campaign = pb.CampaignRequest(election=election, candidate="a", term=600000).SerializeToString()
     resign = pb.ResignRequest(election=election, leader="a").SerializeToString()
     for run in range(runs):
-        if quiet:
-            crowd.settle(quiet)
-        before = sum(common.cpu_seconds(agent.pid) for agent in agents)
         start = time.monotonic()
         call = leader.link.open(*(("Resign", resign) if run % 2 else ("Campaign", campaign)))
         crowd.count(OBSERVERS)
         found.append((time.monotonic() - start) * 1000)
         leader.answer(call, pb.BoolValue)
-        used += sum(common.cpu_seconds(agent.pid) for agent in agents) - before
     leader.link.close()
     crowd.close()
-    row(f"{store}: a change reaches {OBSERVERS} observers{f', {quiet} s after the last' if quiet else ''}", found)
-    print(f"    processor time of the agents: {used * 1e6 / runs / OBSERVERS:.1f} us for each observer", flush=True)
+    return found
 
 
-def memory(make_agent: Callable[..., common.Agent], method: str, request: Callable[[int], bytes], streams: int) -> float:
-    """Bytes for each of 10,000, with so many streams on a connection; where there are several, without the first of each."""
-    agent = make_agent(f"live-memory-{method}-{streams}")
-    crowd, links = Crowd(), []
-    before, counted = agent.memory(), HOLDERS
-    for number in range(HOLDERS):
-        if number < HOLDERS // streams:
-            links.append(crowd.add(agent.grpc_port))
-        elif number == len(links):
-            crowd.hear(number, "the first answer")
-            crowd.settle(6)
-            before, counted = agent.memory(), HOLDERS - number
-        links[number % len(links)].open(method, request(number), last=method == "Observe")
-        if number % 100 == 99:
-            crowd.hear(number + 1, "the first answer")
-    crowd.settle(6)
-    each = (agent.memory() - before) / counted
-    crowd.close()
-    agent.stop()
-    return each
+def stream_bytes(streams: int) -> float:
+    """Memory per Hold stream, with this many on each connection. If there are several, the first of each connection is excluded."""
+    with OnEmbedded() as deployment:
+        agent, crowd, links = deployment.agents[0], Crowd(), []
+        before, counted = agent.memory(), HOLDERS
+        for number in range(HOLDERS):
+            if number < HOLDERS // streams:
+                links.append(crowd.add(agent.grpc_port))
+            elif number == len(links):
+                crowd.hear(number, "the first response")
+                crowd.settle(IDLE_S)
+                before, counted = agent.memory(), HOLDERS - number
+            links[number % len(links)].open("Hold", hold(f"idle-{number}", "a", 3600000), last=False)
+            if number % 100 == 99:
+                crowd.hear(number + 1, "the first response")
+        crowd.settle(IDLE_S)
+        each = (agent.memory() - before) / counted
+        crowd.close()
+        return each
 
 
-def bench_memory(make_agent: Callable[..., common.Agent]) -> None:
-    ways: dict[str, tuple[str, Callable[[int], bytes]]] = {
-        "holder that leads": ("Hold", lambda n: hold(f"idle-{n}", "a", 3600000)),
-        "observer": ("Observe", lambda n: pb.ObserveRequest(election=f"idle-{n % 100}").SerializeToString()),
-    }
-    print(f"{'bytes of memory, each of 10,000':60} {'further':>9} {'alone':>9}")
-    for name, (method, request) in ways.items():
-        further, alone = (memory(make_agent, method, request, streams) for streams in (500, 1))
-        print(f"{name:60} {further:9.0f} {alone:9.0f}", flush=True)
-
-
-class Beating:
-    """Each on a connection of its own, with a heartbeat every third of the term, evenly spread."""
+class Holders:
+    """Hold clients with a connection each. They send a heartbeat every third of the term."""
 
     def __init__(self) -> None:
-        self.due: collections.deque[tuple[float, Any]] = collections.deque()  # whose next heartbeat is when
-        self.beats = 0
-
-    def beat(self, link: Any) -> None:
-        raise NotImplementedError
-
-    def read(self) -> None:
-        raise NotImplementedError
-
-    def go_on(self, until: float) -> None:
-        while time.monotonic() < until:
-            while self.due and self.due[0][0] <= time.monotonic():
-                due, link = self.due.popleft()
-                self.due.append((due + TERM_MS / 3000, link))
-                self.beats += 1
-                self.beat(link)
-            self.read()
-
-    def cost(self, pids: list[list[int]], seconds: int) -> tuple[float, list[float]]:
-        """Heartbeats in a second, and which part of a core the programs need meanwhile."""
-        self.go_on(time.monotonic() + TERM_MS / 1000)
-        before, start, beats = [sum(map(common.cpu_seconds, each)) for each in pids], time.monotonic(), self.beats
-        self.go_on(start + seconds)
-        took = time.monotonic() - start
-        return (self.beats - beats) / took, [100 * (sum(map(common.cpu_seconds, each)) - old) / took for each, old in zip(pids, before)]
-
-
-class Holders(Beating):
-    def __init__(self) -> None:
-        super().__init__()
+        self.due: collections.deque[tuple[float, Link]] = collections.deque()  # the next heartbeats, in order
         self.crowd = Crowd()
-        self.leading = self.lost = 0
+        self.heartbeats = self.leading = self.lost = 0
 
     def add(self, agent: common.Agent, election: str) -> None:
         link = self.crowd.add(agent.grpc_port)
         link.open("Hold", hold(election, "a", TERM_MS), last=False)
         self.due.append((time.monotonic() + TERM_MS / 3000, link))
 
-    def beat(self, link: Link) -> None:
-        link.send(1, pb.HoldRequest(heartbeat=self.beats).SerializeToString())
-
-    def read(self) -> None:
-        for message in self.crowd.read(0.001):
-            action = pb.HoldResponse.FromString(message).action
-            self.leading += (action == "elected") - (action == "lost")
-            self.lost += action == "lost"
-
-
-class Echoes(Beating):
-    """The same messages to echo.c."""
-
-    def __init__(self) -> None:
-        super().__init__()
-        self.poll = select.epoll()
-        self.sockets: dict[int, socket.socket] = {}
-
-    def add(self, port: int, at: float) -> None:
-        link = socket.create_connection(("127.0.0.1", port))
-        link.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        self.sockets[link.fileno()] = link
-        self.poll.register(link, select.EPOLLIN)
-        self.due.append((at, link))
-
-    def beat(self, link: socket.socket) -> None:
-        link.send(bytes(50))
-
-    def read(self) -> None:
-        for number, _ in self.poll.poll(0.001, 1024):
-            self.sockets[number].recv(4096)
+    def run_until(self, end: float) -> None:
+        while time.monotonic() < end:
+            while self.due and self.due[0][0] <= time.monotonic():
+                due, link = self.due.popleft()
+                self.due.append((due + TERM_MS / 3000, link))
+                self.heartbeats += 1
+                link.send(1, pb.HoldRequest(heartbeat=self.heartbeats).SerializeToString())
+            for message in self.crowd.read(0.001):
+                action = pb.HoldResponse.FromString(message).action
+                self.leading += (action == "elected") - (action == "lost")
+                self.lost += action == "lost"
 
 
-def is_open(port: int) -> bool:
-    with socket.socket() as probe:
-        return probe.connect_ex(("127.0.0.1", port)) == 0
-
-
-def echo_cost(seconds: int) -> float:
-    ports, echoes = [common.free_port() for _ in range(2)], Echoes()
-    servers = [subprocess.Popen([common.BUILD / "bench" / "echo", str(port)]) for port in ports]
-    try:
-        common.wait_for(lambda: all(is_open(port) for port in ports), "echo.c")
-        start = time.monotonic() + 3
+def holders(options: argparse.Namespace) -> None:
+    with OnRedis() as deployment:
+        clients, start, term_s = Holders(), time.monotonic(), TERM_MS / 1000
         for number in range(HOLDERS):
-            echoes.add(ports[number % 2], start + number * TERM_MS / 3000 / HOLDERS)
-        return echoes.cost([[server.pid for server in servers]], seconds)[1][0]
-    finally:
-        for server in servers:
-            server.kill()
-            server.wait()
-        for link in echoes.sockets.values():
-            link.close()
+            clients.run_until(start + number * term_s / 3 / HOLDERS)  # spreads the heartbeats evenly
+            clients.add(deployment.agents[number % 2], f"held-{number}")
+        clients.run_until(time.monotonic() + term_s)
+        before = list(map(common.cpu_seconds, deployment.pids()))
+        clients.run_until(time.monotonic() + term_s)
+        percent = [100 * (common.cpu_seconds(pid) - old) / term_s for pid, old in zip(deployment.pids(), before)]
+        clients.crowd.close()
+    print(f"{clients.leading:,} of {HOLDERS:,} Hold clients with {term_s:.0f} s terms lead, and {clients.lost} lost a lease. "
+          f"They use {sum(percent[:2]):.0f}% of a core in two agents and {sum(percent[2:]):.0f}% in Redis.\n", flush=True)
 
 
-def bench_holders(agents: Agents, servers: list[Server], seconds: int) -> None:
-    holders, start = Holders(), time.monotonic()
-    for number in range(HOLDERS):
-        holders.go_on(start + number * TERM_MS / 3000 / HOLDERS)  # so that heartbeats are spread evenly
-        holders.add(agents[number % len(agents)], f"held-{number}")
-    beats, (agents_used, servers_used) = holders.cost([[agent.pid for agent in agents], [server.process.pid for server in servers]], seconds)
-    print(f"{holders.leading} of {HOLDERS} lead with terms of {TERM_MS // 1000} s, {beats:.0f} heartbeats/s, {holders.lost} lost: "
-          f"two agents {agents_used:.1f} % of a core, three Redis servers {servers_used:.1f} %", flush=True)
-    common.report_limit("agent CPU", agents_used, 20, "% of a core")
-    holders.crowd.close()
-    echo = echo_cost(seconds)
-    print(f"    {agents_used / echo:.1f} times what two bare loops need that read and answer as many messages: {echo:.1f} %", flush=True)
-
-
-def bench(make_agent: Callable[..., common.Agent], options: argparse.Namespace, tmp: str) -> None:
-    runs = options.live_runs
-    servers: list[Server] = []
-    head = f"{'ms until the next one leads, or until all know':60} {'runs':>6} {'p50':>9} {'p99':>9} {'longest':>9}"
-    try:
-        for _ in range(3):
-            servers.append(Server(pathlib.Path(tmp) / f"live-redis-{len(servers)}").start())
-        redis = {"DRIVER": "redis", "REDIS_URLS": ",".join(server.url for server in servers)}
-        stores = {
-            "embedded": [make_agent("live-embedded", EMBEDDED_PATH=pathlib.Path(tmp) / "live")],
-            "Redis": [make_agent(f"live-redis-agent-{i}", **redis) for i in range(2)],
-        }
-        print(head)
-        for store, agents in stores.items():
-            row(f"{store}: closed", closed(agents, runs))
-            row(f"{store}: resigned", resigned(agents, runs))
-            row(f"{store}: killed, fast_release", killed_fast(agents, runs))
-            row(f"{store}: killed, from the end of its validity", killed_slow(agents, runs))
-        for store, agents in stores.items():
-            observed(store, agents, runs, 0)
-            observed(store, agents, max(1, runs // 10), QUIET_S)
-        bench_holders(stores["Redis"], servers, 3 * TERM_MS // 1000)
-        for agents in stores.values():
-            for agent in agents:
-                agent.stop()
-        bench_memory(make_agent)
-    finally:
-        for server in servers:
-            server.stop()
+def failover(options: argparse.Namespace) -> None:
+    events: dict[str, Callable[[Agents, int], list[float]]] = {
+        "The leader resigns": resigned,
+        "A Hold client leaves": closed,
+        "A Hold client with `fast_release` is killed": killed_fast,
+        "The leader is killed, measured from its lease deadline": killed_slow,
+        f"A leader change reaches {OBSERVERS:,} observers": lambda agents, runs: observed(agents, max(runs // 5, 1)),
+    }
+    rows = [[name] for name in events]
+    for make in OnEmbedded, OnRedis:
+        with make() as deployment:
+            for row, measure in zip(rows, events.values()):
+                samples = measure(deployment.agents, options.runs)
+                row += [f"{common.percentile(samples, percent):.1f}" for percent in (50, 99)]
+    common.print_table(["Event", "Embedded p50", "Embedded p99", "Redis p50", "Redis p99"], rows)

@@ -150,11 +150,11 @@ def measure_hold(directory: pathlib.Path, options: argparse.Namespace) -> None:
             group.balanced(workers[-1])
         before = [common.cpu_seconds(worker.pid) for worker in workers]
         time.sleep(options.hold * 60)
-        print(f"{'worker':8} {'held':>5} {'leases lost':>12} {'threads':>8} {'per shard':>10} {'CPU, %':>7} {'RSS, MiB':>9} {'threads after close':>20}")
+        print(f"{'worker':8} {'held':>5} {'leases lost':>12} {'threads':>8} {'per shard':>10} {'CPU, %':>7} {'PSS, MiB':>9} {'threads after close':>20}")
         for worker, cpu in zip(workers, before):
             held, threads = len(worker.call("state")["held"]), worker.call("threads")["threads"]
             lost = sum(not tenure.active for tenure in worker.group.tenures())
-            load, memory = (common.cpu_seconds(worker.pid) - cpu) / (options.hold * 60) * 100, common.resident(worker.pid)[0]
+            load, memory = (common.cpu_seconds(worker.pid) - cpu) / (options.hold * 60) * 100, common.memory_mib(worker.pid)
             worker.leave()
             time.sleep(1)
             print(f"{worker.variant:8} {held:5} {lost:12} {threads:8} {threads / MAX_SHARDS:10.2f} {load:7.1f} {memory:9.0f} "
