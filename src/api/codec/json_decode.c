@@ -16,16 +16,16 @@
 /* --- jansson's memory --- */
 
 /* The arena of jansson's allocator, which takes no argument of ours. Set on this thread while json_decode() runs. */
-static _Thread_local struct arena *parsing;
+static _Thread_local struct arena *parse_arena;
 
 static void *parse_alloc(size_t n)
 {
-    return parsing != NULL ? arena_alloc(parsing, n) : malloc(n);
+    return parse_arena != NULL ? arena_alloc(parse_arena, n) : malloc(n);
 }
 
 static void parse_free(void *p)
 {
-    if (parsing == NULL) {
+    if (parse_arena == NULL) {
         free(p);
     }
 }
@@ -38,19 +38,19 @@ void json_decode_setup(void)
 /* --- numbers --- */
 
 /* Numbers that count something other than milliseconds. All other int32 fields of requests are times. */
-static bool is_plain(const ProtobufCFieldDescriptor *field)
+static bool is_unitless(const ProtobufCFieldDescriptor *field)
 {
     return strcmp(field->name, "priority") == 0 || strcmp(field->name, "retries") == 0 ||
            strcmp(field->name, "page_size") == 0;
 }
 
-static const char *whole_number(const ProtobufCFieldDescriptor *field)
+static const char *describe_integer(const ProtobufCFieldDescriptor *field)
 {
-    return is_plain(field) ? "an integer" : "an integer of milliseconds";
+    return is_unitless(field) ? "an integer" : "an integer of milliseconds";
 }
 
 /* 10000.0 and 1e4 are whole numbers, too. */
-static bool whole_of_real(double v, int64_t *out)
+static bool real_to_integer(double v, int64_t *out)
 {
     if (!(fabs(v) < (double)EXACT_LIMIT) || floor(v) != v) {
         return false;
@@ -60,7 +60,7 @@ static bool whole_of_real(double v, int64_t *out)
 }
 
 /* `text` has a terminator behind it. */
-static bool whole_of_text(struct str text, int64_t *out)
+static bool text_to_integer(struct str text, int64_t *out)
 {
     static const char allowed[] = "0123456789.eE+-";
     if (str_to_i64(text, out)) {
@@ -71,19 +71,19 @@ static bool whole_of_text(struct str text, int64_t *out)
     }
     char *end = NULL;
     double v = strtod(text.p, &end);
-    return end == text.p + text.n && whole_of_real(v, out);
+    return end == text.p + text.n && real_to_integer(v, out);
 }
 
-static bool whole_of_json(const json_t *value, int64_t *out)
+static bool json_to_integer(const json_t *value, int64_t *out)
 {
     switch (json_typeof(value)) {
     case JSON_INTEGER:
         *out = json_integer_value(value);
         return true;
     case JSON_REAL:
-        return whole_of_real(json_real_value(value), out);
+        return real_to_integer(json_real_value(value), out);
     case JSON_STRING:
-        return whole_of_text(str_from(json_string_value(value), json_string_length(value)), out);
+        return text_to_integer(str_from(json_string_value(value), json_string_length(value)), out);
     default:
         return false;
     }
@@ -92,15 +92,15 @@ static bool whole_of_json(const json_t *value, int64_t *out)
 /* --- fields --- */
 
 /* What a value looks like in an error, short and printable. */
-static const char *show(const json_t *value, char room[48])
+static const char *describe_value(const json_t *value, char buffer[48])
 {
     switch (json_typeof(value)) {
     case JSON_INTEGER:
-        snprintf(room, 48, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
-        return room;
+        snprintf(buffer, 48, "%" JSON_INTEGER_FORMAT, json_integer_value(value));
+        return buffer;
     case JSON_REAL:
-        snprintf(room, 48, "%.15g", json_real_value(value));
-        return room;
+        snprintf(buffer, 48, "%.15g", json_real_value(value));
+        return buffer;
     case JSON_STRING:
         return "a string";
     case JSON_TRUE:
@@ -117,76 +117,78 @@ static const char *show(const json_t *value, char room[48])
 }
 
 /* Sets fields, and remembers which. */
-struct setter {
+struct json_setter {
     ProtobufCMessage *message;
-    uint64_t *said;
+    uint64_t *assigned;
     struct arena *arena;
     struct error *error;
 };
 
-static uint64_t bit_of(const struct setter *set, const ProtobufCFieldDescriptor *field)
+static uint64_t field_bit(const struct json_setter *set, const ProtobufCFieldDescriptor *field)
 {
     return UINT64_C(1) << (field - set->message->descriptor->fields);
 }
 
-static enum err set_text(const struct setter *set, const ProtobufCFieldDescriptor *field, struct str text)
+static enum err set_text(const struct json_setter *set, const ProtobufCFieldDescriptor *field,
+                         struct str text)
 {
-    if ((*set->said & bit_of(set, field)) == 0) {
-        *set->said |= bit_of(set, field);
+    if ((*set->assigned & field_bit(set, field)) == 0) {
+        *set->assigned |= field_bit(set, field);
         return protobuf_set_text(set->message, field, text, set->arena, set->error);
     }
     const char *before = *(char *const *)(void *)((char *)set->message + field->offset);
     if (text.n == 0 || str_eq(text, str_of(before))) { /* empty means not said */
         return EA_OK;
     }
-    char was[48];
-    char is[48];
-    str_escape(str_of(before), was, sizeof was);
-    str_escape(text, is, sizeof is);
+    char old_text[48];
+    char new_text[48];
+    str_escape(str_of(before), old_text, sizeof old_text);
+    str_escape(text, new_text, sizeof new_text);
     return error_set(set->error, EA_INVALID, "%s: must be \"%s\" to match the path or query, got \"%s\"",
-                     field->name, was, is);
+                     field->name, old_text, new_text);
 }
 
-static enum err set_int(const struct setter *set, const ProtobufCFieldDescriptor *field, int64_t v)
+static enum err set_int(const struct json_setter *set, const ProtobufCFieldDescriptor *field, int64_t v)
 {
     const void *at = (char *)set->message + field->offset;
     int64_t before = field->type == PROTOBUF_C_TYPE_INT64 ? *(const int64_t *)at : *(const int32_t *)at;
-    if ((*set->said & bit_of(set, field)) != 0 && v != before) {
+    if ((*set->assigned & field_bit(set, field)) != 0 && v != before) {
         return error_set(set->error, EA_INVALID,
                          "%s: must be %" PRId64 " to match the path or query, got %" PRId64, field->name,
                          before, v);
     }
-    *set->said |= bit_of(set, field);
+    *set->assigned |= field_bit(set, field);
     return protobuf_set_int(set->message, field, v, set->error);
 }
 
-static enum err set_token(const struct setter *set, const ProtobufCFieldDescriptor *field, uint64_t token)
+static enum err set_token(const struct json_setter *set, const ProtobufCFieldDescriptor *field,
+                          uint64_t token)
 {
     uint64_t before = *(uint64_t *)(void *)((char *)set->message + field->offset);
-    if ((*set->said & bit_of(set, field)) != 0 && token != before) {
+    if ((*set->assigned & field_bit(set, field)) != 0 && token != before) {
         return error_set(set->error, EA_INVALID,
                          "%s: must be %" PRIu64 " to match the path or query, got %" PRIu64, field->name,
                          before, token);
     }
-    *set->said |= bit_of(set, field);
+    *set->assigned |= field_bit(set, field);
     protobuf_set_token(set->message, field, token);
     return EA_OK;
 }
 
-static enum err set_bool(const struct setter *set, const ProtobufCFieldDescriptor *field, bool value)
+static enum err set_bool(const struct json_setter *set, const ProtobufCFieldDescriptor *field, bool value)
 {
     bool before = *(protobuf_c_boolean *)(void *)((char *)set->message + field->offset) != 0;
-    if ((*set->said & bit_of(set, field)) != 0 && value != before) {
+    if ((*set->assigned & field_bit(set, field)) != 0 && value != before) {
         return error_set(set->error, EA_INVALID, "%s: must match the query", field->name);
     }
-    *set->said |= bit_of(set, field);
+    *set->assigned |= field_bit(set, field);
     protobuf_set_bool(set->message, field, value);
     return EA_OK;
 }
 
 /* --- JSON --- */
 
-static enum err read_token(const struct setter *set, const ProtobufCFieldDescriptor *field,
+static enum err read_token(const struct json_setter *set, const ProtobufCFieldDescriptor *field,
                            const json_t *value)
 {
     uint64_t token = 0;
@@ -197,29 +199,29 @@ static enum err read_token(const struct setter *set, const ProtobufCFieldDescrip
     if (json_is_integer(value) && json_integer_value(value) >= 0 && json_integer_value(value) < EXACT_LIMIT) {
         return set_token(set, field, (uint64_t)json_integer_value(value));
     }
-    char room[48];
+    char buffer[48];
     return error_set(set->error, EA_INVALID,
                      "%s: must be a string of digits or an integer below 2^53, got %s", field->name,
-                     json_is_string(value) ? "another string" : show(value, room));
+                     json_is_string(value) ? "another string" : describe_value(value, buffer));
 }
 
-static enum err read_value(const struct setter *set, const ProtobufCFieldDescriptor *field,
+static enum err read_value(const struct json_setter *set, const ProtobufCFieldDescriptor *field,
                            const json_t *value)
 {
-    char room[48];
+    char buffer[48];
     int64_t number = 0;
     switch (field->type) {
     case PROTOBUF_C_TYPE_STRING:
         if (!json_is_string(value)) {
             return error_set(set->error, EA_INVALID, "%s: must be a string, got %s", field->name,
-                             show(value, room));
+                             describe_value(value, buffer));
         }
         return set_text(set, field, str_from(json_string_value(value), json_string_length(value)));
     case PROTOBUF_C_TYPE_INT32:
     case PROTOBUF_C_TYPE_INT64:
-        if (!whole_of_json(value, &number)) {
+        if (!json_to_integer(value, &number)) {
             return error_set(set->error, EA_INVALID, "%s: must be %s, got %s", field->name,
-                             whole_number(field), show(value, room));
+                             describe_integer(field), describe_value(value, buffer));
         }
         return set_int(set, field, number);
     case PROTOBUF_C_TYPE_UINT64:
@@ -227,13 +229,13 @@ static enum err read_value(const struct setter *set, const ProtobufCFieldDescrip
     case PROTOBUF_C_TYPE_BOOL:
         return json_is_boolean(value) ? set_bool(set, field, json_is_true(value))
                                       : error_set(set->error, EA_INVALID, "%s: must be true or false, got %s",
-                                                  field->name, show(value, room));
+                                                  field->name, describe_value(value, buffer));
     default:
         return error_set(set->error, EA_INTERNAL, "%s: unsupported field type", field->name);
     }
 }
 
-static enum err read_members(const struct setter *set, json_t *object)
+static enum err read_members(const struct json_setter *set, json_t *object)
 {
     const ProtobufCMessageDescriptor *type = set->message->descriptor;
     const char *key;
@@ -263,19 +265,19 @@ static enum err syntax_error(const json_error_t *at, struct error *error)
  * of its own). */
 static enum err check_encoding(struct str *body, struct error *error)
 {
-    static const char *const others[] = {"\xFF\xFE", "\xFE\xFF", "{\0", "\0{"};
+    static const char *const utf16_prefixes[] = {"\xFF\xFE", "\xFE\xFF", "{\0", "\0{"};
     if (str_starts(*body, STR("\xEF\xBB\xBF"))) {
         *body = str_from(body->p + 3, body->n - 3);
     }
-    for (size_t i = 0; i < sizeof others / sizeof others[0]; i++) {
-        if (str_starts(*body, str_from(others[i], 2))) {
+    for (size_t i = 0; i < sizeof utf16_prefixes / sizeof utf16_prefixes[0]; i++) {
+        if (str_starts(*body, str_from(utf16_prefixes[i], 2))) {
             return error_set(error, EA_INVALID, "must be JSON in UTF-8, got UTF-16");
         }
     }
     return EA_OK;
 }
 
-static enum err read_object(const struct setter *set, struct str body)
+static enum err read_object(const struct json_setter *set, struct str body)
 {
     enum err err = check_encoding(&body, set->error);
     if (err != EA_OK) {
@@ -290,23 +292,24 @@ static enum err read_object(const struct setter *set, struct str body)
         return syntax_error(&at, set->error);
     }
     if (!json_is_object(object)) {
-        char room[48];
-        return error_set(set->error, EA_INVALID, "must be a JSON object, got %s", show(object, room));
+        char buffer[48];
+        return error_set(set->error, EA_INVALID, "must be a JSON object, got %s",
+                         describe_value(object, buffer));
     }
     return read_members(set, object);
 }
 
-enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
+enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assigned, struct arena *arena,
                      struct error *error)
 {
     /* A value takes up to fifty times the memory of its text, and a call may live long after it was parsed. */
-    _Alignas(16) char room[PARSE_BYTES];
+    _Alignas(16) char buffer[PARSE_BYTES];
     struct arena values;
-    arena_init(&values, room, sizeof room);
-    parsing = &values;
-    const struct setter set = {.message = message, .said = said, .arena = arena, .error = error};
+    arena_init(&values, buffer, sizeof buffer);
+    parse_arena = &values;
+    const struct json_setter set = {.message = message, .assigned = assigned, .arena = arena, .error = error};
     enum err err = read_object(&set, body);
-    parsing = NULL;
+    parse_arena = NULL;
     arena_reset(&values);
     return err != EA_OK ? error_wrap(error, "body") : EA_OK;
 }
@@ -329,7 +332,7 @@ static bool form_decode(struct str s, struct arena *arena, struct str *out)
     return true;
 }
 
-static enum err read_pair(const struct setter *set, struct str key, struct str value)
+static enum err read_pair(const struct json_setter *set, struct str key, struct str value)
 {
     const ProtobufCFieldDescriptor *field = NULL;
     if (!form_decode(key, set->arena, &key)) {
@@ -356,16 +359,16 @@ static enum err read_pair(const struct setter *set, struct str key, struct str v
                    ? set_bool(set, field, value.n == 4)
                    : error_set(set->error, EA_INVALID, "%s: must be true or false", field->name);
     default:
-        return whole_of_text(value, &number)
-                   ? set_int(set, field, number)
-                   : error_set(set->error, EA_INVALID, "%s: must be %s", field->name, whole_number(field));
+        return text_to_integer(value, &number) ? set_int(set, field, number)
+                                               : error_set(set->error, EA_INVALID, "%s: must be %s",
+                                                           field->name, describe_integer(field));
     }
 }
 
-enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
-                           struct error *error)
+enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *assigned,
+                           struct arena *arena, struct error *error)
 {
-    const struct setter set = {.message = message, .said = said, .arena = arena, .error = error};
+    const struct json_setter set = {.message = message, .assigned = assigned, .arena = arena, .error = error};
     struct str pair;
     while (query.n > 0 && str_split(&query, '&', &pair)) {
         struct str value = pair;

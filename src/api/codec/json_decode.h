@@ -21,9 +21,9 @@ void json_decode_setup(void);
 /* Sets the fields of `message` that the JSON object `body` holds. *said has the bits (the place in the descriptor's
  * `fields`) of those that were set before, from the path or the query: if they are said again, they must be the same.
  * Those of the body join them. */
-enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *said, struct arena *arena,
+enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assigned, struct arena *arena,
                      struct error *error) EA_MUST_CHECK;
 
 /* The same from "page_size=10&page_token=a+b", as forms are encoded. Errors begin with "query: ". */
-enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *said, struct arena *arena,
-                           struct error *error) EA_MUST_CHECK;
+enum err json_decode_query(ProtobufCMessage *message, struct str query, uint64_t *assigned,
+                           struct arena *arena, struct error *error) EA_MUST_CHECK;

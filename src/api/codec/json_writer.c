@@ -2,9 +2,9 @@
 
 #include <assert.h>
 
-void json_writer_init(struct json_writer *json, struct arena *arena, char *room, size_t room_bytes)
+void json_writer_init(struct json_writer *json, struct arena *arena, char *buffer, size_t buffer_bytes)
 {
-    *json = (struct json_writer){.p = room, .cap = room_bytes, .arena = arena};
+    *json = (struct json_writer){.p = buffer, .cap = buffer_bytes, .arena = arena};
 }
 
 static char *reserve(struct json_writer *json, size_t n)
@@ -33,10 +33,10 @@ static void put_key(struct json_writer *json, const char *key)
 {
     size_t n = key != NULL ? strlen(key) : 0;
     char *at = reserve(json, n + 4);
-    if (json->comma) {
+    if (json->needs_comma) {
         *at++ = ',';
     }
-    json->comma = true;
+    json->needs_comma = true;
     if (key != NULL) {
         *at++ = '"';
         /* The quote is written behind it. NOLINTNEXTLINE(bugprone-not-null-terminated-result) */
@@ -54,7 +54,7 @@ static void open_level(struct json_writer *json, const char *key, bool array)
     put_key(json, key);
     put(json, array ? "[" : "{", 1);
     json->arrays = json->arrays << 1 | (array ? 1U : 0U);
-    json->comma = false;
+    json->needs_comma = false;
 }
 
 void json_writer_object(struct json_writer *json, const char *key)
@@ -71,7 +71,7 @@ void json_writer_end(struct json_writer *json)
 {
     put(json, (json->arrays & 1) != 0 ? "]" : "}", 1);
     json->arrays >>= 1;
-    json->comma = true;
+    json->needs_comma = true;
 }
 
 void json_writer_text(struct json_writer *json, const char *key, struct str value)

@@ -12,12 +12,12 @@ struct json_writer {
     size_t n;
     size_t cap;
     struct arena *arena;
-    uint64_t arrays; /* a bit per open level, the innermost lowest: whether it is an array */
-    bool comma;      /* the next element needs one before it */
+    uint64_t arrays;  /* a bit per open level, the innermost lowest: whether it is an array */
+    bool needs_comma; /* the next element needs one before it */
 };
 
-/* Writes into `room`, the caller's; when that is full, into the arena, which then has what was written too. */
-void json_writer_init(struct json_writer *json, struct arena *arena, char *room, size_t room_bytes);
+/* Writes into `buffer`, the caller's; when that is full, into the arena, which then has what was written too. */
+void json_writer_init(struct json_writer *json, struct arena *arena, char *buffer, size_t buffer_bytes);
 
 /* `key` is NULL inside an array and at the top. At most 64 levels. */
 void json_writer_object(struct json_writer *json, const char *key);

@@ -32,27 +32,27 @@ static char upper(char c)
     return c >= 'a' && c <= 'z' ? (char)(c - 'a' + 'A') : c;
 }
 
-/* Whether `said` and `name` have the same letters and digits; *camel: as protobuf's JSON writes them. */
-static bool resembles(struct str said, const char *name, bool *camel)
+/* Whether `escaped` and `name` have the same letters and digits; *camel: as protobuf's JSON writes them. */
+static bool resembles_field_name(struct str key, const char *name, bool *is_camel_case)
 {
     size_t at = 0;
-    *camel = true;
-    for (bool joint = false;; name++) {
-        joint = *name == '_' || (joint && name[-1] == '_');
+    *is_camel_case = true;
+    for (bool follows_underscore = false;; name++) {
+        follows_underscore = *name == '_' || (follows_underscore && name[-1] == '_');
         if (*name == '_') {
             continue;
         }
-        while (at < said.n && (said.p[at] == '_' || said.p[at] == '-')) {
+        while (at < key.n && (key.p[at] == '_' || key.p[at] == '-')) {
             at++;
-            *camel = false;
+            *is_camel_case = false;
         }
-        if (at == said.n || *name == '\0') {
-            return at == said.n && *name == '\0';
+        if (at == key.n || *name == '\0') {
+            return at == key.n && *name == '\0';
         }
-        if (lower(said.p[at]) != lower(*name)) {
+        if (lower(key.p[at]) != lower(*name)) {
             return false;
         }
-        *camel = *camel && said.p[at] == (joint ? upper(*name) : *name);
+        *is_camel_case = *is_camel_case && key.p[at] == (follows_underscore ? upper(*name) : *name);
         at++;
     }
 }
@@ -62,12 +62,13 @@ enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str 
 {
     *out = protobuf_field(type, name);
     for (unsigned i = 0; *out == NULL && i < type->n_fields; i++) {
-        bool camel = false;
-        if (resembles(name, type->fields[i].name, &camel)) {
-            if (!camel) {
-                char said[48];
-                str_escape(name, said, sizeof said);
-                return error_set(error, EA_INVALID, "%s: misspelled as \"%s\"", type->fields[i].name, said);
+        bool is_camel_case = false;
+        if (resembles_field_name(name, type->fields[i].name, &is_camel_case)) {
+            if (!is_camel_case) {
+                char escaped[48];
+                str_escape(name, escaped, sizeof escaped);
+                return error_set(error, EA_INVALID, "%s: misspelled as \"%s\"", type->fields[i].name,
+                                 escaped);
             }
             *out = &type->fields[i];
         }
@@ -85,7 +86,7 @@ static void *member(ProtobufCMessage *message, const ProtobufCFieldDescriptor *f
     return (char *)message + field->offset;
 }
 
-static enum err text_check(const char *field, struct str text, struct error *error)
+static enum err check_text(const char *field, struct str text, struct error *error)
 {
     if (text.n > 0 && memchr(text.p, 0, text.n) != NULL) {
         return error_set(error, EA_INVALID, "%s: must not contain a NUL byte", field);
@@ -100,7 +101,7 @@ enum err protobuf_set_text(ProtobufCMessage *message, const ProtobufCFieldDescri
                            struct arena *arena, struct error *error)
 {
     assert(field->type == PROTOBUF_C_TYPE_STRING && field->label != PROTOBUF_C_LABEL_REPEATED);
-    enum err err = text_check(field->name, text, error);
+    enum err err = check_text(field->name, text, error);
     if (err == EA_OK) {
         *(const char **)member(message, field) = arena_str(arena, text).p;
     }
@@ -213,7 +214,7 @@ static enum err wire_check(const ProtobufCMessageDescriptor *type, struct str by
         const ProtobufCFieldDescriptor *field =
             wire_type == WIRE_BYTES ? protobuf_c_message_descriptor_get_field(type, (unsigned)number) : NULL;
         enum err err = field != NULL && field->type == PROTOBUF_C_TYPE_STRING
-                           ? text_check(field->name, value, error)
+                           ? check_text(field->name, value, error)
                            : EA_OK;
         if (err != EA_OK) {
             return err;
@@ -247,10 +248,11 @@ enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str byte
     return EA_OK;
 }
 
-struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *room, size_t room_bytes)
+struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *buffer,
+                         size_t buffer_bytes)
 {
     size_t n = protobuf_c_message_get_packed_size(message);
-    char *at = n <= room_bytes ? room : arena_alloc(arena, n);
+    char *at = n <= buffer_bytes ? buffer : arena_alloc(arena, n);
     return str_from(at, protobuf_c_message_pack(message, (uint8_t *)at));
 }
 

@@ -21,8 +21,9 @@ ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct ar
 enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,
                          ProtobufCMessage **out, struct error *error) EA_MUST_CHECK;
 
-/* Into `room` if it fits there, else into the arena. */
-struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *room, size_t room_bytes);
+/* Into `buffer` if it fits there, else into the arena. */
+struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *buffer,
+                         size_t buffer_bytes);
 
 /* The field of this name; NULL if there is none. */
 const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor *type, struct str name);

@@ -109,7 +109,7 @@ void pg_queue_end(struct postgres *pg, const char *reason)
 
 /* --- the message --- */
 
-static void take(struct postgres *pg, struct list *queue, size_t limit)
+static void fill_batch(struct postgres *pg, struct list *queue, size_t limit)
 {
     while (pg->n_batch < limit && !list_is_empty(queue)) {
         struct pg_op *op = unqueue(pg, queue->next);
@@ -146,9 +146,9 @@ void pg_batch_build(struct postgres *pg)
     struct buf reads = BUF_EMPTY;
     struct buf notified = BUF_EMPTY;
     bool writing = false;
-    take(pg, &pg->urgent, URGENT_SHARE);
-    take(pg, &pg->queue, PG_BATCH_MAX);
-    take(pg, &pg->urgent, PG_BATCH_MAX);
+    fill_batch(pg, &pg->urgent, URGENT_SHARE);
+    fill_batch(pg, &pg->queue, PG_BATCH_MAX);
+    fill_batch(pg, &pg->urgent, PG_BATCH_MAX);
     for (size_t i = 0; i < pg->n_batch; i++) {
         struct pg_op *op = pg->batch[i];
         if (op->write != PG_NO_WRITE && pg->cas.options.read_only) {
@@ -193,7 +193,7 @@ void pg_batch_build(struct postgres *pg)
 
 /* --- the response --- */
 
-static void take_written(struct postgres *pg, const PGresult *rows, int row)
+static void record_written_row(struct postgres *pg, const PGresult *rows, int row)
 {
     struct str key = pg_field(rows, row, 0);
     for (size_t i = 0; i < pg->n_batch; i++) {
@@ -205,7 +205,7 @@ static void take_written(struct postgres *pg, const PGresult *rows, int row)
     }
 }
 
-static void take_read(struct postgres *pg, const PGresult *rows, int row)
+static void record_read_row(struct postgres *pg, const PGresult *rows, int row)
 {
     uint64_t i;
     if (str_to_u64(pg_field(rows, row, PG_TAG), &i) && i < pg->n_batch && pg->batch[i]->n_rows++ == 0) {
@@ -220,9 +220,9 @@ void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n)
         struct str column = str_of(libpq.fname(results[i], 0));
         for (int row = 0; row < libpq.ntuples(results[i]); row++) {
             if (str_eq(column, STR("written"))) {
-                take_written(pg, results[i], row);
+                record_written_row(pg, results[i], row);
             } else if (str_eq(column, STR("op"))) {
-                take_read(pg, results[i], row);
+                record_read_row(pg, results[i], row);
             }
         }
     }

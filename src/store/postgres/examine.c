@@ -63,7 +63,7 @@ static const char tables_sql[] =
     " UNION ALL SELECT 'term', min(nullif(substring(value FROM '\"term\":([0-9]{1,9}),'), '0')::int)::text FROM $R WHERE key LIKE 'election/%'";
 /* clang-format on */
 
-struct examination {
+struct pg_examination {
     struct pg_target target;
     struct pg_connection connection;
     struct pg_sql sql;
@@ -71,7 +71,7 @@ struct examination {
     void *user;
 
     /* The step in progress. */
-    void (*take)(struct examination *x, PGresult *const *results, size_t n);
+    void (*handle_results)(struct pg_examination *x, PGresult *const *results, size_t n);
     bool done;
     struct pg_failure failure; /* empty text: it succeeded */
 
@@ -82,8 +82,8 @@ struct examination {
     int64_t login_retry_ms; /* of PgBouncer; -1: unknown */
 };
 
-static __attribute__((format(printf, 3, 4))) void tell(struct examination *x, enum postgres_grade grade,
-                                                       const char *format, ...)
+static __attribute__((format(printf, 3, 4))) void
+report_finding(struct pg_examination *x, enum postgres_grade grade, const char *format, ...)
 {
     char text[1000];
     va_list arguments;
@@ -97,9 +97,9 @@ static __attribute__((format(printf, 3, 4))) void tell(struct examination *x, en
 
 static void on_ready(struct pg_connection *connection, PGresult *const *results, size_t n)
 {
-    struct examination *x = CONTAINER_OF(connection, struct examination, connection);
+    struct pg_examination *x = CONTAINER_OF(connection, struct pg_examination, connection);
     if (n > 0) {
-        x->take(x, results, n);
+        x->handle_results(x, results, n);
     }
     x->done = true;
     loop_stop(connection->loop);
@@ -107,20 +107,20 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
 
 static void on_failure(struct pg_connection *connection, const struct pg_failure *failure)
 {
-    struct examination *x = CONTAINER_OF(connection, struct examination, connection);
+    struct pg_examination *x = CONTAINER_OF(connection, struct pg_examination, connection);
     x->failure = *failure;
     x->done = true;
     loop_stop(connection->loop);
 }
 
-static void begin_step(struct examination *x)
+static void begin_step(struct pg_examination *x)
 {
     x->done = false;
     x->failure.text[0] = '\0';
     (void)loop_refresh(x->connection.loop);
 }
 
-static bool end_step(struct examination *x)
+static bool end_step(struct pg_examination *x)
 {
     while (!x->done) {
         loop_run(x->connection.loop);
@@ -129,23 +129,23 @@ static bool end_step(struct examination *x)
 }
 
 /* Sends what x->sql holds, followed by `template`. */
-static bool query(struct examination *x, const char *template,
-                  void (*take)(struct examination *x, PGresult *const *results, size_t n))
+static bool query(struct pg_examination *x, const char *template,
+                  void (*handle_results)(struct pg_examination *x, PGresult *const *results, size_t n))
 {
     begin_step(x);
-    x->take = take;
+    x->handle_results = handle_results;
     pg_sql_add(&x->sql, x->connection.conn, template, str_of(x->connection.host->label));
     pg_send(&x->connection, x->sql.text.p);
     buf_clear(&x->sql.text);
     return end_step(x);
 }
 
-static void take_inspection(struct examination *x, PGresult *const *results, size_t n)
+static void handle_inspection(struct pg_examination *x, PGresult *const *results, size_t n)
 {
     (void)!pg_inspect_read(&x->sql, &x->connection, results, n, &x->server, &x->failure);
 }
 
-static void take_findings(struct examination *x, PGresult *const *results, size_t n)
+static void handle_findings(struct pg_examination *x, PGresult *const *results, size_t n)
 {
     for (int row = 0; row < libpq.ntuples(results[0]); row++) {
         struct str grade = pg_field(results[0], row, 0);
@@ -164,7 +164,7 @@ static void take_findings(struct examination *x, PGresult *const *results, size_
 
 /* --- timing --- */
 
-static void take_pooler_settings(struct examination *x, PGresult *const *results, size_t n)
+static void handle_pooler_settings(struct pg_examination *x, PGresult *const *results, size_t n)
 {
     for (int row = 0; row < libpq.ntuples(results[0]); row++) {
         char duration[32];
@@ -183,101 +183,106 @@ static int64_t seconds_up(int64_t ms)
 }
 
 /* PgBouncer shows its settings to the roles in stats_users. This replaces the connection with one to its console. */
-static void examine_pooler(struct examination *x)
+static void examine_pooler(struct pg_examination *x)
 {
     struct pg_connection *c = &x->connection;
     const char *label = c->host->label;
-    tell(x, POSTGRES_NOTE,
-         "%s: connected through a pooler: leader changes are detected by polling every 250 ms", label);
+    report_finding(x, POSTGRES_NOTE,
+                   "%s: connected through a pooler: leader changes are detected by polling every 250 ms",
+                   label);
     pg_close(c);
     x->login_retry_ms = -1;
     x->target.database = "pgbouncer";
     begin_step(x);
     pg_connect_again(c);
-    (void)(end_step(x) && query(x, "SHOW CONFIG", take_pooler_settings));
+    (void)(end_step(x) && query(x, "SHOW CONFIG", handle_pooler_settings));
     x->target.database = NULL;
     bool known = x->login_retry_ms >= 0;
     int64_t retry_ms = known ? x->login_retry_ms : LOGIN_RETRY_MS;
     int64_t needed_ms = TERM_PER_OUTAGE * (retry_ms + RESTART_MS);
     if (x->term_ms < needed_ms && retry_ms > 1000) {
-        tell(x, known ? POSTGRES_WRONG : POSTGRES_NOTE,
-             "%s: %s rejects clients for %" PRId64
-             " s after a failed login (server_login_retry), so a restart of "
-             "PostgreSQL ends leases with a term of %" PRId64
-             " s; set server_login_retry = 1, or use a term of at least %" PRId64 " s%s",
-             label, known ? "PgBouncer" : "by default, PgBouncer", seconds_up(retry_ms),
-             seconds_up(x->term_ms), seconds_up(needed_ms),
-             known ? "" : "; add this role to stats_users to have the setting checked");
+        report_finding(x, known ? POSTGRES_WRONG : POSTGRES_NOTE,
+                       "%s: %s rejects clients for %" PRId64
+                       " s after a failed login (server_login_retry), so a restart of "
+                       "PostgreSQL ends leases with a term of %" PRId64
+                       " s; set server_login_retry = 1, or use a term of at least %" PRId64 " s%s",
+                       label, known ? "PgBouncer" : "by default, PgBouncer", seconds_up(retry_ms),
+                       seconds_up(x->term_ms), seconds_up(needed_ms),
+                       known ? "" : "; add this role to stats_users to have the setting checked");
     } else if (known) {
-        tell(x, POSTGRES_OK, "%s: PgBouncer retries a failed login after %" PRId64 " ms", label, retry_ms);
+        report_finding(x, POSTGRES_OK, "%s: PgBouncer retries a failed login after %" PRId64 " ms", label,
+                       retry_ms);
     }
 }
 
-static void examine_timing(struct examination *x, int64_t trip_ms)
+static void examine_timing(struct pg_examination *x, int64_t trip_ms)
 {
     if (trip_ms >= SLOW_MS) {
         int64_t needed_ms = TERM_PER_TRIP * trip_ms;
-        tell(x, x->term_ms < needed_ms ? POSTGRES_WRONG : POSTGRES_NOTE,
-             "a query takes %" PRId64 " ms, so leaders need a term of at least %" PRId64
-             " s, and the shortest is %" PRId64 " s; check the load on the server and the pooler",
-             trip_ms, seconds_up(needed_ms), seconds_up(x->term_ms));
+        report_finding(x, x->term_ms < needed_ms ? POSTGRES_WRONG : POSTGRES_NOTE,
+                       "a query takes %" PRId64 " ms, so leaders need a term of at least %" PRId64
+                       " s, and the shortest is %" PRId64 " s; check the load on the server and the pooler",
+                       trip_ms, seconds_up(needed_ms), seconds_up(x->term_ms));
     }
-    tell(x, POSTGRES_OK,
-         "leaders with a term of %" PRId64 " s survive a restart or failover of up to %" PRId64
-         " s; for a failover of 30 s, use a term of 60 s",
-         seconds_up(x->term_ms), x->term_ms / TERM_PER_OUTAGE / 1000);
+    report_finding(x, POSTGRES_OK,
+                   "leaders with a term of %" PRId64 " s survive a restart or failover of up to %" PRId64
+                   " s; for a failover of 30 s, use a term of 60 s",
+                   seconds_up(x->term_ms), x->term_ms / TERM_PER_OUTAGE / 1000);
 }
 
 /* --- servers --- */
 
-static void examine_primary(struct examination *x)
+static void examine_primary(struct pg_examination *x)
 {
     struct pg_failure refusal;
     int64_t trip_ms = x->connection.took_ms;
-    bool ok = query(x, server_sql, take_findings);
+    bool ok = query(x, server_sql, handle_findings);
     trip_ms = x->connection.took_ms < trip_ms ? x->connection.took_ms : trip_ms;
     if (ok && x->server.has_tables) {
         if (!x->server.has_index) {
-            tell(x, POSTGRES_NOTE,
-                 "index %s_version is missing, so every poll of an agent reads the whole table; " SCHEMA_FIX,
-                 pg_sql_base(&x->sql));
+            report_finding(
+                x, POSTGRES_NOTE,
+                "index %s_version is missing, so every poll of an agent reads the whole table; " SCHEMA_FIX,
+                pg_sql_base(&x->sql));
         }
-        ok = query(x, catalog_sql, take_findings) && query(x, tables_sql, take_findings);
+        ok = query(x, catalog_sql, handle_findings) && query(x, tables_sql, handle_findings);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &refusal)) {
-        tell(x, POSTGRES_WRONG, "%s", refusal.text);
+        report_finding(x, POSTGRES_WRONG, "%s", refusal.text);
     } else if (ok) {
-        ok = query(x, missing_sql, take_findings);
+        ok = query(x, missing_sql, handle_findings);
     }
     if (ok) {
         examine_timing(x, trip_ms);
     } else {
-        tell(x, POSTGRES_WRONG, "%s: %s", x->connection.host->label, x->failure.text);
+        report_finding(x, POSTGRES_WRONG, "%s: %s", x->connection.host->label, x->failure.text);
     }
 }
 
-static void examine_server(struct examination *x)
+static void examine_server(struct pg_examination *x)
 {
     const struct pg_server *server = &x->server;
     const char *label = x->connection.host->label;
     if (server->standby) {
-        tell(x, POSTGRES_OK, "%s: standby", label);
+        report_finding(x, POSTGRES_OK, "%s: standby", label);
     } else if (server->read_only) {
-        tell(x, POSTGRES_NOTE, "%s: primary, but read-only because of default_transaction_read_only", label);
+        report_finding(x, POSTGRES_NOTE,
+                       "%s: primary, but read-only because of default_transaction_read_only", label);
     } else if (server->lacks_standby) {
-        tell(x, POSTGRES_WRONG,
-             "%s: no synchronous standby is connected, so commits wait; start one, or stop this server if it "
-             "is a former primary",
-             label);
+        report_finding(
+            x, POSTGRES_WRONG,
+            "%s: no synchronous standby is connected, so commits wait; start one, or stop this server if it "
+            "is a former primary",
+            label);
     } else if (x->primary_label == NULL) {
         memcpy(x->primary, server->started, sizeof x->primary);
         x->primary_label = label;
         examine_primary(x);
     } else if (strcmp(x->primary, server->started) == 0) {
-        tell(x, POSTGRES_OK, "%s: the same server as %s", label, x->primary_label);
+        report_finding(x, POSTGRES_OK, "%s: the same server as %s", label, x->primary_label);
     } else {
-        tell(x, POSTGRES_WRONG,
-             "%s: second writable primary besides %s, which allows split brain; stop one of them", label,
-             x->primary_label);
+        report_finding(x, POSTGRES_WRONG,
+                       "%s: second writable primary besides %s, which allows split brain; stop one of them",
+                       label, x->primary_label);
     }
     if (server->pooled) {
         examine_pooler(x);
@@ -285,7 +290,7 @@ static void examine_server(struct examination *x)
 }
 
 /* A name can have several addresses. It is reported as unreachable only if none of them works. */
-static bool examine_host(struct examination *x, const struct pg_host *host)
+static bool examine_host(struct pg_examination *x, const struct pg_host *host)
 {
     struct pg_connection *c = &x->connection;
     struct pg_failure failure = {.cause = PG_TRANSIENT};
@@ -296,7 +301,7 @@ static bool examine_host(struct examination *x, const struct pg_host *host)
         bool ok = end_step(x);
         if (ok) {
             pg_inspect_build(&x->sql, c);
-            ok = query(x, "", take_inspection);
+            ok = query(x, "", handle_inspection);
         }
         if (ok) {
             examined = true;
@@ -308,7 +313,7 @@ static bool examine_host(struct examination *x, const struct pg_host *host)
         begin_step(x);
     } while (pg_connect_next(c));
     if (!examined) {
-        tell(x, POSTGRES_WRONG, "%s: cannot use this host: %s", host->label, failure.text);
+        report_finding(x, POSTGRES_WRONG, "%s: cannot use this host: %s", host->label, failure.text);
     }
     return examined;
 }
@@ -316,7 +321,7 @@ static bool examine_host(struct examination *x, const struct pg_host *host)
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
                           struct error *error)
 {
-    struct examination x = {.report = report, .user = user, .term_ms = DEFAULT_TERM_MS};
+    struct pg_examination x = {.report = report, .user = user, .term_ms = DEFAULT_TERM_MS};
     x.connection = (struct pg_connection){.target = &x.target,
                                           .connect_ms = CONNECT_MS,
                                           .response_ms = RESPONSE_MS,
@@ -331,8 +336,9 @@ enum err postgres_examine(const struct postgres_options *options, postgres_findi
             any = examine_host(&x, &x.target.hosts[i]) || any;
         }
         if (any && x.primary_label == NULL) {
-            tell(&x, POSTGRES_WRONG,
-                 "no host is a usable primary, so no leader can be elected; the URL must list all servers");
+            report_finding(
+                &x, POSTGRES_WRONG,
+                "no host is a usable primary, so no leader can be elected; the URL must list all servers");
         }
         loop_free(x.connection.loop);
         buf_fini(&x.sql.text);

@@ -128,7 +128,7 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         .lacks_standby = pg_is_true(row, 0, SERVER_LACKS_STANDBY),
         .pooled =
             !str_to_i64(pg_field(row, 0, SERVER_PID), &pid) || pid != libpq.backendPID(connection->conn),
-        .crowded = pg_is_true(row, 0, SERVER_CROWDED),
+        .few_slots_free = pg_is_true(row, 0, SERVER_CROWDED),
     };
     if (!str_to_i64(pg_field(row, 0, SERVER_UPTIME), &server->uptime_ms) || server->uptime_ms < 0) {
         server->uptime_ms = INT64_MAX;

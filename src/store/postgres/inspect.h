@@ -11,7 +11,7 @@ struct pg_server {
     bool read_only;     /* by default_transaction_read_only, or as a standby */
     bool lacks_standby; /* commits wait for a synchronous standby, and none is connected */
     bool pooled;
-    bool crowded; /* few connection slots are free */
+    bool few_slots_free; /* few connection slots are free */
     bool has_tables;
     bool has_index;
     bool owns_tables;

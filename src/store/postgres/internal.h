@@ -86,7 +86,7 @@ struct postgres {
 
     struct pg_failure failure; /* why the store is down; empty text: it is not */
     struct pg_failure round;   /* the failures of the hosts tried since the last pause; empty text: none */
-    struct pg_failure of_host; /* the most specific failure among the current host's addresses */
+    struct pg_failure host_failure; /* the most specific failure among the current host's addresses */
     size_t host;
     size_t hosts_tried;
     bool ever_up;

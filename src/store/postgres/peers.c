@@ -9,9 +9,9 @@
  */
 #include "store/postgres/internal.h"
 
-#define MESSAGE_SLOTS          4096
-#define QUEUED_MAX             10000 /* messages and heartbeats are dropped beyond this */
-#define STANDBY_STATE_AGAIN_MS 1000
+#define MESSAGE_SLOTS         4096
+#define QUEUED_MAX            10000 /* messages and heartbeats are dropped beyond this */
+#define STANDBY_STATE_POLL_MS 1000
 
 struct live_candidate {
     char name[NAME_BYTES_MAX + 1];
@@ -20,7 +20,7 @@ struct live_candidate {
 };
 
 /* A message or heartbeat in transit between its lane and lane 0. */
-struct transit {
+struct pg_transit {
     struct loop_message message;
     struct postgres *pg;
     struct buf key;
@@ -32,16 +32,17 @@ struct transit {
     size_t n_live;
 };
 
-static struct transit *transit_new(struct store *store, void (*deliver)(struct loop *, struct loop_message *))
+static struct pg_transit *transit_new(struct store *store,
+                                      void (*deliver)(struct loop *, struct loop_message *))
 {
-    struct transit *transit = mem_zalloc(sizeof *transit);
+    struct pg_transit *transit = mem_zalloc(sizeof *transit);
     transit->pg = postgres_of(store);
     transit->message.deliver = deliver;
     transit->pg->cas.open++;
     return transit;
 }
 
-static void transit_free(struct transit *transit)
+static void transit_free(struct pg_transit *transit)
 {
     transit->pg->cas.open--;
     buf_fini(&transit->key);
@@ -59,7 +60,7 @@ static void on_published(struct postgres *pg, struct pg_op *op)
 
 static void queue_message(struct loop *loop, struct loop_message *message)
 {
-    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    struct pg_transit *transit = CONTAINER_OF(message, struct pg_transit, message);
     struct postgres *pg = transit->pg;
     if (pg->n_queued < QUEUED_MAX) {
         struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
@@ -74,7 +75,7 @@ static void queue_message(struct loop *loop, struct loop_message *message)
 
 void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
 {
-    struct transit *transit = transit_new(store, queue_message);
+    struct pg_transit *transit = transit_new(store, queue_message);
     pg_key_prefix("message", kind, election, &transit->key);
     buf_add_str(&transit->text, text);
     loop_post(transit->pg->cas.loop, &transit->message);
@@ -84,7 +85,7 @@ void pg_publish(struct store *store, unsigned worker, struct str kind, struct st
 
 static void report_live(struct loop *loop, struct loop_message *message)
 {
-    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    struct pg_transit *transit = CONTAINER_OF(message, struct pg_transit, message);
     for (size_t i = 0; i < transit->n_live; i++) {
         const struct live_candidate *live = &transit->live[i];
         transit->heartbeat.seen(transit->heartbeat.user, str_of(live->name), live->priority, live->age_us);
@@ -97,7 +98,7 @@ static void report_live(struct loop *loop, struct loop_message *message)
 
 static void on_heartbeat(struct postgres *pg, struct pg_op *op)
 {
-    struct transit *transit = op->user;
+    struct pg_transit *transit = op->user;
     struct buf text = BUF_EMPTY;
     transit->live = mem_zalloc((size_t)op->n_rows * sizeof *transit->live);
     for (int row = op->first_row; row < op->first_row + op->n_rows; row++) {
@@ -122,7 +123,7 @@ static void on_heartbeat(struct postgres *pg, struct pg_op *op)
 
 static void queue_heartbeat(struct loop *loop, struct loop_message *message)
 {
-    struct transit *transit = CONTAINER_OF(message, struct transit, message);
+    struct pg_transit *transit = CONTAINER_OF(message, struct pg_transit, message);
     struct postgres *pg = transit->pg;
     message->deliver = report_live;
     if (pg->n_queued >= QUEUED_MAX) {
@@ -141,7 +142,7 @@ static void queue_heartbeat(struct loop *loop, struct loop_message *message)
 
 void pg_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat)
 {
-    struct transit *transit = transit_new(store, queue_heartbeat);
+    struct pg_transit *transit = transit_new(store, queue_heartbeat);
     transit->worker = worker;
     transit->heartbeat = *heartbeat;
     pg_key_prefix("alive", heartbeat->kind, heartbeat->election, &transit->key);
@@ -257,7 +258,7 @@ void pg_identify(struct postgres *pg)
 static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {
     struct standby_state_request *standby_state = op->user;
-    standby_state->again_ms = STANDBY_STATE_AGAIN_MS;
+    standby_state->again_ms = STANDBY_STATE_POLL_MS;
     standby_state->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
     (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%s",
                    op->reason != NULL ? op->reason : "the status row is locked; retry");

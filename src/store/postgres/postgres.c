@@ -100,18 +100,19 @@ static void metrics(struct store *store, const struct store_metrics *out)
 
 static enum err check(const struct store_options *options, struct error *error)
 {
-    const struct postgres_options *own = options->own;
+    const struct postgres_options *pg_options = options->own;
     struct pg_sql sql;
-    return libpq_prepare(own->url, error) != EA_OK ? EA_CONFIG : pg_sql_init(&sql, own->prefix, error);
+    return libpq_prepare(pg_options->url, error) != EA_OK ? EA_CONFIG
+                                                          : pg_sql_init(&sql, pg_options->prefix, error);
 }
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    const struct postgres_options *own = options->own;
+    const struct postgres_options *pg_options = options->own;
     struct postgres *pg = mem_zalloc(sizeof *pg);
     /* A direct client learns of an unusable value from the status, as it does of a rejected login. */
-    enum err err = pg_target_init(&pg->target, own, own->election.n == 0, error);
-    err = err != EA_OK ? err : pg_sql_init(&pg->sql, own->prefix, error);
+    enum err err = pg_target_init(&pg->target, pg_options, pg_options->election.n == 0, error);
+    err = err != EA_OK ? err : pg_sql_init(&pg->sql, pg_options->prefix, error);
     err = err != EA_OK
               ? err
               : cas_open(&pg->cas, &store_postgres_ops, &backend, options, "connecting to PostgreSQL", error);
@@ -120,11 +121,11 @@ static enum err open_store(struct store **out, const struct store_options *optio
         mem_free(pg);
         return err;
     }
-    pg->holdoff_ms = own->holdoff_ms;
+    pg->holdoff_ms = pg_options->holdoff_ms;
     (void)snprintf(pg->process, sizeof pg->process, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
-    if (own->election.n > 0) {
-        pg_key_write(own->kind, own->election, &pg->scope);
-        pg_key_prefix("message", own->kind, own->election, &pg->scope_messages);
+    if (pg_options->election.n > 0) {
+        pg_key_write(pg_options->kind, pg_options->election, &pg->scope);
+        pg_key_prefix("message", pg_options->kind, pg_options->election, &pg->scope_messages);
     }
     pg_session_open(pg);
     *out = &pg->cas.store;

@@ -67,10 +67,10 @@ void pg_reconnect_succeeded(struct postgres *pg)
 {
     pg->ever_up = true;
     pg->hosts_tried = 0;
-    pg->failure = pg->round = pg->of_host = (struct pg_failure){.cause = PG_TRANSIENT};
+    pg->failure = pg->round = pg->host_failure = (struct pg_failure){.cause = PG_TRANSIENT};
 }
 
-static void go_down(struct postgres *pg, const struct pg_failure *failure)
+static void mark_unavailable(struct postgres *pg, const struct pg_failure *failure)
 {
     if (strcmp(pg->failure.text, failure->text) != 0) {
         log_warning("postgres", "PostgreSQL is unavailable; leases cannot be granted or renewed",
@@ -105,7 +105,7 @@ static void end_round(struct postgres *pg)
     pg->backoff_ms = 2 * ms;
     ms = pg->round.cause == PG_NO_SLOT && !leads ? BACKOFF_NO_SLOT_MS : ms;
     loop_timer_start(loop, &pg->timer, mono_add_ms(loop_now(loop), rng_range(loop_rng(loop), ms / 2, ms)));
-    go_down(pg, &pg->round);
+    mark_unavailable(pg, &pg->round);
     pg->hosts_tried = 0;
     pg->round.text[0] = '\0';
 }
@@ -120,7 +120,7 @@ void pg_reconnect(struct postgres *pg)
         return;
     }
     pg->message = PG_CONNECT;
-    pg->of_host = (struct pg_failure){.cause = PG_TRANSIENT};
+    pg->host_failure = (struct pg_failure){.cause = PG_TRANSIENT};
     pg_connect(&pg->connection, &pg->target.hosts[pg->host]);
 }
 
@@ -141,17 +141,17 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
         return;
     }
     if (was_up) {
-        go_down(pg, failure);
+        mark_unavailable(pg, failure);
     }
     /* An address that refuses connections, such as ::1 of localhost, must not hide the error of another. */
-    if (pg->of_host.text[0] == '\0' || pg->connection.reached) {
-        pg->of_host = *failure;
+    if (pg->host_failure.text[0] == '\0' || pg->connection.reached) {
+        pg->host_failure = *failure;
     }
     pg->message = PG_CONNECT;
     if (pg_connect_next(&pg->connection)) {
         return;
     }
-    add_to_round(&pg->round, &pg->of_host);
+    add_to_round(&pg->round, &pg->host_failure);
     pg->host = (pg->host + 1) % pg->target.n_hosts;
     if (++pg->hosts_tried < pg->target.n_hosts) {
         pg_reconnect(pg);

@@ -11,9 +11,9 @@
 #include "base/log.h"
 #include "store/postgres/internal.h"
 
-#define YIELD_MAX_MS 30000
-#define POLL_US      INT64_C(250000)
-#define POLL_REST    10 /* times the duration of the last poll */
+#define YIELD_MAX_MS      30000
+#define POLL_US           INT64_C(250000)
+#define POLL_PAUSE_FACTOR 10 /* times the duration of the last poll */
 
 /* clang-format off */
 /* Poolers lose session settings. The tables' statistics change too quickly for the planner, so it is told to use the indexes. */
@@ -213,7 +213,7 @@ static struct mono epoch_began(const struct postgres *pg, const PGresult *epoch)
     return mono_add_us(loop_now(pg->cas.loop), -pg_age_us(epoch, 0, EPOCH_AGE));
 }
 
-static void set_up(struct postgres *pg)
+static void mark_available(struct postgres *pg)
 {
     if (!pg->verified) {
         const struct pg_host *host = pg->connection.host;
@@ -244,7 +244,7 @@ static void begin_epoch(struct postgres *pg, const PGresult *epoch)
                                     });
 }
 
-static void take_poll(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
+static void handle_poll(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
 {
     struct mono now = loop_now(pg->cas.loop);
     bool load = pg->snapshot == NULL;
@@ -261,19 +261,19 @@ static void take_poll(struct postgres *pg, const PGresult *rows, const PGresult 
         cas_cache_load_end(&pg->cas);
     }
     /* The cap keeps one stalled poll from silencing the feed. */
-    int64_t rest_us = load ? 0 : POLL_REST * mono_sub(now, pg->sent_at);
-    rest_us = rest_us < POLL_US ? POLL_US : rest_us > 4 * POLL_US ? 4 * POLL_US : rest_us;
+    int64_t pause_us = load ? 0 : POLL_PAUSE_FACTOR * mono_sub(now, pg->sent_at);
+    pause_us = pause_us < POLL_US ? POLL_US : pause_us > 4 * POLL_US ? 4 * POLL_US : pause_us;
     /* On a slow database, polls would otherwise take every second round trip from the renewals. */
-    if (pg->cas.slow_ms > 0 && 2000 * pg->connection.took_ms > rest_us) {
-        rest_us = 2000 * pg->connection.took_ms;
+    if (pg->cas.slow_ms > 0 && 2000 * pg->connection.took_ms > pause_us) {
+        pause_us = 2000 * pg->connection.took_ms;
     }
-    loop_timer_start(pg->cas.loop, &pg->timer, mono_add_us(now, rest_us));
-    set_up(pg);
+    loop_timer_start(pg->cas.loop, &pg->timer, mono_add_us(now, pause_us));
+    mark_available(pg);
 }
 
 /* --- responses --- */
 
-static void take_inspection(struct postgres *pg, PGresult *const *results, size_t n)
+static void handle_inspection(struct postgres *pg, PGresult *const *results, size_t n)
 {
     struct pg_server *server = &pg->server;
     struct pg_failure failure;
@@ -288,7 +288,7 @@ static void take_inspection(struct postgres *pg, PGresult *const *results, size_
     }
     pg->pooled = server->pooled;
     pg_sql_begin_session(&pg->sql, !server->pooled);
-    if (yields && server->crowded && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
+    if (yields && server->few_slots_free && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
         server->uptime_ms < YIELD_MAX_MS) {
         pg_failure_set(&failure, PG_NO_SLOT,
                        "few connection slots are free after a restart; leaders reconnect first");
@@ -296,7 +296,7 @@ static void take_inspection(struct postgres *pg, PGresult *const *results, size_
     } else if (read_only && !server->has_tables) {
         cas_cache_load_begin(&pg->cas);
         cas_cache_load_end(&pg->cas);
-        set_up(pg);
+        mark_available(pg);
     } else if (!server->has_tables) {
         send_ddl(pg, PG_CREATE_TABLES);
     } else if (!read_only) {
@@ -305,14 +305,14 @@ static void take_inspection(struct postgres *pg, PGresult *const *results, size_
 }
 
 /* The epoch cannot be the successor of the one that this process knows. */
-static bool is_from_the_past(const struct postgres *pg, const PGresult *epoch)
+static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
 {
     /* Without an age, another process took lost tables for a new store. An older epoch has returned with a cold copy. */
     return pg->sql.epoch[0] != '\0' &&
            (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
 }
 
-static void take_other_epoch(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
+static void handle_other_epoch(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
 {
     bool loaded = pg->message == PG_POLL && pg->snapshot == NULL;
     mem_free(pg->snapshot);
@@ -321,21 +321,21 @@ static void take_other_epoch(struct postgres *pg, const PGresult *rows, const PG
     pg_batch_abort(pg, "the database failed over or was restored during the request");
     if (libpq.ntuples(epoch) == 0) {
         send_new_epoch(pg, STR(""));
-    } else if (is_from_the_past(pg, epoch)) {
+    } else if (is_stale_epoch(pg, epoch)) {
         send_new_epoch(pg, pg_field(epoch, 0, EPOCH_ID));
     } else if (loaded) {
         begin_epoch(pg, epoch);
-        take_poll(pg, rows, epoch);
+        handle_poll(pg, rows, epoch);
     }
 }
 
-static void take_rows(struct postgres *pg, PGresult *const *results, size_t n)
+static void handle_rows(struct postgres *pg, PGresult *const *results, size_t n)
 {
     const PGresult *epoch = results[n - 1];
     if (libpq.ntuples(epoch) == 0 || !str_eq(pg_field(epoch, 0, EPOCH_ID), str_of(pg->sql.epoch))) {
-        take_other_epoch(pg, results[0], epoch);
+        handle_other_epoch(pg, results[0], epoch);
     } else if (pg->message == PG_POLL) {
-        take_poll(pg, results[0], epoch);
+        handle_poll(pg, results[0], epoch);
     } else {
         pg_batch_complete(pg, results, n);
     }
@@ -352,7 +352,7 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         send_inspect(pg);
         break;
     case PG_INSPECT:
-        take_inspection(pg, results, n);
+        handle_inspection(pg, results, n);
         break;
     case PG_CREATE_TABLES:
         server->has_tables = server->has_index = true;
@@ -371,7 +371,7 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
     case PG_POLL:
     case PG_BATCH:
         if (n > 0) {
-            take_rows(pg, results, n);
+            handle_rows(pg, results, n);
         }
         break;
     default:

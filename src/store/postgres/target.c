@@ -35,7 +35,7 @@ PGconn *pg_target_connect(struct pg_target *target, const struct pg_host *host, 
     return start(target, extra, ARRAY_LENGTH(extra));
 }
 
-static const char *keep(struct arena *arena, struct str text)
+static const char *copy_text(struct arena *arena, struct str text)
 {
     char *copy = arena_zalloc(arena, text.n + 1);
     return text.n > 0 ? memcpy(copy, text.p, text.n) : copy;
@@ -61,9 +61,9 @@ static enum err read_host(struct pg_target *target, struct str name, struct str 
         return error_set(error, EA_CONFIG, INVALID "port must be between 1 and 65535");
     }
     struct pg_host *host = &target->hosts[target->n_hosts++];
-    *host = (struct pg_host){.name = keep(&target->names, name),
-                             .address = keep(&target->names, address),
-                             .port = keep(&target->names, port)};
+    *host = (struct pg_host){.name = copy_text(&target->names, name),
+                             .address = copy_text(&target->names, address),
+                             .port = copy_text(&target->names, port)};
     bool is_socket = name.n == 0 || name.p[0] == '/' || name.p[0] == '@';
     const char *colon = is_socket ? NULL : strchr(host->name, ':');
     if (colon != NULL && colon == strrchr(host->name, ':')) {
@@ -79,8 +79,8 @@ static enum err read_host(struct pg_target *target, struct str name, struct str 
                      : address.n > 0 ? address
                                      : STR("default socket"),
                      shown, sizeof shown);
-    host->label = keep(&target->names,
-                       arena_format(&target->names, colon != NULL ? "[%s]:%s" : "%s:%s", shown, host->port));
+    host->label = copy_text(
+        &target->names, arena_format(&target->names, colon != NULL ? "[%s]:%s" : "%s:%s", shown, host->port));
     return EA_OK;
 }
 
@@ -181,7 +181,8 @@ static void add_parameters(struct pg_target *target, const struct postgres_optio
         const char *const files[][2] = {
             {"sslrootcert", options->tls_ca}, {"sslcert", options->tls_cert}, {"sslkey", options->tls_key}};
         for (size_t i = 0; i < ARRAY_LENGTH(files); i++) {
-            add(target, files[i][0], files[i][1] != NULL ? keep(&target->files, str_of(files[i][1])) : NULL);
+            add(target, files[i][0],
+                files[i][1] != NULL ? copy_text(&target->files, str_of(files[i][1])) : NULL);
         }
         add(target, "sslmode", options->tls_ca != NULL || options->tls_cert != NULL ? "verify-full" : NULL);
     }

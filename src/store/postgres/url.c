@@ -179,16 +179,16 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
         return error_set(error, EA_CONFIG,
                          INVALID "parameter \"password\" is followed by @; " ENCODE_PASSWORD);
     }
-    const char *question = strchr(rest[n] == '@' ? rest + n : rest, '?');
-    struct str query = question != NULL ? str_of(question + 1) : str_from(NULL, 0);
-    t->in_password = question != NULL && strchr(question, '@') != NULL &&
-                     memchr(rest, ':', (size_t)(question - rest)) != NULL;
+    const char *question_mark = strchr(rest[n] == '@' ? rest + n : rest, '?');
+    struct str query = question_mark != NULL ? str_of(question_mark + 1) : str_from(NULL, 0);
+    t->in_password = question_mark != NULL && strchr(question_mark, '@') != NULL &&
+                     memchr(rest, ':', (size_t)(question_mark - rest)) != NULL;
     enum err err = EA_OK;
     for (struct str part; err == EA_OK && str_split(&query, '&', &part);) {
         err = part.n > 0 ? translate_parameter(t, part, error) : EA_OK;
     }
     buf_add_str(out, STR("postgresql://"));
-    buf_add(out, rest, question != NULL ? (size_t)(question - rest) : strlen(rest));
+    buf_add(out, rest, question_mark != NULL ? (size_t)(question_mark - rest) : strlen(rest));
     size_t separator = out->n;
     if (t->sslmode.n > 0) { /* the last occurrence of a parameter counts */
         buf_format(out, "&sslmode=%.*s", STR_ARG(t->sslmode));
