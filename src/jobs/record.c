@@ -8,12 +8,13 @@
 #include "base/buf.h"
 #include "base/mem.h"
 
-#define SECOND_US INT64_C(1000000)
-#define START_RACE_US \
-    (2 * SECOND_US) /* an attempt can start between the reads of the leader and the record */
+#define SECOND_US       INT64_C(1000000)
 #define FUTURE_US       (3600 * SECOND_US)
 #define DURATION_MAX_MS (INT64_C(1) << 40)
 #define STATUS_MAX      255
+
+/* An attempt can start between the reads of the leader and the record, so one this recent is not lost. */
+#define START_RACE_US (2 * SECOND_US)
 
 static const char *const result_names[] = {"",        "running", "succeeded", "failed",
                                            "timeout", "aborted", "lost"};
@@ -82,7 +83,7 @@ static void parse_attempt(const json_t *object, struct job_attempt *out)
     if (result[0] == '\0') {
         return;
     }
-    out->result = JOB_RESULT_FAILED; /* also for a result that a later version adds */
+    out->result = JOB_RESULT_FAILED; /* the default, for a result that only a later version knows */
     for (size_t i = 1; i < ARRAY_LENGTH(result_names); i++) {
         out->result = strcmp(result, result_names[i]) == 0 ? (enum job_result)i : out->result;
     }
@@ -164,7 +165,7 @@ static void format(struct buf *out, const struct job_record *record, size_t text
         add_time(out, "started_at", attempt->started);
         buf_format(out, "\"duration_ms\":%lld},", (long long)attempt->duration_ms);
     }
-    out->n--; /* the last comma */
+    out->n--; /* remove the last comma */
     buf_add_str(out, STR("}}"));
 }
 

@@ -15,7 +15,10 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-/* All sizes include the terminator. */
+/*
+ * The sizes include the terminating NUL. Records are plain values that the caller owns, so any thread may use
+ * these functions.
+ */
 #define JOB_RECORD_BYTES    1025
 #define JOB_HOST_BYTES      65
 #define JOB_CANDIDATE_BYTES 241
@@ -27,7 +30,7 @@ enum job_result {
     JOB_RESULT_SUCCEEDED,
     JOB_RESULT_FAILED,
     JOB_RESULT_TIMEOUT,
-    JOB_RESULT_ABORTED, /* by a signal to electctl, a handover or a health check */
+    JOB_RESULT_ABORTED, /* stopped by a signal to electctl, a handover or a health check */
     JOB_RESULT_LOST,    /* the lease ended and no result was recorded; see job_attempt_result() */
 };
 
@@ -35,7 +38,7 @@ enum job_state { JOB_OK, JOB_RUNNING, JOB_FAILED, JOB_OVERDUE };
 
 /* A time of 0 is unknown. Texts are valid UTF-8 but can contain control characters. */
 struct job_success {
-    struct wall invoked; /* 0: the job has never succeeded */
+    struct wall invoked; /* 0 if the job has never succeeded */
     struct wall finished;
     char host[JOB_HOST_BYTES];
     char candidate[JOB_CANDIDATE_BYTES];
@@ -55,10 +58,10 @@ struct job_attempt {
 struct job_record {
     struct job_success success;
     struct job_attempt attempt;
-    char schedule
-        [JOB_SCHEDULE_BYTES]; /* a cron expression or "once per 1d"; empty if an earlier version wrote the record */
+    /* A cron expression, or a text such as "once per 1d". Empty if an earlier version wrote the record. */
+    char schedule[JOB_SCHEDULE_BYTES];
     struct wall due; /* the job is overdue after this time; 0 if an earlier version wrote the record */
-    bool forgotten;  /* by `electctl jobs forget`: omit it from lists and metrics */
+    bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
 };
 
 /* Returns false, with *out zeroed, if the checkpoint is not a job record. */
@@ -82,8 +85,8 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
 /* True for every result that ends an attempt without a success. */
 bool job_result_is_failure(enum job_result result);
 
-/* "", "running", "succeeded", "failed", "timeout", "aborted" or "lost". */
+/* Returns "", "running", "succeeded", "failed", "timeout", "aborted" or "lost". */
 const char *job_result_name(enum job_result result);
 
-/* "ok", "running", "failed" or "overdue". */
+/* Returns "ok", "running", "failed" or "overdue". */
 const char *job_state_name(enum job_state state);

@@ -7,15 +7,18 @@
 
 #include "api/codec/protobuf.h"
 
-/* An ordinary body is parsed in so much memory of the stack's. */
+/* Stack space for parsing. A typical body fits, so parsing it allocates no heap memory. */
 #define PARSE_BYTES ((size_t)2048)
 
-/* JavaScript's largest whole number, Number.MAX_SAFE_INTEGER, and one more. */
+/* JavaScript's Number.MAX_SAFE_INTEGER plus one. A double represents every smaller integer exactly. */
 #define EXACT_LIMIT (INT64_C(1) << 53)
 
 /* --- jansson's memory --- */
 
-/* The arena of jansson's allocator, which takes no argument of ours. Set on this thread while json_decode() runs. */
+/*
+ * The arena that jansson allocates from while json_decode() runs on this thread. It is a thread-local
+ * variable because jansson passes no context to its allocator.
+ */
 static _Thread_local struct arena *parse_arena;
 
 static void *parse_alloc(size_t n)
@@ -37,7 +40,10 @@ void json_decode_setup(void)
 
 /* --- numbers --- */
 
-/* Numbers that count something other than milliseconds. All other int32 fields of requests are times. */
+/*
+ * True for the integer fields that are not durations. All other integer fields of requests are in
+ * milliseconds.
+ */
 static bool is_unitless(const ProtobufCFieldDescriptor *field)
 {
     return strcmp(field->name, "priority") == 0 || strcmp(field->name, "retries") == 0 ||
@@ -49,7 +55,7 @@ static const char *describe_integer(const ProtobufCFieldDescriptor *field)
     return is_unitless(field) ? "an integer" : "an integer of milliseconds";
 }
 
-/* 10000.0 and 1e4 are whole numbers, too. */
+/* Accepts a real number without a fractional part, such as 10000.0 or 1e4. */
 static bool real_to_integer(double v, int64_t *out)
 {
     if (!(fabs(v) < (double)EXACT_LIMIT) || floor(v) != v) {
@@ -59,7 +65,7 @@ static bool real_to_integer(double v, int64_t *out)
     return true;
 }
 
-/* `text` has a terminator behind it. */
+/* `text` must be NUL-terminated. */
 static bool text_to_integer(struct str text, int64_t *out)
 {
     static const char allowed[] = "0123456789.eE+-";
@@ -91,7 +97,7 @@ static bool json_to_integer(const json_t *value, int64_t *out)
 
 /* --- fields --- */
 
-/* What a value looks like in an error, short and printable. */
+/* Returns a short, printable description of the value for an error message. */
 static const char *describe_value(const json_t *value, char buffer[48])
 {
     switch (json_typeof(value)) {
@@ -116,7 +122,7 @@ static const char *describe_value(const json_t *value, char buffer[48])
     }
 }
 
-/* Sets fields, and remembers which. */
+/* The message being decoded. `assigned` has a bit for each field that has been set; see json_decode(). */
 struct json_setter {
     ProtobufCMessage *message;
     uint64_t *assigned;
@@ -137,7 +143,7 @@ static enum err set_text(const struct json_setter *set, const ProtobufCFieldDesc
         return protobuf_set_text(set->message, field, text, set->arena, set->error);
     }
     const char *before = *(char *const *)(void *)((char *)set->message + field->offset);
-    if (text.n == 0 || str_eq(text, str_of(before))) { /* empty means not said */
+    if (text.n == 0 || str_eq(text, str_of(before))) { /* an empty string counts as an absent field */
         return EA_OK;
     }
     char old_text[48];
@@ -261,8 +267,10 @@ static enum err syntax_error(const json_error_t *at, struct error *error)
     return error_set(error, EA_INVALID, "invalid JSON: line %d, column %d: %s", at->line, at->column, text);
 }
 
-/* Programs on Windows write a byte order mark, and some UTF-16 (whose text begins with a brace and a zero, or a mark
- * of its own). */
+/*
+ * Skips a UTF-8 byte order mark and rejects UTF-16, both of which Windows programs write. UTF-16 is
+ * recognized by its byte order mark, or by an opening brace next to a zero byte.
+ */
 static enum err check_encoding(struct str *body, struct error *error)
 {
     static const char *const utf16_prefixes[] = {"\xFF\xFE", "\xFE\xFF", "{\0", "\0{"};
@@ -302,7 +310,10 @@ static enum err read_object(const struct json_setter *set, struct str body)
 enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assigned, struct arena *arena,
                      struct error *error)
 {
-    /* A value takes up to fifty times the memory of its text, and a call may live long after it was parsed. */
+    /*
+     * Parsed values take up to fifty times the memory of their text. They use a temporary arena, because the
+     * caller's arena can live as long as a stream.
+     */
     _Alignas(16) char buffer[PARSE_BYTES];
     struct arena values;
     arena_init(&values, buffer, sizeof buffer);
@@ -316,7 +327,10 @@ enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assig
 
 /* --- query --- */
 
-/* A copy in which %XX and + are what they stand for (URL standard, 5.1), terminated. False: a malformed escape. */
+/*
+ * Copies `s` with %XX and + decoded (URL standard, section 5.1), and NUL-terminates the copy. Returns false
+ * if an escape is malformed.
+ */
 static bool form_decode(struct str s, struct arena *arena, struct str *out)
 {
     char *text = arena_alloc(arena, s.n + 1);
@@ -336,7 +350,7 @@ static enum err read_pair(const struct json_setter *set, struct str key, struct 
 {
     const ProtobufCFieldDescriptor *field = NULL;
     if (!form_decode(key, set->arena, &key)) {
-        return EA_OK; /* no name of ours */
+        return EA_OK; /* a malformed key matches no field, so it is ignored */
     }
     enum err err = protobuf_json_field(set->message->descriptor, key, &field, set->error);
     if (err != EA_OK || field == NULL) {

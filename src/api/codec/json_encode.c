@@ -8,7 +8,7 @@
 static void write_message(struct json_writer *json, const char *key, const ProtobufCMessageDescriptor *type,
                           const ProtobufCMessage *message, const char *value);
 
-/* One value of a field. `at` is where it lies; NULL: it holds nothing. */
+/* Writes one value of a field. `at` points to the value, or is NULL for the default value. */
 static void write_value(struct json_writer *json, const char *key, const ProtobufCFieldDescriptor *field,
                         const void *at)
 {
@@ -33,11 +33,11 @@ static void write_value(struct json_writer *json, const char *key, const Protobu
                       "value");
         break;
     default:
-        assert(false); /* a type that no answer has yet */
+        assert(false); /* no response has a field of another type */
     }
 }
 
-/* The bytes from one element of a repeated field to the next. */
+/* The size of one element of a repeated field. */
 static size_t element_bytes(const ProtobufCFieldDescriptor *field)
 {
     switch (field->type) {

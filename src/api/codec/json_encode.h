@@ -1,16 +1,24 @@
-/* Encodes protobuf messages as JSON, using the field names of the .proto file. */
+/*
+ * Encodes protobuf messages as JSON, using the field names of the .proto file. The functions keep no state,
+ * and the writer owns the output.
+ */
 #pragma once
 
 #include <protobuf-c/protobuf-c.h>
 
 #include "api/codec/json_writer.h"
 
-/* Writes an object. `key` as with json_writer_object(). Numbers of 64 bits without a sign are tokens, so strings.
- * A message that is not there is written as one whose fields hold nothing. */
+/*
+ * Writes the message as an object; `key` is as for json_writer_object(). uint64 fields are fencing tokens and
+ * are written as strings. A nested message that is absent is written with default values.
+ */
 void json_encode(struct json_writer *json, const char *key, const ProtobufCMessage *message);
 
-/* The same at the top, where the field `value` of a message that several methods share is called `value`;
- * NULL leaves it out. */
+/*
+ * Writes a top-level object, and renames the message's field "value" to the string `value`, or omits that
+ * field if the string is NULL. Wrapper messages such as BoolValue need this, because each method has its own
+ * name for the field.
+ */
 void json_encode_value(struct json_writer *json, const ProtobufCMessage *message, const char *value);
 
 /* Adds the fields to an object that is already open. */

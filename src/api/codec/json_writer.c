@@ -39,7 +39,7 @@ static void put_key(struct json_writer *json, const char *key)
     json->needs_comma = true;
     if (key != NULL) {
         *at++ = '"';
-        /* The quote is written behind it. NOLINTNEXTLINE(bugprone-not-null-terminated-result) */
+        /* A quote follows the key, not a NUL. NOLINTNEXTLINE(bugprone-not-null-terminated-result) */
         memcpy(at, key, n);
         at += n;
         *at++ = '"';

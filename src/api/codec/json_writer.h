@@ -1,4 +1,7 @@
-/* A streaming JSON writer that inserts commas and escapes values. Keys must need no escaping. */
+/*
+ * A streaming JSON writer that inserts commas and escapes values. Keys must need no escaping. The output is
+ * in the caller's buffer or arena, and a writer is used by one thread.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -12,14 +15,16 @@ struct json_writer {
     size_t n;
     size_t cap;
     struct arena *arena;
-    uint64_t arrays;  /* a bit per open level, the innermost lowest: whether it is an array */
-    bool needs_comma; /* the next element needs one before it */
+    uint64_t arrays; /* one bit per open level, set for an array; the lowest bit is the innermost level */
+    bool needs_comma;
 };
 
-/* Writes into `buffer`, the caller's; when that is full, into the arena, which then has what was written too. */
+/*
+ * The writer starts in the caller's `buffer`. If the output outgrows it, the whole output moves to the arena.
+ */
 void json_writer_init(struct json_writer *json, struct arena *arena, char *buffer, size_t buffer_bytes);
 
-/* `key` is NULL inside an array and at the top. At most 64 levels. */
+/* `key` is NULL for an array element and for the top-level value. Nesting is limited to 64 levels. */
 void json_writer_object(struct json_writer *json, const char *key);
 void json_writer_array(struct json_writer *json, const char *key);
 void json_writer_end(struct json_writer *json);
@@ -28,10 +33,10 @@ void json_writer_end(struct json_writer *json);
 void json_writer_text(struct json_writer *json, const char *key, struct str value);
 void json_writer_int(struct json_writer *json, const char *key, int64_t value);
 void json_writer_bool(struct json_writer *json, const char *key, bool value);
-/* As a string: a number of 64 bits does not survive JavaScript. */
+/* Writes a fencing token as a string, because JavaScript numbers cannot hold 64 bits. */
 void json_writer_token(struct json_writer *json, const char *key, uint64_t value);
 
-/* Ends the whole with a line feed, for people at a terminal. */
+/* Appends a newline, so that the output displays well in a terminal. */
 void json_writer_end_line(struct json_writer *json);
 
 static inline struct str json_writer_str(const struct json_writer *json)

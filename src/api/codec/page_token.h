@@ -1,17 +1,22 @@
 /*
- * The tokens of lists that come in pages: the last name of the page before, out of characters that no URL and no
- * client changes (A-Z a-z 0-9 . _ -). Deciding code.
+ * Page tokens of list responses. A token encodes the last name of the previous page, using only characters
+ * that URLs and clients leave unchanged (A-Z a-z 0-9 . _ -). The functions keep no state, and allocate from
+ * the caller's arena.
  *
- * A name of such characters alone is its own token, which every version understands. Any other is written as "x", its
- * bytes and a check of them, all in hexadecimal digits; what only looks like that is a name.
+ * A name that consists of those characters is its own token, which every version understands. Any other name
+ * becomes "x" followed by its bytes and a checksum in hexadecimal. A text of that form with an invalid
+ * checksum is a plain name.
  */
 #pragma once
 
 #include "base/arena.h"
 #include "base/str.h"
 
-/* Terminated. */
+/* Returns the token for a name. The result is NUL-terminated. */
 struct str page_token_of(struct str name, struct arena *arena);
 
-/* The name behind a token; any other text is the name itself, as clients of earlier versions have it. */
+/*
+ * Returns the name that a token encodes. Any other text is returned unchanged, because earlier versions used
+ * names as tokens.
+ */
 struct str page_token_name(struct str token, struct arena *arena);

@@ -12,7 +12,9 @@ ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct ar
 
 const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor *type, struct str name)
 {
-    /* At most ten short names: looking at each is quicker than protobuf-c's search, and needs no terminator.
+    /*
+     * A message has few fields, so a linear search is faster than protobuf-c's. It also needs no
+     * NUL-terminated name.
      */
     for (unsigned i = 0; i < type->n_fields; i++) {
         if (str_eq(name, str_of(type->fields[i].name))) {
@@ -32,7 +34,10 @@ static char upper(char c)
     return c >= 'a' && c <= 'z' ? (char)(c - 'a' + 'A') : c;
 }
 
-/* Whether `escaped` and `name` have the same letters and digits; *camel: as protobuf's JSON writes them. */
+/*
+ * True if `key` equals the field `name` apart from case, underscores and hyphens. Sets *is_camel_case if
+ * `key` is the exact spelling of protobuf's JSON mapping.
+ */
 static bool resembles_field_name(struct str key, const char *name, bool *is_camel_case)
 {
     size_t at = 0;
@@ -135,15 +140,13 @@ void protobuf_set_token(ProtobufCMessage *message, const ProtobufCFieldDescripto
     *(uint64_t *)member(message, field) = value;
 }
 
-/* --- the wire -------------------------------------------------------------------------------------------
- * https://protobuf.dev/programming-guides/encoding/
- */
+/* --- wire format: https://protobuf.dev/programming-guides/encoding/ --- */
 
 #define FIELD_NUMBER_MAX ((1U << 29) - 1)
 
 enum wire_type { WIRE_VARINT = 0, WIRE_FIXED64 = 1, WIRE_BYTES = 2, WIRE_FIXED32 = 5 };
 
-/* Takes a varint from the front of *rest. False: none there, or longer than 10 bytes. */
+/* Consumes a varint from the start of *rest. Returns false if it is incomplete or longer than 10 bytes. */
 static bool wire_varint(struct str *rest, uint64_t *out)
 {
     uint64_t value = 0;
@@ -159,7 +162,10 @@ static bool wire_varint(struct str *rest, uint64_t *out)
     return false;
 }
 
-/* Takes one field; `value` is what a WIRE_BYTES field holds. False: malformed. */
+/*
+ * Consumes one field from the start of *rest. `value` receives the contents of a WIRE_BYTES field. Returns
+ * false if the field is malformed.
+ */
 static bool wire_field(struct str *rest, uint64_t *number, unsigned *type, struct str *value)
 {
     uint64_t key = 0;
@@ -198,7 +204,9 @@ static bool wire_field(struct str *rest, uint64_t *number, unsigned *type, struc
     return true;
 }
 
-/* What protobuf-c would let pass. */
+/*
+ * Rejects input that protobuf-c would accept: too many fields, and strings with a NUL byte or invalid UTF-8.
+ */
 static enum err wire_check(const ProtobufCMessageDescriptor *type, struct str bytes, struct error *error)
 {
     for (unsigned fields = 0; bytes.n > 0; fields++) {
@@ -230,7 +238,7 @@ static void *unpack_alloc(void *arena, size_t n)
 
 static void unpack_free(void *arena, void *p)
 {
-    /* Ends with the arena. */
+    /* The memory is released with the arena. */
 }
 
 enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,

@@ -1,7 +1,7 @@
 /*
- * Decodes and encodes protobuf messages in an arena, and accesses their fields by name. It rejects what
- * protobuf-c would accept: strings with a NUL byte or invalid UTF-8, and messages with so many fields
- * that they expand in memory.
+ * Decodes and encodes protobuf messages in the caller's arena, and accesses their fields by name. The
+ * functions keep no state. Unlike protobuf-c, the decoder rejects strings with a NUL byte or invalid UTF-8,
+ * and messages with so many fields that they expand in memory.
  */
 #pragma once
 
@@ -11,41 +11,45 @@
 #include "base/error.h"
 #include "base/str.h"
 
-/* Fields on the wire in one request, known or not. A request of ours has at most 10. */
+/* The limit on encoded fields in one request, including unknown ones. Valid requests have far fewer. */
 #define PROTOBUF_FIELDS_MAX 256
 
-/* A message with default values. */
+/* Allocates a message with default values. */
 ProtobufCMessage *protobuf_new(const ProtobufCMessageDescriptor *type, struct arena *arena);
 
-/* EA_INVALID, with an error that names the field where it is known. */
+/* Decodes a message. Invalid input fails with EA_INVALID, and the error names the field if possible. */
 enum err protobuf_unpack(const ProtobufCMessageDescriptor *type, struct str bytes, struct arena *arena,
                          ProtobufCMessage **out, struct error *error) EA_MUST_CHECK;
 
-/* Into `buffer` if it fits there, else into the arena. */
+/* Encodes the message into `buffer` if it fits, and otherwise into the arena. */
 struct str protobuf_pack(const ProtobufCMessage *message, struct arena *arena, char *buffer,
                          size_t buffer_bytes);
 
-/* The field of this name; NULL if there is none. */
+/* Returns the field with exactly this name, or NULL. */
 const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor *type, struct str name);
 
-/* The field that a client names so: as in the .proto file (page_size) or as protobuf's JSON has it (pageSize). *out
- * is NULL if none has such a name. EA_INVALID: the name differs from a field's in case, underscores or hyphens only,
- * and was hardly meant to be ignored. */
+/*
+ * Finds a field by its name in the .proto file (page_size) or in protobuf's JSON mapping (pageSize). Sets
+ * *out to NULL for an unknown name. Fails with EA_INVALID if the name differs from a field's only in case,
+ * underscores or hyphens, because that is probably a typo.
+ */
 enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str name,
                              const ProtobufCFieldDescriptor **out, struct error *error) EA_MUST_CHECK;
 
-/* The string field of this name; p is NULL if the message has none. */
+/*
+ * Returns the value of the string field with this name. The result's `p` is NULL if the message has no such
+ * field.
+ */
 struct str protobuf_get_text(const ProtobufCMessage *message, struct str name);
 
-/* Sets a string field to a copy. EA_INVALID: broken UTF-8, or a zero byte. */
+/* Sets a string field to a copy of `text`. Fails with EA_INVALID for invalid UTF-8 or a NUL byte. */
 enum err protobuf_set_text(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, struct str text,
                            struct arena *arena, struct error *error) EA_MUST_CHECK;
 
-/* Sets an int32 or int64 field. EA_INVALID: it does not fit. */
+/* Sets an int32 or int64 field. Fails with EA_INVALID if the value is out of range. */
 enum err protobuf_set_int(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, int64_t value,
                           struct error *error) EA_MUST_CHECK;
 
-/* Sets a bool field. */
 void protobuf_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, bool value);
 
 /* Sets a uint64 field. */

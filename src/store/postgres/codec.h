@@ -1,4 +1,8 @@
-/* Keys and values of the records table. Both are printable ASCII, so the database's encoding does not matter. Pure logic. */
+/*
+ * Encodes and decodes the keys and values of the records table. Both are printable ASCII, so the database's
+ * encoding does not matter, and batch.c can separate them with tabs and newlines. The functions keep no state
+ * and write to the caller's buffers.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -8,14 +12,17 @@ extern const struct cas_format pg_format;
 
 /* Appends `text`, percent-encoded. */
 void pg_escape(struct buf *out, struct str text);
-/* The result points into `out`. It is empty if `text` is malformed. */
+/* Reverses pg_escape(). The result points into `out`, and is empty if `text` is malformed. */
 struct str pg_unescape(struct str text, struct buf *out);
 
-/* "election/KIND/NAME". Only the exact form that pg_key_write() produces is read. */
+/*
+ * An election's key is "election/KIND/NAME". pg_key_read() accepts only the exact form that pg_key_write()
+ * produces.
+ */
 void pg_key_write(struct str kind, struct str election, struct buf *out);
 bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
 
-/* "SPACE/KIND/NAME/", with which the keys of an election's other rows begin. */
+/* Appends "SPACE/KIND/NAME/", the key prefix of an election's messages or heartbeats. */
 void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out);
 
 void pg_value_write(const struct cas_record *record, struct buf *out);

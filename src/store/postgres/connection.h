@@ -1,4 +1,7 @@
-/* One connection to PostgreSQL on an event loop, with one message in flight. */
+/*
+ * One connection to PostgreSQL on an event loop. A message is a string of SQL statements, and at most one is
+ * in flight. The owner embeds the struct and uses it only on the loop's thread.
+ */
 #pragma once
 
 #include "net/loop.h"
@@ -15,9 +18,12 @@ struct pg_connection {
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
     int64_t response_ms; /* time limit for a message that makes no progress */
-    /* The connection is established, or the whole message has succeeded. */
+    /*
+     * Called when the connection is established, or when a whole message has succeeded. The results are freed
+     * afterward.
+     */
     void (*on_ready)(struct pg_connection *connection, PGresult *const *results, size_t n);
-    /* The connection has been closed. May be called before pg_connect() or pg_send() returns. */
+    /* Called after a failure has closed the connection, possibly before pg_connect() or pg_send() returns. */
     void (*on_failure)(struct pg_connection *connection, const struct pg_failure *failure);
     /* Optional: a message has reached response_ms. If this raises the limit, the wait continues. */
     void (*on_slow)(struct pg_connection *connection);
@@ -25,23 +31,24 @@ struct pg_connection {
     void (*on_notify)(struct pg_connection *connection, const char *payload);
 
     const struct pg_host *host;
-    char addresses[PG_ADDRESSES_MAX][PG_ADDRESS_BYTES]; /* of the host */
+    char addresses[PG_ADDRESSES_MAX][PG_ADDRESS_BYTES]; /* the resolved addresses of `host` */
     size_t n_addresses;
-    size_t address;  /* in use, or tried last */
-    PGconn *conn;    /* NULL: not connected */
+    size_t address;  /* index of the address in use, or of the last one tried */
+    PGconn *conn;    /* NULL unless the login has completed */
     bool busy;       /* a message is in flight */
-    int64_t took_ms; /* for the last login or message that succeeded */
+    int64_t took_ms; /* duration of the last login or message that succeeded */
 
     struct lookup *lookup;
     PGconn *attempt;
     bool reached; /* the server has accepted the attempt's socket */
     uv_poll_t *poll;
     struct loop_timer timeout;
-    struct mono began;                 /* on the system clock */
-    struct mono progress;              /* on the system clock */
-    PGresult *results[PG_RESULTS_MAX]; /* of the statements that return rows */
+    struct mono began;                 /* when the login or message began, on the system clock */
+    struct mono progress;              /* when data was last sent or received, on the system clock */
+    PGresult *results[PG_RESULTS_MAX]; /* one for each statement that returns rows */
     size_t n_results;
-    struct pg_failure failure; /* of the message in flight; empty text: none */
+    /* the first error of the message in flight; the text is empty if there is none */
+    struct pg_failure failure;
 };
 
 /* Resolves the host and connects to its first address. */
@@ -50,9 +57,9 @@ void pg_connect(struct pg_connection *connection, const struct pg_host *host);
 void pg_connect_again(struct pg_connection *connection);
 /* Connects to the host's next address. False if there is none. */
 bool pg_connect_next(struct pg_connection *connection);
-/* The statements run as one transaction. */
+/* Sends a message. Its statements run as one transaction. */
 void pg_send(struct pg_connection *connection, const char *sql);
 /* Closes the connection and calls on_failure. */
 void pg_fail(struct pg_connection *connection, const struct pg_failure *failure);
-/* No callback follows. */
+/* Closes the connection without calling any callback. */
 void pg_close(struct pg_connection *connection);

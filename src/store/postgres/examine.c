@@ -1,4 +1,7 @@
-/* The findings of `electctl doctor` about a PostgreSQL store. Each row of these queries is a grade and a text. */
+/*
+ * The checks of `electctl doctor` for a PostgreSQL store. Each row that the queries return is a finding: a
+ * grade and a text.
+ */
 #include <inttypes.h>
 #include <stdarg.h>
 
@@ -11,7 +14,7 @@
 #define SLOW_MS         1000
 #define TERM_PER_TRIP   9     /* a renewal can wait for two other round trips, and gets a third of the term */
 #define TERM_PER_OUTAGE 2     /* a leader survives an outage of half its term */
-#define RESTART_MS      2000  /* a quick restart */
+#define RESTART_MS      2000  /* the duration of a quick restart of PostgreSQL */
 #define LOGIN_RETRY_MS  15000 /* PgBouncer's default server_login_retry */
 
 /* clang-format off */
@@ -70,16 +73,16 @@ struct pg_examination {
     postgres_finding *report;
     void *user;
 
-    /* The step in progress. */
+    /* The state of the connection attempt or query in progress. */
     void (*handle_results)(struct pg_examination *x, PGresult *const *results, size_t n);
     bool done;
-    struct pg_failure failure; /* empty text: it succeeded */
+    struct pg_failure failure; /* the text is empty after a success */
 
     struct pg_server server;
-    char primary[sizeof((struct pg_server *)NULL)->started]; /* empty: none was found yet */
+    char primary[sizeof((struct pg_server *)NULL)->started]; /* the start time of the first primary found */
     const char *primary_label;
-    int64_t term_ms;        /* the shortest in use */
-    int64_t login_retry_ms; /* of PgBouncer; -1: unknown */
+    int64_t term_ms;        /* the shortest term in use */
+    int64_t login_retry_ms; /* PgBouncer's server_login_retry, or -1 if it is unknown */
 };
 
 static __attribute__((format(printf, 3, 4))) void

@@ -11,9 +11,12 @@
 #define USE_PRIMARY "connect to a writable primary, or list all servers in the URL"
 #define ADD_SLOTS   "raise the connection limit or use a pooler"
 
-/* The first match counts. Texts are for errors without a meaningful SQLSTATE: those of libpq and of poolers. */
+/*
+ * The first matching entry applies. `text` matches errors without a meaningful SQLSTATE, which come from
+ * libpq and from poolers.
+ */
 static const struct {
-    const char *sqlstate; /* or its class */
+    const char *sqlstate; /* a complete code, or the two characters of its class */
     const char *text;
     enum pg_cause cause;
     const char *fix;
@@ -32,7 +35,8 @@ static const struct {
     {NULL, "no more connections", PG_NO_SLOT, "raise max_client_conn in PgBouncer"},
     {NULL, "server_login_retry", PG_TRANSIENT, "check the server behind PgBouncer"},
     {NULL, "cannot connect to server", PG_TRANSIENT, "check the server behind PgBouncer"},
-    {NULL, "session is read-only", PG_STANDBY, USE_PRIMARY}, /* these two: target_session_attrs in the URL */
+    /* this and the next come from target_session_attrs in the URL */
+    {NULL, "session is read-only", PG_STANDBY, USE_PRIMARY},
     {NULL, "hot standby mode", PG_STANDBY, USE_PRIMARY},
     {"28P01", "authentication failed", PG_PERMANENT, "check the user name and password"},
     {NULL, "no password supplied", PG_PERMANENT, "set PGPASSWORD or use a password file"},
@@ -111,7 +115,10 @@ void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const
              "have the database owner run the output of \"electctl store schema ROLE\"");
 }
 
-/* The position behind "SEVERITY:  ", if an SQLSTATE follows. The severity may be translated. */
+/*
+ * Returns the SQLSTATE that follows "SEVERITY:  " in the message, or NULL. The severity is not matched,
+ * because it may be translated.
+ */
 static const char *find_sqlstate(const char *message)
 {
     for (const char *at = message; (at = strstr(at, ":  ")) != NULL;) {

@@ -1,4 +1,7 @@
-/* Classifies the errors of libpq, the server and poolers, and adds the fix to their text. Pure logic. */
+/*
+ * Classifies the errors of libpq, the server and poolers, and appends advice to their text. The functions
+ * keep no state and fill in the caller's struct.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -6,7 +9,7 @@
 enum pg_cause {
     PG_TRANSIENT,
     PG_TIMEOUT,
-    PG_NO_SLOT,   /* a connection limit */
+    PG_NO_SLOT,   /* a connection limit has been reached */
     PG_STANDBY,   /* the server is read-only */
     PG_PERMANENT, /* retrying cannot help */
 };
@@ -20,8 +23,11 @@ struct pg_failure {
 void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 
-/* An error on an established connection. `sqlstate` may be NULL. */
+/* Classifies an error on an established connection. `sqlstate` may be NULL. */
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message);
 
-/* A failed connection attempt, from libpq's verbose message. `reached`: the server accepted the socket. */
+/*
+ * Classifies a failed connection attempt from libpq's verbose message. `reached` is true if the server
+ * accepted the socket.
+ */
 void pg_failure_of_login(struct pg_failure *failure, const char *message, bool reached);

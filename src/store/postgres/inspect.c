@@ -145,7 +145,8 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         server->has_tables = pg_is_true(tables, chosen, TABLE_HAS_EPOCH);
         server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
         server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
-        server->publication[0] = '\0'; /* it has the records table already, and excludes unlogged tables */
+        /* A publication already has the records table, and never includes the unlogged epoch table. */
+        server->publication[0] = '\0';
     }
     if (!prefix_has_schema(sql)) {
         struct str schema =

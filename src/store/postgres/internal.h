@@ -1,11 +1,12 @@
 /*
- * The PostgreSQL store: the record engine (store/record/DESIGN.md) on two tables. Everything here runs on lane 0.
+ * The PostgreSQL store: the record engine (store/record/DESIGN.md) on two tables. `struct postgres` owns the
+ * connection and the queued operations. Everything here runs on worker thread 0.
  *
  *   postgres.c    the store's operations and the engine's back end
- *   session.c     which message is sent next, epochs, the change feed
+ *   session.c     the order of messages to the server, epochs, and the change feed
  *   reconnect.c   the choice of a server, backoff and time limits
  *   batch.c       queued reads and writes as one transaction
- *   peers.c       messages, heartbeats and the memo
+ *   peers.c       messages between processes, heartbeats and the agents' standby state
  */
 #pragma once
 
@@ -25,7 +26,10 @@
 #define PG_ROW "r.key, r.value, " PG_VERSION ", " PG_AGE_US("r.written")
 enum { PG_TAG, PG_KEY, PG_VALUE, PG_ROW_VERSION, PG_AGE };
 
-/* In the order of execution. Only the first two wait for locks, and in key order, so batches cannot deadlock. */
+/*
+ * The kinds of writes, in the order in which a batch executes them. Only the first two wait for locks, and
+ * they do so in key order, so batches cannot deadlock.
+ */
 enum pg_write { PG_INSERT, PG_PUT, PG_UPDATE, PG_DELETE, PG_NO_WRITE };
 
 struct postgres;
@@ -35,17 +39,21 @@ struct pg_op {
     enum pg_write write;
     struct buf key;
     struct buf value;
-    char version[CAS_VERSION_BYTES]; /* the expected version, then the written one */
+    char version[CAS_VERSION_BYTES]; /* the expected version; after a successful write, the new version */
     bool notify;
-    struct cas_record record; /* that `value` encodes, if it is an election */
-    size_t read_bytes; /* 0: no read; key.n: the key; less: the keys with this prefix, after the write */
-    void (*done)(struct postgres *pg, struct pg_op *op); /* NULL: nobody waits */
+    struct cas_record record; /* the decoded `value`, if the row is an election */
+    /*
+     * The length of the key prefix whose rows are read after the write. key.n reads only the key itself, and
+     * 0 reads nothing.
+     */
+    size_t read_bytes;
+    void (*done)(struct postgres *pg, struct pg_op *op); /* optional */
     void *user;
 
     bool sent;
     enum cas_outcome outcome;
     const char *reason;
-    const PGresult *rows; /* valid during `done` */
+    const PGresult *rows; /* the rows that were read; valid only during `done` */
     int first_row;
     int n_rows;
 };
@@ -65,33 +73,33 @@ struct postgres {
     struct cas_store cas;
     struct pg_target target;
     int64_t holdoff_ms;
-    struct buf scope;          /* the only key that is polled; empty: all */
+    struct buf scope;          /* the key of the only election that is polled; empty if all are */
     struct buf scope_messages; /* the key prefix of that election's messages */
-    char process[20];          /* random, decimal */
+    char process[20];          /* a random decimal number that identifies this process */
     unsigned published;
 
     struct pg_connection connection;
     struct pg_sql sql;
-    enum pg_message message; /* in flight, or sent last */
+    enum pg_message message; /* the message in flight, or the last one sent */
     struct mono sent_at;
     struct loop_task next;
-    struct loop_timer timer; /* the next poll or connection attempt */
+    struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
     bool upgrade_tried;
-    bool polled;   /* on this connection, and the epoch has not changed since */
+    bool polled;   /* a poll has succeeded on this connection, in the current epoch */
     bool verified; /* a write and a poll have succeeded on this connection */
     bool poll_due;
-    char *snapshot; /* of the last poll; NULL: the next one loads everything */
+    char *snapshot; /* the server's snapshot at the last poll; if NULL, the next poll loads all elections */
     struct mono sweep_at;
 
-    struct pg_failure failure; /* why the store is down; empty text: it is not */
-    struct pg_failure round;   /* the failures of the hosts tried since the last pause; empty text: none */
+    struct pg_failure failure; /* why the store is unavailable; the text is empty while it is available */
+    struct pg_failure round;   /* the combined failures of the hosts tried since the last backoff, if any */
     struct pg_failure host_failure; /* the most specific failure among the current host's addresses */
     size_t host;
     size_t hosts_tried;
     bool ever_up;
     struct mono failed_at;
-    struct mono slow_at; /* when a time limit was last needed, or last lowered */
+    struct mono slow_at; /* when the time limits last changed or a response was last slow */
     int64_t backoff_ms;
 
     struct list urgent;
@@ -100,7 +108,7 @@ struct postgres {
     struct pg_op *batch[PG_BATCH_MAX];
     size_t n_batch;
 
-    _Atomic bool pooled; /* LISTEN would deliver nothing */
+    _Atomic bool pooled; /* the connection goes through a pooler, which delivers no notifications */
     _Atomic uint64_t epoch_changes;
 };
 
@@ -109,7 +117,7 @@ static inline struct postgres *postgres_of(struct store *store)
     return CONTAINER_OF(store, struct postgres, cas.store);
 }
 
-/* The URL leads to more than the address in use. */
+/* True if the URL has another host, or the current host has another address. */
 static inline bool pg_has_alternative(const struct postgres *pg)
 {
     return pg->target.n_hosts > 1 || pg->connection.n_addresses > 1;
@@ -125,14 +133,14 @@ static inline void pg_execute(struct postgres *pg, const char *template, struct 
     pg_sql_execute(&pg->sql, pg->connection.conn, template, value);
 }
 
-/* 0 if the age is negative or NULL. */
+/* Returns an age column in microseconds, or 0 if the age is negative or NULL. */
 static inline int64_t pg_age_us(const PGresult *rows, int row, int column)
 {
     int64_t us;
     return str_to_i64(pg_field(rows, row, column), &us) && us > 0 ? us : 0;
 }
 
-/* postgres.c. Release `out` with cas_record_fini(). */
+/* postgres.c: decodes a row with the PG_ROW columns. Release `out` with cas_record_fini(). */
 void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struct cas_record *out);
 
 /* session.c */
@@ -152,7 +160,10 @@ void pg_reconnect_succeeded(struct postgres *pg);
 void pg_limits_observe(struct postgres *pg);
 
 /* batch.c */
-/* Queues an operation, which the caller fills in before the turn ends. It is freed after `done`. */
+/*
+ * Queues an operation, which the caller must fill in during the current loop iteration. It is freed after its
+ * `done` callback.
+ */
 struct pg_op *pg_op_queue(struct postgres *pg, enum pg_write write, bool urgent);
 void pg_op_cancel(struct postgres *pg, struct pg_op *op);
 /* Takes the next operations from the queues and appends their statements. */

@@ -1,4 +1,7 @@
-/* libpq, loaded on first use: it needs some twenty other libraries, which users of other stores should not have to install. */
+/*
+ * Loads libpq on first use, because it needs about twenty other libraries that users of other stores should
+ * not have to install. The function table is process-wide and is never unloaded.
+ */
 #pragma once
 
 #include <libpq-fe.h>
@@ -22,7 +25,7 @@ extern struct libpq {
 #undef F
 } libpq;
 
-/* Any thread. */
+/* Loads the library once. Any thread may call this. */
 enum err libpq_load(struct error *error) EA_MUST_CHECK;
 
 /* Loads the library and validates the URL (target.c). */

@@ -14,7 +14,7 @@ struct postgres_options {
     const char *tls_ca;
     const char *tls_cert;
     const char *tls_key;
-    /* If `election` is set, only that election is cached, listed and observed. */
+    /* If `election` is set, the store caches, lists and observes only that election. */
     struct str kind;
     struct str election;
 };
@@ -30,6 +30,9 @@ enum err postgres_schema(const char *prefix, const char *role, struct buf *out,
 enum postgres_grade { POSTGRES_OK, POSTGRES_NOTE, POSTGRES_WRONG };
 typedef void postgres_finding(void *user, enum postgres_grade grade, const char *text);
 
-/* Checks every host of the URL without writing. Blocks for some seconds per host. EA_CONFIG: invalid options. */
+/*
+ * Checks every host of the URL without writing, and blocks for up to several seconds per host. Returns
+ * EA_CONFIG for invalid options.
+ */
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
                           struct error *error) EA_MUST_CHECK;

@@ -1,5 +1,6 @@
 /*
- * Rows other than elections. They are overwritten without a version check, and safety does not depend on them.
+ * Rows other than elections. They are overwritten without a version check, and safety does not depend on
+ * them.
  *
  *   message/KIND/NAME/ID        store_publish(); a row, because notifications do not pass through a pooler
  *   alive/KIND/NAME/CANDIDATE   store_heartbeat(): the priority, or empty after the candidate has left
@@ -9,8 +10,9 @@
  */
 #include "store/postgres/internal.h"
 
-#define MESSAGE_SLOTS         4096
-#define QUEUED_MAX            10000 /* messages and heartbeats are dropped beyond this */
+#define MESSAGE_SLOTS 4096
+/* messages and heartbeats are dropped while this many operations are queued */
+#define QUEUED_MAX            10000
 #define STANDBY_STATE_POLL_MS 1000
 
 struct live_candidate {
@@ -19,15 +21,15 @@ struct live_candidate {
     int64_t age_us;
 };
 
-/* A message or heartbeat in transit between its lane and lane 0. */
+/* A message or heartbeat in transit between the calling worker thread and worker thread 0. */
 struct pg_transit {
     struct loop_message message;
     struct postgres *pg;
     struct buf key;
-    struct buf text; /* of a message */
+    struct buf text; /* empty for a heartbeat */
     size_t prefix_bytes;
     unsigned worker;
-    struct election_heartbeat heartbeat; /* its strings are no longer valid */
+    struct election_heartbeat heartbeat; /* a copy whose strings must not be used */
     struct live_candidate *live;
     size_t n_live;
 };
@@ -149,7 +151,11 @@ void pg_heartbeat(struct store *store, unsigned worker, const struct election_he
     transit->prefix_bytes = transit->key.n;
     pg_escape(&transit->key, heartbeat->candidate);
     if (worker == 0) {
-        queue_heartbeat(transit->pg->cas.loop, &transit->message); /* joins a final resignation's batch */
+        /*
+         * Queued immediately, so that the heartbeat shares a batch with the resignation of a candidate that
+         * is leaving.
+         */
+        queue_heartbeat(transit->pg->cas.loop, &transit->message);
     } else {
         loop_post(transit->pg->cas.loop, &transit->message);
     }
@@ -253,7 +259,7 @@ void pg_identify(struct postgres *pg)
     (void)queue_id(pg, PG_NO_WRITE);
 }
 
-/* --- the memo --- */
+/* --- the agents' standby state --- */
 
 static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {

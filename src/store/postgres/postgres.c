@@ -11,7 +11,8 @@ void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struc
     pg_value_read(pg_field(rows, row, PG_VALUE), out);
     (void)snprintf(out->version, sizeof out->version, "%.*s", STR_ARG(version));
     out->inherited = !str_ends(version, str_of(pg->sql.epoch));
-    out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE); /* another server's clock wrote it */
+    /* an inherited row may have been timestamped by another server's clock */
+    out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE);
 }
 
 static void on_done(struct postgres *pg, struct pg_op *op)
@@ -110,7 +111,10 @@ static enum err open_store(struct store **out, const struct store_options *optio
 {
     const struct postgres_options *pg_options = options->own;
     struct postgres *pg = mem_zalloc(sizeof *pg);
-    /* A direct client learns of an unusable value from the status, as it does of a rejected login. */
+    /*
+     * A direct client resolves the URL later, so that it gets an invalid parameter from the store's status,
+     * like a rejected login.
+     */
     enum err err = pg_target_init(&pg->target, pg_options, pg_options->election.n == 0, error);
     err = err != EA_OK ? err : pg_sql_init(&pg->sql, pg_options->prefix, error);
     err = err != EA_OK

@@ -11,13 +11,13 @@
 #define BACKOFF_MIN_MS     50
 #define BACKOFF_MAX_MS     1000
 #define BACKOFF_LEADER_MS  250
-#define BACKOFF_NO_SLOT_MS 2000 /* of a process without a lease */
+#define BACKOFF_NO_SLOT_MS 2000 /* the backoff after a connection limit, for a process that holds no lease */
 
 #define RESPONSE_MIN_MS 3000
 #define RESPONSE_MAX_MS 30000
 #define TERM_SHARE      3
 #define SLOW_MS         1000
-#define SETTLE_MS       60000 /* without a slow response, before the limits are halved */
+#define SETTLE_MS       60000 /* the time limits are halved after this long without a slow response */
 
 /* --- time limits --- */
 
@@ -44,7 +44,10 @@ void pg_limits_observe(struct postgres *pg)
     }
 }
 
-/* A new connection would start at the end of a busy pooler's queue. Another host may be the primary by now, so it is tried soon. */
+/*
+ * Waits longer for a slow pooler, because a new connection would start at the end of its queue. If there is
+ * another host, it may be the primary by now, so the limit is raised only once.
+ */
 static void on_slow(struct pg_connection *connection)
 {
     struct postgres *pg = CONTAINER_OF(connection, struct postgres, connection);
@@ -137,7 +140,7 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
         set_limits(pg, 2 * pg->connection.response_ms);
     } else if (isolated) {
         log_debug("postgres", "reconnecting to PostgreSQL", LOG_TEXT("why", failure->text));
-        pg_reconnect(pg); /* requests stay queued meanwhile */
+        pg_reconnect(pg); /* queued requests wait for the new connection */
         return;
     }
     if (was_up) {

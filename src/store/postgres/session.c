@@ -11,12 +11,17 @@
 #include "base/log.h"
 #include "store/postgres/internal.h"
 
-#define YIELD_MAX_MS      30000
-#define POLL_US           INT64_C(250000)
-#define POLL_PAUSE_FACTOR 10 /* times the duration of the last poll */
+#define YIELD_MAX_MS 30000
+#define POLL_US      INT64_C(250000)
+/* the pause between polls is at least this multiple of the last poll's duration */
+#define POLL_PAUSE_FACTOR 10
 
 /* clang-format off */
-/* Poolers lose session settings. The tables' statistics change too quickly for the planner, so it is told to use the indexes. */
+/*
+ * Settings are local to each transaction, because poolers lose session settings. The tables' statistics
+ * change too quickly for the planner, so sequential scans are disabled, and prepared statements keep one
+ * generic plan.
+ */
 #define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;" \
                  "SET LOCAL plan_cache_mode = force_generic_plan;"
 #define USE_INDEXES "SET LOCAL enable_seqscan = off;"
@@ -49,7 +54,10 @@ static const char epoch_sql[] =
 /* clang-format on */
 enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT };
 
-/* Only a read-only store gets past the inspection without tables. */
+/*
+ * True if the tables do not exist. Only a read-only store is available in that state, because any other
+ * creates them.
+ */
 static bool is_empty(const struct postgres *pg)
 {
     return pg->verified && !pg->server.has_tables;
@@ -185,7 +193,7 @@ static void send_next(struct loop *loop, struct loop_task *task)
 void pg_session_wake(struct postgres *pg)
 {
     if (!pg->next.queued) {
-        pg->cas.open++; /* a queued task cannot be withdrawn */
+        pg->cas.open++; /* closing must wait for the task, because a queued task cannot be canceled */
         loop_at_end(pg->cas.loop, LOOP_STAGE_STORE, &pg->next);
     }
 }
@@ -304,10 +312,13 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     }
 }
 
-/* The epoch cannot be the successor of the one that this process knows. */
+/* True if the epoch in the database cannot be a successor of the one that this process knows. */
 static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
 {
-    /* Without an age, another process took lost tables for a new store. An older epoch has returned with a cold copy. */
+    /*
+     * An epoch without an age was created by a process that mistook lost tables for a new store. An epoch
+     * that began earlier was restored from a file copy of the database.
+     */
     return pg->sql.epoch[0] != '\0' &&
            (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
 }
@@ -359,7 +370,10 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         send_probe(pg);
         break;
     case PG_PROBE:
-        /* Only once, and not in short-lived processes: building the index blocks renewals. */
+        /*
+         * Adding the index blocks renewals, so it is tried only once, and not by a direct client of a single
+         * election.
+         */
         if (!server->has_index && server->owns_tables && pg->scope.n == 0 && !pg->upgrade_tried) {
             pg->upgrade_tried = true;
             send_ddl(pg, PG_UPGRADE);
@@ -431,7 +445,7 @@ void pg_session_open(struct postgres *pg)
     pg_reconnect_init(pg);
     list_init(&pg->urgent);
     list_init(&pg->queue);
-    /* From the loop, so that no callback runs before the store is open. */
+    /* The first attempt starts from a timer, so that no callback runs before the store is open. */
     loop_timer_start(pg->cas.loop, &pg->timer, mono_add_ms(loop_now(pg->cas.loop), -1));
 }
 

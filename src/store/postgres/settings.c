@@ -1,3 +1,4 @@
+/* Derives the options of the PostgreSQL store from the agent's configuration. */
 #include "config/config.h"
 #include "store/postgres/options.h"
 

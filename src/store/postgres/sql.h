@@ -1,20 +1,24 @@
-/* Builds SQL messages from templates. */
+/*
+ * Builds SQL messages from templates. The owner of a connection keeps one `struct pg_sql`, uses it on the
+ * connection's thread and frees `text`.
+ */
 #pragma once
 
 #include "base/buf.h"
 #include "store/postgres/libpq.h"
 
-#define PG_PREFIX_BYTES_MAX 50 /* with a suffix, within PostgreSQL's 63 bytes for a name */
+#define PG_PREFIX_BYTES_MAX 50 /* leaves space for a suffix within PostgreSQL's limit of 63 bytes per name */
 #define PG_UUID_BYTES       37
-#define PG_SCHEMA_BYTES     256 /* 63 characters in any client encoding */
+#define PG_SCHEMA_BYTES     256 /* fits a name of 63 characters in any client encoding */
 #define PG_PREPARED_MAX     16
 
 struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];
-    char schema[PG_SCHEMA_BYTES]; /* of the tables; empty: not known yet, so names are unqualified */
-    char epoch[PG_UUID_BYTES];    /* empty: not known yet */
-    struct buf text;              /* terminated */
-    bool can_prepare;             /* the session belongs to this connection, so no pooler is in between */
+    /* the schema of the tables; while it is empty, table names are unqualified */
+    char schema[PG_SCHEMA_BYTES];
+    char epoch[PG_UUID_BYTES]; /* the epoch ID; empty until the first poll */
+    struct buf text;           /* the message being built, NUL-terminated */
+    bool can_prepare;          /* false through a pooler, where each transaction can get another session */
     const char *prepared[PG_PREPARED_MAX]; /* the templates that the session has prepared */
     size_t n_prepared;
 };

@@ -1,4 +1,7 @@
-/* The servers to connect to, and libpq's parameters for them: the URL combined with PG* variables and service files. */
+/*
+ * The servers to connect to, and libpq's parameters for them: the URL combined with PG* variables and service
+ * files. A target owns its strings and is used by one thread.
+ */
 #pragma once
 
 #include "base/arena.h"
@@ -9,22 +12,23 @@
 #define PG_PARAMETERS_MAX 96
 
 struct pg_host {
-    const char *name;    /* or a socket directory; empty: libpq's default */
-    const char *address; /* hostaddr; empty: none was given */
+    const char *name;    /* a host name or socket directory; empty for libpq's default */
+    const char *address; /* the numeric address (hostaddr); empty if none was given */
     const char *port;
-    const char *label; /* for messages */
+    const char *label; /* "HOST:PORT", for error messages */
     bool needs_lookup;
 };
 
 struct pg_target {
     struct pg_url url;
     struct pg_host hosts[PG_HOSTS_MAX];
-    size_t n_hosts;             /* 0: not resolved */
-    int64_t connect_timeout_ms; /* the user's; 0: unset; INT32_MAX: unlimited */
-    const char *database;       /* overrides the URL's; NULL: none */
+    size_t n_hosts; /* 0 until pg_target_resolve() succeeds */
+    /* the user's connect_timeout; 0 if it is unset, and INT32_MAX if it is unlimited */
+    int64_t connect_timeout_ms;
+    const char *database; /* optional; overrides the database of the URL */
 
-    struct arena files; /* the paths from the options */
-    struct arena names; /* the strings of `hosts` */
+    struct arena files; /* holds the paths of the TLS files */
+    struct arena names; /* holds the strings of `hosts` */
     const char *keywords[PG_PARAMETERS_MAX];
     const char *values[PG_PARAMETERS_MAX];
     size_t n_parameters;

@@ -34,10 +34,10 @@ struct translation {
     enum postgres_form form;
     struct pg_url *url;
     struct buf query;    /* "&NAME=VALUE" for each of libpq's parameters, percent-encoded */
-    struct buf sslmode;  /* that other parameters imply; an explicit sslmode overrides it */
+    struct buf sslmode;  /* the mode that other drivers' parameters imply; an explicit sslmode overrides it */
     bool strict;         /* Prisma's sslaccept=strict, which overrides sslmode */
     bool after_password; /* the current parameter may be the tail of an unescaped password */
-    bool in_password;    /* all parameters probably are */
+    bool in_password;    /* the whole query is probably part of an unescaped password */
 };
 
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword)
@@ -50,7 +50,9 @@ const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword
     return NULL;
 }
 
-/* Behind a password, only a name that looks like a parameter's is printed. */
+/*
+ * A name that follows a password may be part of it, so it is printed only if it looks like a parameter name.
+ */
 static bool can_print(struct str name, bool after_password)
 {
     bool plain = name.n >= 3 && name.p[0] >= 'a' && name.p[0] <= 'z';
@@ -170,7 +172,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     return err;
 }
 
-/* `rest` follows the scheme. */
+/* Translates a URL into one that libpq accepts. `rest` is the text after the scheme. */
 static enum err translate_url(struct translation *t, const char *rest, struct buf *out, struct error *error)
 {
     /* Like libpq, take everything before an @ for the credentials, unless a / comes first. */
@@ -201,7 +203,7 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
     return err;
 }
 
-/* libpq's own message can quote the password. */
+/* Reports invalid KEYWORD=VALUE pairs without repeating libpq's message, which can quote the password. */
 static enum err reject_keywords(const char *text, const char *message, struct error *error)
 {
     struct str rest = str_of(message);

@@ -1,4 +1,7 @@
-/* Parses the connection strings of libpq, JDBC, SQLAlchemy, Prisma and Rails into libpq's parameters. Reads no files. */
+/*
+ * Parses the connection strings of libpq, JDBC, SQLAlchemy, Prisma and Rails into libpq's parameters. It
+ * reads no files and keeps no state, and the caller owns the result.
+ */
 #pragma once
 
 #include "base/buf.h"
@@ -8,7 +11,7 @@
 
 struct pg_url {
     PQconninfoOption *parameters;
-    struct buf search_path; /* from schema= and its synonyms; empty: the role's default */
+    struct buf search_path; /* from schema= and its synonyms; empty for the role's default */
 };
 
 /* libpq must be loaded. A message never contains the password. Release `url` with pg_url_fini(), also after an error. */
