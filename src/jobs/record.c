@@ -85,7 +85,9 @@ static void parse_attempt(const json_t *object, struct job_attempt *out)
     }
     out->result = JOB_RESULT_FAILED; /* the default, for a result that only a later version knows */
     for (size_t i = 1; i < ARRAY_LENGTH(result_names); i++) {
-        out->result = strcmp(result, result_names[i]) == 0 ? (enum job_result)i : out->result;
+        if (strcmp(result, result_names[i]) == 0) {
+            out->result = (enum job_result)i;
+        }
     }
     out->status = (int)get_number(object, "status", STATUS_MAX);
     out->number = (uint32_t)get_number(object, "number", INT32_MAX);

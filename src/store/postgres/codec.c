@@ -15,16 +15,14 @@ static int64_t token_floor(struct wall wall, bool record_exists)
 const struct cas_format pg_format = {
     .granularity_ms = 1, .token_max = HLC_LIMIT - 1, .token_floor = token_floor};
 
+static bool is_literal(unsigned char byte)
+{
+    return byte > ' ' && byte < '~' && strchr("%/\"'\\", byte) == NULL;
+}
+
 void pg_escape(struct buf *out, struct str text)
 {
-    for (size_t i = 0; i < text.n; i++) {
-        unsigned char byte = (unsigned char)text.p[i];
-        if (byte > ' ' && byte < '~' && strchr("%/\"'\\", byte) == NULL) {
-            buf_add(out, &byte, 1);
-        } else {
-            buf_format(out, "%%%02X", byte);
-        }
-    }
+    buf_add_percent(out, text, is_literal);
 }
 
 struct str pg_unescape(struct str text, struct buf *out)

@@ -240,7 +240,9 @@ static void examine_primary(struct pg_examination *x)
     struct pg_failure refusal;
     int64_t trip_ms = x->connection.took_ms;
     bool ok = query(x, server_sql, handle_findings);
-    trip_ms = x->connection.took_ms < trip_ms ? x->connection.took_ms : trip_ms;
+    if (x->connection.took_ms < trip_ms) {
+        trip_ms = x->connection.took_ms;
+    }
     if (ok && x->server.has_tables) {
         if (!x->server.has_index) {
             report_finding(
@@ -331,8 +333,12 @@ enum err postgres_examine(const struct postgres_options *options, postgres_findi
                                           .on_ready = on_ready,
                                           .on_failure = on_failure};
     enum err err = pg_target_init(&x.target, options, true, error);
-    err = err != EA_OK ? err : pg_sql_init(&x.sql, options->prefix, error);
-    err = err != EA_OK ? err : loop_new(&x.connection.loop, &(struct loop_options){0}, error);
+    if (err == EA_OK) {
+        err = pg_sql_init(&x.sql, options->prefix, error);
+    }
+    if (err == EA_OK) {
+        err = loop_new(&x.connection.loop, &(struct loop_options){0}, error);
+    }
     if (err == EA_OK) {
         bool any = false;
         for (size_t i = 0; i < x.target.n_hosts; i++) {

@@ -101,9 +101,13 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
             break;
         }
     }
-    fix = str_eq(sqlstate, STR("42501")) ? privileges_fix : fix;
+    if (str_eq(sqlstate, STR("42501"))) {
+        fix = privileges_fix;
+    }
     message = str_trim(message);
-    message.n = message.n < 400 ? message.n : 400;
+    if (message.n > 400) {
+        message.n = 400;
+    }
     pg_failure_set(failure, cause, "%.*s%s%s", STR_ARG(message), fix != NULL ? "; " : "",
                    fix != NULL ? fix : "");
     (void)snprintf(failure->sqlstate, sizeof failure->sqlstate, "%.*s", STR_ARG(sqlstate));

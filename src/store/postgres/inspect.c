@@ -106,7 +106,9 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool
                 sql->prefix);
             return false;
         }
-        *chosen = pg_is_true(tables, row, TABLE_GRANTED) ? row : *chosen;
+        if (pg_is_true(tables, row, TABLE_GRANTED)) {
+            *chosen = row;
+        }
     }
     return true;
 }

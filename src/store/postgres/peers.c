@@ -5,7 +5,7 @@
  *   message/KIND/NAME/ID        store_publish(); a row, because notifications do not pass through a pooler
  *   alive/KIND/NAME/CANDIDATE   store_heartbeat(): the priority, or empty after the candidate has left
  *   alive//KIND/NAME/CANDIDATE  a waiting candidate: its priority and term. Earlier versions also delete old rows under alive/.
- *   memo/NAME                   store_sync_standby_state()
+ *   STANDBY_STATE_PREFIX NAME   store_sync_standby_state()
  *   store/id                    the store ID, which is only ever inserted
  */
 #include "store/postgres/internal.h"
@@ -261,6 +261,8 @@ void pg_identify(struct postgres *pg)
 
 /* --- the agents' standby state --- */
 
+#define STANDBY_STATE_PREFIX "memo/"
+
 static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {
     struct standby_state_request *standby_state = op->user;
@@ -281,7 +283,7 @@ static void on_standby_state(struct postgres *pg, struct pg_op *op)
 void pg_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
     struct pg_op *op = pg_op_queue(postgres_of(store), standby_state->write ? PG_PUT : PG_NO_WRITE, false);
-    buf_add_str(&op->key, STR("memo/"));
+    buf_add_str(&op->key, STR(STANDBY_STATE_PREFIX));
     pg_escape(&op->key, str_of(standby_state->name));
     pg_escape(&op->value, standby_state->write ? str_of(standby_state->text) : STR(""));
     op->read_bytes = op->key.n;

@@ -116,10 +116,12 @@ static enum err open_store(struct store **out, const struct store_options *optio
      * like a rejected login.
      */
     enum err err = pg_target_init(&pg->target, pg_options, pg_options->election.n == 0, error);
-    err = err != EA_OK ? err : pg_sql_init(&pg->sql, pg_options->prefix, error);
-    err = err != EA_OK
-              ? err
-              : cas_open(&pg->cas, &store_postgres_ops, &backend, options, "connecting to PostgreSQL", error);
+    if (err == EA_OK) {
+        err = pg_sql_init(&pg->sql, pg_options->prefix, error);
+    }
+    if (err == EA_OK) {
+        err = cas_open(&pg->cas, &store_postgres_ops, &backend, options, "connecting to PostgreSQL", error);
+    }
     if (err != EA_OK) {
         pg_target_fini(&pg->target);
         mem_free(pg);

@@ -37,7 +37,9 @@ void pg_limits_observe(struct postgres *pg)
     struct mono now = loop_now(pg->cas.loop);
     if (c->took_ms >= SLOW_MS) {
         pg->slow_at = now;
-        pg->cas.slow_ms = c->took_ms > pg->cas.slow_ms ? c->took_ms : pg->cas.slow_ms;
+        if (c->took_ms > pg->cas.slow_ms) {
+            pg->cas.slow_ms = c->took_ms;
+        }
     } else if (!mono_before(now, mono_add_ms(pg->slow_at, SETTLE_MS))) {
         set_limits(pg, c->response_ms / 2);
         pg->cas.slow_ms = 0;
@@ -106,7 +108,9 @@ static void end_round(struct postgres *pg)
     int64_t longest_ms = leads ? BACKOFF_LEADER_MS : BACKOFF_MAX_MS;
     int64_t ms = pg->backoff_ms < longest_ms ? pg->backoff_ms : longest_ms;
     pg->backoff_ms = 2 * ms;
-    ms = pg->round.cause == PG_NO_SLOT && !leads ? BACKOFF_NO_SLOT_MS : ms;
+    if (pg->round.cause == PG_NO_SLOT && !leads) {
+        ms = BACKOFF_NO_SLOT_MS;
+    }
     loop_timer_start(loop, &pg->timer, mono_add_ms(loop_now(loop), rng_range(loop_rng(loop), ms / 2, ms)));
     mark_unavailable(pg, &pg->round);
     pg->hosts_tried = 0;
@@ -135,7 +139,9 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
     loop_timer_stop(pg->cas.loop, &pg->timer);
     pg->verified = false;
     pg->failed_at = now;
-    pg->backoff_ms = isolated ? BACKOFF_MIN_MS : pg->backoff_ms;
+    if (isolated) {
+        pg->backoff_ms = BACKOFF_MIN_MS;
+    }
     if (failure->cause == PG_TIMEOUT) {
         set_limits(pg, 2 * pg->connection.response_ms);
     } else if (isolated) {

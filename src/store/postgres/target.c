@@ -98,7 +98,9 @@ static enum err read_hosts(struct pg_target *target, const PQconninfoOption *eff
         (void)str_split(&names, ',', &name);
         (void)str_split(&addresses, ',', &address);
         struct str next;
-        port = str_split(&ports, ',', &next) ? next : port;
+        if (str_split(&ports, ',', &next)) {
+            port = next;
+        }
         err = read_host(target, name, address, port, error);
     } while (err == EA_OK && (names.p != NULL || addresses.p != NULL));
     return err;
@@ -164,12 +166,18 @@ enum err pg_target_resolve(struct pg_target *target, struct error *error)
         err = error_set(error, EA_CONFIG, INVALID "%s", shown);
     } else {
         err = read_hosts(target, effective, error);
-        err = err != EA_OK ? err : read_timeout(target, effective, error);
-        err = err != EA_OK ? err : check_files(target, effective, error);
+        if (err == EA_OK) {
+            err = read_timeout(target, effective, error);
+        }
+        if (err == EA_OK) {
+            err = check_files(target, effective, error);
+        }
     }
     libpq.conninfoFree(effective);
     libpq.finish(conn);
-    target->n_hosts = err == EA_OK ? target->n_hosts : 0;
+    if (err != EA_OK) {
+        target->n_hosts = 0;
+    }
     return err;
 }
 

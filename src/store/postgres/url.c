@@ -142,7 +142,9 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     (void)str_split(&value, '=', &name);
     bool has_value = value.p != NULL;
     bool printable = !t->in_password && (has_value ? can_print(name, t->after_password) : !t->after_password);
-    value = has_value ? value : STR("");
+    if (!has_value) {
+        value = STR("");
+    }
     if (!has_value && !str_eq(name, STR("ssl"))) {
         return reject(name, printable, "has no value", error);
     }
@@ -155,7 +157,9 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     }
     value = str_from(encoded.p + 1, encoded.n - 1);
     for (size_t i = 0; i < ARRAY_LENGTH(synonyms); i++) {
-        name = str_eq(name, str_of(synonyms[i][0])) ? str_of(synonyms[i][1]) : name;
+        if (str_eq(name, str_of(synonyms[i][0]))) {
+            name = str_of(synonyms[i][1]);
+        }
     }
     enum err err = EA_OK;
     if (!libpq_accepts(STR("options"), value)) {
@@ -181,16 +185,16 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
         return error_set(error, EA_CONFIG,
                          INVALID "parameter \"password\" is followed by @; " ENCODE_PASSWORD);
     }
-    const char *question_mark = strchr(rest[n] == '@' ? rest + n : rest, '?');
-    struct str query = question_mark != NULL ? str_of(question_mark + 1) : str_from(NULL, 0);
-    t->in_password = question_mark != NULL && strchr(question_mark, '@') != NULL &&
-                     memchr(rest, ':', (size_t)(question_mark - rest)) != NULL;
+    const char *query_start = strchr(rest[n] == '@' ? rest + n : rest, '?');
+    struct str query = query_start != NULL ? str_of(query_start + 1) : str_from(NULL, 0);
+    t->in_password = query_start != NULL && strchr(query_start, '@') != NULL &&
+                     memchr(rest, ':', (size_t)(query_start - rest)) != NULL;
     enum err err = EA_OK;
     for (struct str part; err == EA_OK && str_split(&query, '&', &part);) {
         err = part.n > 0 ? translate_parameter(t, part, error) : EA_OK;
     }
     buf_add_str(out, STR("postgresql://"));
-    buf_add(out, rest, question_mark != NULL ? (size_t)(question_mark - rest) : strlen(rest));
+    buf_add(out, rest, query_start != NULL ? (size_t)(query_start - rest) : strlen(rest));
     size_t separator = out->n;
     if (t->sslmode.n > 0) { /* the last occurrence of a parameter counts */
         buf_format(out, "&sslmode=%.*s", STR_ARG(t->sslmode));
