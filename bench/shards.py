@@ -6,7 +6,6 @@
     idle        median time from the end of a shard's work, or the crash, to its next start
     settled     time from the event to the last start of work
 
-With --hold, one Python and one Java worker instead hold 256 shards each, and the lost leases and the threads are counted.
 No server syncs to disk. The comparison needs the Debian packages zookeeper and python3-kazoo.
 """
 import argparse
@@ -29,7 +28,6 @@ AGENTS = 3
 QUIET_PERIOD_S = 3  # kazoo's default is 30 s, for which all shards stop
 ROLLOUT_STEP_S = 2  # between the start of a new worker and the end of an old one, and again before the next pair
 TICK_MS = 1000
-MAX_SHARDS = 256
 ZOOKEEPER_JAR = "/usr/share/java/zookeeper.jar"
 
 
@@ -138,31 +136,6 @@ def measure_events(store: str, directory: pathlib.Path, options: argparse.Namesp
         Run(store, endpoints, stack.enter_context(group), options).all_events()
 
 
-def measure_hold(directory: pathlib.Path, options: argparse.Namespace) -> None:
-    with contextlib.ExitStack() as stack:
-        endpoints = redis(directory, stack)
-        workers = []
-        for language in ("python", "java"):
-            term_ms = round(options.term * 1000)
-            # Frequent reports of the work would cost as much CPU as the library.
-            group = Group(endpoints, group=language, count=MAX_SHARDS, term=term_ms, fail_back_delay=None, tick=term_ms // 5)
-            workers.append(stack.enter_context(group).worker(language).join())
-            group.balanced(workers[-1])
-        before = [common.cpu_seconds(worker.pid) for worker in workers]
-        time.sleep(options.hold * 60)
-        print(f"{'worker':8} {'held':>5} {'leases lost':>12} {'threads':>8} {'per shard':>10} {'CPU, %':>7} {'PSS, MiB':>9} {'threads after close':>20}")
-        for worker, cpu in zip(workers, before):
-            held, threads = len(worker.call("state")["held"]), worker.call("threads")["threads"]
-            lost = sum(not tenure.active for tenure in worker.group.tenures())
-            load, memory = (common.cpu_seconds(worker.pid) - cpu) / (options.hold * 60) * 100, common.memory_mib(worker.pid)
-            worker.leave()
-            time.sleep(1)
-            print(f"{worker.variant:8} {held:5} {lost:12} {threads:8} {threads / MAX_SHARDS:10.2f} {load:7.1f} {memory:9.0f} "
-                  f"{worker.call('threads')['threads']:20}", flush=True)
-            for line in [line for line in worker.log if line.startswith(("WARNING", "ERROR", "SEVERE"))][:10]:
-                print(line, file=sys.stderr)
-
-
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--shards", type=int, default=64)
@@ -170,14 +143,10 @@ def main() -> None:
     parser.add_argument("--term", type=float, default=15, help="in seconds; also ZooKeeper's session timeout")
     parser.add_argument("--language", choices=VARIANTS, default="python", help="of the workers")
     parser.add_argument("--stores", nargs="+", choices=STORES, default=list(STORES))
-    parser.add_argument("--hold", type=float, metavar="MINUTES", help="hold 256 shards for this long, on a Redis quorum")
     options = parser.parse_args()
     if options.workers < 2:
         parser.error(f"--workers: must be at least 2, got {options.workers}")
     with tempfile.TemporaryDirectory() as tmp:
-        if options.hold:
-            measure_hold(pathlib.Path(tmp), options)
-            return
         command(options.language)  # compiles
         print(f"{options.shards} shards, {options.workers} {options.language} workers, {AGENTS} agents, term {options.term:g} s; "
               f"kazoo with one ZooKeeper server and a quiet period of {QUIET_PERIOD_S} s")
