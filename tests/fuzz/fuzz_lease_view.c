@@ -92,7 +92,7 @@ static void see(struct scene *s, const struct kube_lease *lease)
     for (enum election_op op = OP_CAMPAIGN; op < OP_LIST; op++) {
         ask(s, op);
     }
-    if (s->view.led && !view_has_active_lease(&s->view, s->now)) {
+    if (s->view.has_leader && !view_has_active_lease(&s->view, s->now)) {
         view_expire(&s->view, s->now, s->wall);
     }
     s->now = mono_add_ms(s->now, 1500);
