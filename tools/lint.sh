@@ -60,6 +60,7 @@ finish() {
 }
 
 check "include directions" /usr/bin/python3 tools/check_includes.py .
+check "vocabulary and struct names" /usr/bin/python3 tools/check_names.py .
 check "layout (make format)" clang-format --dry-run -Werror "${files[@]}"
 check "files over 800 lines" too_long
 check "documents wider than 100 columns" wide
