@@ -110,7 +110,7 @@ struct str arena_format(struct arena *arena, const char *format, ...)
     va_end(args);
     assert(length >= 0); /* vsnprintf fails only on an invalid format or %ls argument */
     size_t n = (size_t)length;
-    /* If the text fit, this returns the address where it was just written. */
+    /* If the text fit in the current block, this allocation returns the address where it was just written. */
     char *text = arena_alloc(arena, n + 1);
     if (n + 1 > available) {
         vsnprintf(text, n + 1, format, args_copy);

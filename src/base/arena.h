@@ -21,7 +21,7 @@ struct arena {
     char *first; /* the block that the caller supplied, or NULL */
     size_t first_bytes;
     struct arena_block *blocks; /* heap blocks, newest first */
-    bool exact;                 /* heap blocks have exactly the requested size */
+    bool exact; /* true if heap blocks have exactly the requested size, without spare capacity */
 };
 
 /*

@@ -116,7 +116,7 @@ enum err error_set_str(struct error *error, enum err code, const char *message, 
     if (error != NULL) {
         char escaped[sizeof error->text];
         size_t overhead = strlen(message) + strlen(": \"\"");
-        /* If the message is too long, truncate the untrusted part so that the closing quote still fits. */
+        /* Limit the escaped text to the space that `message` leaves, so that the closing quote still fits. */
         str_escape(untrusted, escaped, overhead + 8 < sizeof escaped ? sizeof escaped - overhead : 8);
         error_set(error, code, "%s: \"%s\"", message, escaped);
     }

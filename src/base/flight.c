@@ -18,7 +18,9 @@
 #include "base/mem.h"
 
 #define US_PER_S 1000000U
-/* The signal stack must hold the output block of flight_dump_fd() and the kernel's signal frame. */
+/*
+ * The size of the signal stack, which must hold the buffer of flight_dump_fd() and the kernel's signal frame.
+ */
 #define STACK_BYTES      ((size_t)64 * 1024)
 #define BLOCK_BYTES      ((size_t)8 * 1024)
 #define WRITE_TIMEOUT_MS 100 /* how long a crashing process waits to write each block */
@@ -43,7 +45,7 @@ void flight_note(struct mono now, const char *what, uint64_t a, uint64_t b)
     uint64_t number = atomic_fetch_add_explicit(&n_recorded, 1, memory_order_relaxed);
     struct flight_record *record = &records[number % FLIGHT_RECORDS];
     atomic_store_explicit(&record->sequence, 0, memory_order_relaxed);
-    /* These are release stores, so a reader that sees a new value also sees the 0 above. */
+    /* These are release stores, so a reader that sees any new value also sees that `sequence` was reset. */
     atomic_store_explicit(&record->at_us, now.us, memory_order_release);
     atomic_store_explicit(&record->what, what, memory_order_release);
     atomic_store_explicit(&record->a, a, memory_order_release);
@@ -140,9 +142,9 @@ static void restore_handler(int number)
 }
 
 /*
- * After the dump, the previous handler (a sanitizer's, or the default) is restored. Returning repeats a
- * faulting instruction, so the core dump shows where the fault occurred. A signal from kill() or raise() does
- * not repeat by itself and is raised again. It is delivered when this handler returns.
+ * Dumps the recorder, and restores the previous handler (a sanitizer's, or the default). After a fault,
+ * returning runs the faulting instruction again, so the core dump shows where the fault occurred. A signal
+ * from kill() or raise() would not recur, so it is raised again, and is delivered when this handler returns.
  */
 static void on_fatal_signal(int number, siginfo_t *info, void *context)
 {

@@ -21,14 +21,17 @@ struct log_line {
     char bytes[LOG_LINE_BYTES];
     size_t n;
     bool is_json;
-    bool is_truncated; /* something did not fit, so only the line ending may still be added */
+    bool is_truncated; /* true once something did not fit; only the line ending may then be added */
 };
 
 static struct log_sink sink = {.format = LOG_FORMAT_TEXT, .fd = STDERR_FILENO, .clock = &clock_system};
 static pthread_mutex_t lost_lock = PTHREAD_MUTEX_INITIALIZER;
 static uint64_t lost_lines; /* lines dropped since the last successful write */
 static _Atomic int min_level = LOG_INFO;
-/* This uses the initial-exec model because dynamic thread-local storage aborts if it cannot allocate. */
+/*
+ * The calling thread's log tap, or NULL. The initial-exec model avoids dynamic thread-local storage, which
+ * aborts the process if it cannot allocate.
+ */
 static __thread struct log_tap *tap __attribute__((tls_model("initial-exec")));
 
 static const char *const level_names[] = {
@@ -144,7 +147,7 @@ static void add_quoted(struct log_line *line, struct str s)
         return;
     }
     add_escaped(line, s);
-    line->bytes[line->n++] = '"'; /* add_escaped() left space for this */
+    line->bytes[line->n++] = '"'; /* add_escaped() left space for the closing quote */
 }
 
 /*

@@ -11,7 +11,7 @@
 #define LOG_LIMIT_BURST       10
 #define LOG_LIMIT_INTERVAL_US INT64_C(1000000)
 
-/* A zeroed struct is ready for use. */
+/* The state of one rate limit. A zeroed struct is ready for use. */
 struct log_limit {
     _Atomic int64_t refilled_us; /* when the whole burst is available again */
     _Atomic uint64_t suppressed;

@@ -21,7 +21,7 @@
 #define COUNT_MIN    ((size_t)8)
 #define BUCKET_BYTES sizeof(void *)
 /*
- * Each removal may merge two pairs of buckets, which keeps the load factor above 0.5 while the map empties.
+ * The maximum number of bucket merges per removal. Two keep the load factor above 0.5 while the map empties.
  */
 #define MERGES_MAX 2
 
@@ -162,9 +162,10 @@ static uint64_t reverse_bits(uint64_t x)
 }
 
 /*
- * The cursor is a hash with its bits reversed. In that order, each bucket covers one contiguous interval: the
- * bucket with the low bits 01 covers 10000... to 10111... A split halves an interval and a merge joins two.
- * All hashes below the cursor have been visited, and that stays true for any number of buckets.
+ * The cursor is a hash with its bits reversed, as in Redis's SCAN. In that order, each bucket covers one
+ * contiguous range of cursors: the bucket for the low bits 01 covers all cursors that start with 10. Resizing
+ * only splits or joins ranges, so all hashes below the cursor have been visited, whatever the number of
+ * buckets.
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg)

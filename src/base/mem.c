@@ -8,8 +8,8 @@
 #include "base/pool.h"
 
 /*
- * This uses the initial-exec model because dynamic thread-local storage is allocated on first use, and aborts
- * the process if that allocation fails.
+ * The calling thread's memory source, or NULL. The initial-exec model avoids dynamic thread-local storage,
+ * which is allocated on first use and aborts the process if that fails.
  */
 static __thread struct mem_source *source __attribute__((tls_model("initial-exec")));
 
@@ -20,7 +20,7 @@ struct mem_source *mem_use(struct mem_source *new_source)
     return previous;
 }
 
-/* Avoids stdio, which might allocate. */
+/* Calls the memory source's callback, if any, or aborts. It avoids stdio, which might allocate. */
 static _Noreturn void out_of_memory(void)
 {
     static const char message[] = "out of memory\n";

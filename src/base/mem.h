@@ -18,7 +18,7 @@ struct pool;
 
 struct mem_source {
     struct pool *pool;
-    void (*exhausted)(struct mem_source *source); /* must not return */
+    void (*exhausted)(struct mem_source *source); /* called when memory runs out; must not return */
 };
 
 /* Installs a source for the calling thread, or removes it if NULL. Returns the previous source. */

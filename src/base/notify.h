@@ -8,8 +8,7 @@
 #include <stdint.h>
 
 /*
- * The timeout for messages that must not be lost, because systemd would consider the process hung without
- * them.
+ * How long to wait to send an essential message, one without which systemd would consider the process hung.
  */
 #define NOTIFY_PATIENCE_MS 200
 

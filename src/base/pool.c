@@ -6,10 +6,10 @@
 #include <sys/mman.h>
 
 #define UNIT_BYTES   ((size_t)16)
-#define STEPS        4  /* classes per power of two */
+#define STEPS        4  /* the number of size classes per power of two */
 #define LARGEST_BITS 26 /* the largest block is 64 MiB */
 
-/* Precedes each block. Its size is 16 bytes, which keeps the block aligned. */
+/* The header that precedes each block. Its size is 16 bytes, which keeps the block aligned. */
 struct pool_header {
     size_t bytes;
     size_t class;

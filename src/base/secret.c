@@ -100,7 +100,7 @@ static void add_address(struct buf *out, struct str s)
     }
 }
 
-/* PostgreSQL URLs list several hosts. */
+/* Appends a comma-separated list of addresses, as found in PostgreSQL URLs. */
 static void add_addresses(struct buf *out, struct str list)
 {
     const char *separator = "";
@@ -183,7 +183,7 @@ void secret_add_url(struct buf *out, struct str url)
         buf_add_str(out, STR(SECRET_MASK "@"));
         rest = str_from(at + 1, rest.n - before.n - 1);
     }
-    if (memmem(rest.p, rest.n, "://", 3) != NULL) { /* unknown scheme */
+    if (memmem(rest.p, rest.n, "://", 3) != NULL) { /* the URL has an unknown scheme, so mask all of it */
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }

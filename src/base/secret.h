@@ -25,7 +25,10 @@ void secret_add_url(struct buf *out, struct str url);
  */
 bool secret_next_url(struct str *rest, struct str *url);
 
-/* The text may contain a password: it looks like a URL, user:password@host or a connection string. */
+/*
+ * Returns true if the text may contain a password: it looks like a URL, user:password@host or a connection
+ * string.
+ */
 bool secret_is_likely(struct str text);
 
 /*

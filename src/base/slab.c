@@ -45,8 +45,8 @@ struct slab_page {
 };
 
 /*
- * malloc stores a header before each block. Allocating pages this much smaller leaves space for the next
- * page's header, so aligned pages can be adjacent.
+ * The size of the header that malloc stores before each block. Pages are allocated this much smaller than
+ * their alignment, so that the next page's header fits and the pages can be adjacent.
  */
 #define MALLOC_HEADER_BYTES ((size_t)16)
 

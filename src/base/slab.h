@@ -13,8 +13,11 @@
 struct slab_page;
 
 struct slab {
-    size_t object_bytes; /* rounded up to a multiple of 16 */
-    /* A power of two. Pages are aligned to it, so masking an object's address gives its page. */
+    size_t object_bytes; /* the size of each object, rounded up to a multiple of 16 */
+    /*
+     * The size of a page, a power of two. Pages are aligned to it, so masking an object's address gives its
+     * page.
+     */
     size_t page_bytes;
     size_t per_page;
     size_t keep;               /* empty pages are kept while at most this many objects are idle */

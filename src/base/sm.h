@@ -10,7 +10,7 @@
 struct sm_state {
     const char *name;
     uint32_t next; /* bit mask of the valid next states, built with SM_TO() */
-    bool final;    /* the state has no successors */
+    bool final;    /* true if the state has no successors */
 };
 
 #define SM_STATES_MAX 32U

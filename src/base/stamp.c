@@ -8,6 +8,6 @@ struct stamp stamp_of(const char *file)
     if (file == NULL || stat(file, &now) != 0) {
         return (struct stamp){0};
     }
-    /* Unlike mtime, ctime also changes when chmod or chown makes the file readable. */
+    /* Use ctime rather than mtime, because it also changes when chmod or chown makes the file readable. */
     return (struct stamp){now.st_dev, now.st_ino, now.st_size, now.st_ctim};
 }

@@ -6,11 +6,11 @@
 #define US_PER_S   (1000 * US_PER_MS)
 #define US_PER_MIN (60 * US_PER_S)
 #define US_PER_H   (60 * US_PER_MIN)
-/* 100 years of 365.25 days. */
+/* The longest accepted duration: 100 years of 365.25 days. */
 #define DURATION_MAX_US (INT64_C(876600) * US_PER_H)
 /*
- * An hour is 2^10 * 3^2 * 5^8 microseconds, so a fraction with more decimals than this is never a whole
- * number of microseconds.
+ * The maximum number of significant decimals in a duration. The largest unit, an hour, is 2^10 * 3^2 * 5^8
+ * microseconds, so a longer fraction never gives an integer number of microseconds.
  */
 #define DECIMALS_MAX 10
 

@@ -26,11 +26,11 @@
 #define TOP        (WHEEL_LEVELS - 1)
 #define US_PER_MS  1000
 /*
- * The number of timers that are moved down per elapsed millisecond. A move costs up to 200 ns, because it
- * misses the CPU cache. A slot of level 1 must drain in 32 ms, and higher slots have a second or more. These
- * rates keep up with 130,000 timers in 32 ms, or a million in one second. One call does at most DRAIN_MS_MAX
- * milliseconds' worth. A slot that was not drained in time is drained in batches of DRAIN_LATE before time
- * enters it.
+ * Limits on draining, which moves timers to a lower level and costs up to 200 ns per timer.
+ *
+ * DRAIN_PER_MS_* is the number of timers moved per elapsed millisecond. A slot of level 1 has 32 ms to drain,
+ * enough for 130,000 timers. Higher slots have a second or more, enough for a million. One call catches up on
+ * at most DRAIN_MS_MAX milliseconds. DRAIN_LATE is the batch size for a slot that was not drained in time.
  */
 #define DRAIN_PER_MS_LEVEL1 4096
 #define DRAIN_PER_MS_UPPER  1024
@@ -126,7 +126,8 @@ static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *po
 static void unschedule(struct wheel *wheel, struct wheel_entry *entry)
 {
     struct wheel_entry *head = entry->prev;
-    bool was_alone = entry->next == head; /* in that case, both neighbors are the list head */
+    /* if the entry is alone in its list, both neighbors are the list head */
+    bool was_alone = entry->next == head;
     list_unlink(entry);
     if (was_alone && head != &wheel->due) {
         size_t index = (size_t)(head - &wheel->slots[0][0]);
@@ -147,7 +148,7 @@ void wheel_stop(struct wheel *wheel, struct wheel_entry *entry)
 void wheel_start(struct wheel *wheel, struct wheel_entry *entry, struct mono at)
 {
     if (wheel_started(entry) && entry->at.us == at.us) {
-        return; /* relinking would cause cache misses on the neighbors */
+        return; /* the time is unchanged, and relinking would only cause cache misses */
     }
     wheel_stop(wheel, entry);
     entry->at = at;
@@ -177,7 +178,7 @@ static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *
     if (rotation > 0) {
         busy = busy >> rotation | busy << (WHEEL_SLOTS - rotation);
     }
-    assert((busy & 1) == 0); /* the current slot was emptied before time entered it */
+    assert((busy & 1) == 0); /* the current slot is always empty: its timers have fired or moved down */
     *pos = now + (unsigned)__builtin_ctzll(busy);
     return true;
 }
@@ -215,8 +216,8 @@ static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 }
 
 /*
- * Does the draining that is due after `passed_ms`. It starts at the top, because an entry may have to move
- * down several levels.
+ * Moves timers from each level's next slot to the level below, in proportion to `passed_ms`. It starts at the
+ * top, because a timer may have to move down several levels.
  */
 static void drain_ahead(struct wheel *wheel, uint64_t passed_ms)
 {
@@ -246,8 +247,9 @@ static void fire_slot(struct wheel *wheel, uint64_t tick)
 }
 
 /*
- * Finds the earliest nonempty slot of any level, which time must not pass. Returns the tick at which it
- * starts, or NO_TICK if the wheel is empty. If slots of several levels start there, the highest is reported.
+ * Finds the earliest nonempty slot of any level. The wheel must process that slot before it advances further.
+ * Returns the tick at which the slot starts, or NO_TICK if the wheel is empty. If slots of several levels
+ * start at that tick, the highest level is reported.
  */
 static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint64_t *pos_out)
 {
@@ -278,7 +280,10 @@ static void advance(struct wheel *wheel, uint64_t target)
         if (first > target) {
             wheel->tick = target;
         } else if (level > 0) {
-            /* The next slot is not drained yet, because the process was paused or the slot is very full. */
+            /*
+             * This slot's timers should already have moved to a lower level, but the process was paused or
+             * the slot is very full. Move them now.
+             */
             wheel->tick = first - 1;
             budget = drain(wheel, level, pos, budget);
             if (budget == 0) {
@@ -327,9 +332,9 @@ struct mono wheel_next(const struct wheel *wheel)
         }
         uint64_t tick = pos << (LEVEL_BITS * level);
         if (level > 0 && pos == position(wheel->tick, level) + 1) {
-            tick = wheel->tick + 1; /* the slot is being drained now */
+            tick = wheel->tick + 1; /* the slot's timers are being moved down, so continue at the next tick */
         } else if (level > 0) {
-            tick = (pos - 1) << (LEVEL_BITS * level); /* the time at which draining of the slot starts */
+            tick = (pos - 1) << (LEVEL_BITS * level); /* when the slot's timers must start moving down */
         }
         if (tick < next) {
             next = tick;

@@ -19,7 +19,10 @@
 #include "store/redis/quorum/internal.h"
 
 #define REREAD_DELAY_US 1000 /* the nth call of attempt_retry_soon() waits n times this long */
-/* a node that is this far behind the majority is reported as lacking the lease */
+/*
+ * How long after a successful request a node may still reply. After that, it is recorded as lacking the
+ * lease.
+ */
 #define STALL_MS          50
 #define SMALL_NAMES_BYTES 192
 #define LARGE_NAMES_BYTES (KIND_BYTES_MAX + 3 * NAME_BYTES_MAX)
@@ -151,8 +154,8 @@ static bool has_pending_undo(const struct quorum *q, const struct attempt *a)
 }
 
 /*
- * Gives up the oldest undo that could not be delivered, to bound memory use. This is safe, because the lease
- * that it would have removed expires anyway.
+ * Abandons the oldest rollback that could not be delivered to its nodes, to bound memory use. This is safe,
+ * because the lease that it would have removed expires anyway.
  */
 static void forget_oldest_undo(struct quorum *q)
 {
@@ -180,7 +183,7 @@ static void record_missing_nodes(struct quorum *q, const struct attempt *a)
         missing_nodes |= holds || s->repair_accepted || s->refill == REFILL_DONE ? 0 : UINT32_C(1) << i;
     }
     if (!a->won || a->round == 0 || (missing_nodes == 0 && q->n_under_replicated == 0)) {
-        return; /* nothing to record: the attempt failed, shared another's result, or reached every node */
+        return; /* nothing to record: the attempt failed, reused another's result, or reached every node */
     }
     struct known_lease *lease = known_leases_find(q, &a->names);
     if (lease != NULL && lease->claim.token == a->claim.token && lease->missing_nodes != missing_nodes) {
@@ -341,8 +344,8 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
         s->written = WRITE_NONE;
     }
     /*
-     * If an undo fails, the next poll retries it. Retrying immediately would loop on a server that rejects
-     * writes.
+     * A failed undo is left for the next periodic poll to retry. Retrying immediately would loop on a server
+     * that rejects writes.
      */
     bool undo_failed =
         (s->cmd.verb == QUORUM_UNDO || s->cmd.verb == QUORUM_RESTORE) && s->written != WRITE_NONE;
@@ -429,8 +432,9 @@ void attempt_retry_soon(struct quorum *q, struct attempt *a)
 /* --- Completing the request --- */
 
 /*
- * Copies the first request's result to the requests that were coalesced with it. If the leader is the
- * request's own candidate, the name must point into that request, because the first one may be freed earlier.
+ * Copies the first request's result to the identical requests that were coalesced with it. If the leader is a
+ * request's own candidate, its result points to its own copy of the name, because the first request may be
+ * freed earlier.
  */
 static void share_result(struct election_request *first)
 {
@@ -444,8 +448,8 @@ static void share_result(struct election_request *first)
 }
 
 /*
- * Returns the reason why there is no quorum, if that is the case, since a timeout or split vote is then only
- * a symptom. Otherwise returns `reason`.
+ * Chooses the error message for a failed request. If there is no quorum, returns the explanation for that,
+ * since `reason` (such as a timeout) is then only a symptom. Otherwise returns `reason`.
  */
 static const char *root_cause(const struct quorum *q, const char *reason)
 {
@@ -468,13 +472,13 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
     wheel_stop(&q->wheel, &a->timer);
     unblock(q, a);
     attempt_set_phase(a, PHASE_DONE);
-    while (request != NULL) { /* includes the coalesced requests */
+    while (request != NULL) { /* complete the request and all that were coalesced with it */
         struct election_request *next = request->next;
         request->err = err;
         request->reason = str_of(reason);
         /*
-         * A client reads before its first campaign, and must be able to distinguish a hold-off from an
-         * outage.
+         * Mark a read that fails during a hold-off. Clients read before their first campaign, and must be
+         * able to distinguish a hold-off from an outage.
          */
         if (err == EA_UNAVAILABLE && (request->op == OP_GET || request->op == OP_INFO) &&
             holdoff_is_active(q)) {
@@ -507,8 +511,8 @@ void attempt_fail_held(struct quorum *q, struct attempt *a, struct str leader, u
 }
 
 /*
- * Counts the nodes that hold this token under the attempt's owner. It repeats the operation's own count, as
- * an independent check before a lease is granted.
+ * Counts the nodes that hold this token with the attempt as its owner. attempt_win() uses this to
+ * double-check the operation's own count before a lease is granted.
  */
 static unsigned count_holders(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
@@ -527,7 +531,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
     assert(token > 0 && token < HLC_LIMIT);
     struct election_request *request = a->request;
     assert(request != NULL && !a->won); /* I25: a request completes only once */
-    /* I3 requires the same of a renewal */
+    /* I2 and I3: a majority must hold the token. In round 0, the attempt reuses another's result. */
     HOLDS(q, I2, a->round == 0 || count_holders(q, a, token) >= q->majority);
     HOLDS(q, I6, mono_before(q->now.mono, a->valid_until));
     HOLDS(q, I7, request->op != OP_CAMPAIGN || token > a->resigned_token || attempt_tried(a, token));

@@ -41,8 +41,9 @@ static void finish_verification(struct quorum *q)
 }
 
 /*
- * Recovery copies the verified bounds, so only a minority of ready nodes can be below them. If more are, a
- * majority has lost data unnoticed, and the bounds must be verified again.
+ * Discards the verified bounds for tokens and terms if too many ready nodes store lower values. A majority
+ * stored those bounds, and recovery copies them, so this can happen only if a majority has lost data
+ * unnoticed.
  */
 static void discard_if_majority_lost(struct quorum *q)
 {
@@ -87,8 +88,9 @@ static int64_t term_to_verify(const struct quorum *q)
 }
 
 /*
- * Starts the second read for the highest bounds that a majority of ready nodes has confirmed. Only a bound
- * that exceeds the verified one is included, because a different majority may have verified the other.
+ * Starts reading the nodes again, to verify the highest token ceiling and longest term that a majority has
+ * confirmed storing. A bound that is already verified is left out, because the majority that stores it may
+ * differ from the one that stores the other bound.
  */
 static void start_verification(struct quorum *q)
 {
@@ -190,7 +192,10 @@ bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms)
     return n >= q->majority;
 }
 
-/* Raises the ceiling before the clock reaches it, so that campaigns do not have to wait. */
+/*
+ * Raises the nodes' upper bound for tokens before the clock reaches it. Tokens come from the clock, so a
+ * campaign would otherwise have to wait for the raise.
+ */
 void bounds_raise_ahead(struct quorum *q)
 {
     if (node_count(q, QUORUM_NODE_READY) < q->majority) {

@@ -40,8 +40,8 @@ static void lose_one(struct quorum *q, struct attempt *a, const struct election_
 }
 
 /*
- * Checks whether the reply in `s` shows another candidate on a majority of nodes. Returns true if this
- * function has completed the campaign or scheduled a retry for that reason.
+ * Checks whether the lease holder that `s` reports is another candidate with a majority of nodes. If so,
+ * completes the campaign or schedules a retry, and returns true.
  */
 static bool handle_loss(struct quorum *q, struct attempt *a, const struct attempt_slot *s,
                         const struct quorum_reply *reply)
@@ -86,7 +86,7 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
 
 /* --- Sending --- */
 
-/* Returns the TTL of the uncommitted lease that the first round sets. */
+/* Returns the TTL for the first round's SET, which reserves the lease until a token is committed. */
 static int64_t set_ms(const struct quorum *q, const struct attempt *a)
 {
     int64_t most_ms = q->options.operation_timeout_ms;
@@ -115,7 +115,7 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
 {
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
     bool has_other_owner = s->expect.token != 0 && !quorum_owner_is(s->expect.owner, a->claim.owner);
-    /* a later token arrived after this attempt chose its own */
+    /* true if another attempt has meanwhile given the node a token at least as high as this one's */
     bool greater = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
         greater || claim_must_wait(q, a, s)) {
@@ -136,9 +136,9 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
     HOLDS(q, I10, !a->won && !(s->written == WRITE_CONFIRMED && s->had_earlier_lease));
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO, MONO_NEVER);
     /*
-     * If the outcome of the SET is unknown, an uncommitted lease there may be one that the candidate leads
-     * with. A term of 0 makes UNDO leave it in place. If this attempt did set it, it expires soon anyway
-     * (I10).
+     * If the SET got no reply, a lease without a token on that node may predate this attempt, and the
+     * candidate may be leading with it. A term of 0 makes UNDO leave such a lease in place. If this attempt
+     * did set it, it expires soon anyway (I10).
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : set_ms(q, a);
     cmd->n_tried = a->n_tried;
@@ -194,8 +194,8 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
         leader_track_expiry(q, a, s);
         s->has_own_lease = str_eq(reply->name, a->names.candidate);
         /*
-         * A lease with the candidate's own name may be left over from an earlier try, so an undo that was
-         * pending is still needed.
+         * This SET wrote nothing. If the existing lease is the candidate's, an earlier try of this attempt
+         * may have written it, so keep any pending undo.
          */
         if (set) {
             s->written = s->has_own_lease ? s->written_before : WRITE_NONE;
@@ -273,8 +273,8 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
 /* --- Deciding --- */
 
 /*
- * Also completes queued campaigns of the same candidate, if they arrived before this one sent its commands
- * and their term is no longer (I24). Returns true if any campaign shares the win.
+ * Gives the campaign's win to the same candidate's queued campaigns. They qualify if they arrived before this
+ * one sent its commands, and do not request a longer term (I24). Returns true if any qualified.
  */
 static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
@@ -324,9 +324,10 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
         q->hooks.event(q->hooks.arg, &event);
     }
     /*
-     * The version lets the agent resign a lease that it could not deliver. That is unsafe if another request
-     * shares the lease, or if the candidate may already have been leading through another implementation.
-     * Return a version that matches no grant in those cases.
+     * The agent uses the lease's version to resign it if the response cannot be delivered. That is unsafe if
+     * another request shares the lease, or if the candidate may already have been leading through another
+     * implementation. In those cases, return a version that matches no lease, so that such a resignation has
+     * no effect.
      */
     if (share_win(q, a, token) || (claimed && led)) {
         request->lease.version = (struct lease_version){.at = 1};
@@ -347,9 +348,10 @@ static void wait_and_retry(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Advances the hybrid clock past the token that the client last gave up, since the client would reject a
- * lower one. This matters after a majority has lost data, when only the agents' clocks order tokens. A value
- * more than a minute ahead of the wall clock is ignored, so a client cannot exhaust the token range (T5).
+ * Advances the hybrid clock, which generates tokens, past the token that the client last resigned. The client
+ * would reject a lower token, and after a majority has lost data, the nodes no longer prevent one. A value
+ * more than a minute ahead of the wall clock is ignored, so that a client cannot exhaust the token range (T5
+ * in core/DESIGN.md).
  */
 static void observe_resigned_token(struct quorum *q, const struct attempt *a)
 {
@@ -381,12 +383,12 @@ static void start_claim(struct quorum *q, struct attempt *a)
         wait_and_retry(q, a);
         return;
     }
-    uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every fence that was read */
+    uint64_t token = quorum_clock_next(q); /* I1: this exceeds every token that the nodes have reported */
     if (token == 0) {
         fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
         return;
     }
-    if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
+    if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores an upper bound for this token */
         attempt_block(q, a, PHASE_CLAIM);
         return;
     }
@@ -398,7 +400,10 @@ static void start_claim(struct quorum *q, struct attempt *a)
     attempt_start_round(q, a, PHASE_CLAIM);
 }
 
-/* Starts the first round of a try. Campaigns that are already queued may share its result. */
+/*
+ * Starts the first round of a campaign or of its retry. The campaigns that are queued behind it arrived
+ * before this round, so they may reuse its result.
+ */
 static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
     for (struct attempt *waiter = a->waiters.head; waiter != NULL; waiter = waiter->queue_next) {
@@ -413,9 +418,9 @@ static void start_set(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Returns true if this campaign holds no lease, and the outstanding replies could still show one leader on a
- * majority. Without this check, a losing campaign would retry after the first of two replies whenever a node
- * is down.
+ * Returns true if this campaign has reserved no node (n_own is 0), and the outstanding replies could still
+ * show another candidate on a majority. The campaign then waits for those replies, so that it can report the
+ * leader instead of retrying.
  */
 static bool may_still_find_leader(const struct quorum *q, const struct attempt *a, unsigned n_own)
 {
@@ -454,11 +459,14 @@ static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slo
         }
     } else if (n_new + n_existing + attempt_pending(q, a) < q->majority &&
                !may_still_find_leader(q, a, n_new + n_existing)) {
-        wait_and_retry(q, a); /* a majority is impossible, and a claim would only raise the fences */
+        wait_and_retry(q, a); /* this round can no longer reserve a majority */
     }
 }
 
-/* Decides the next step after a RENEW round has found no grant that can be adopted. */
+/*
+ * Decides whether to claim a new token, wait, retry or fail, after a RENEW round has found no token of the
+ * candidate that the campaign can reuse.
+ */
 static void evaluate_claimable(struct quorum *q, struct attempt *a)
 {
     enum absence_proof proof = claim_prove_grants_absent(q, a);
@@ -469,7 +477,8 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
         start_claim(q, a);
     } else if (n + attempt_pending(q, a) >= q->majority) {
         return;
-    } else if (a->started_with_renew) { /* the known lease is gone, so start an ordinary campaign */
+    } else if (a->started_with_renew) {
+        /* the lease that this agent remembered is gone, so start over with SET */
         a->started_with_renew = false;
         start_set(q, a);
     } else if (attempt_pending(q, a) == 0 || proof == PROOF_COMPLETE) {
@@ -482,7 +491,7 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
 {
     unsigned best = 0;
     uint64_t token = renew_round_best_token(q, a, &best);
-    /* I7, scenario 17: never adopt a token that the client gave up */
+    /* I7, scenario 17: never reuse a token that the client has resigned */
     bool is_adoptable = token > a->resigned_token || q->faults.past_ignored;
     if (best >= q->majority && is_adoptable) {
         win(q, a, token, false);
@@ -501,8 +510,8 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
 }
 
 /*
- * Sends the deferred claims that have become safe (see claim_must_wait()). Returns how many are still
- * deferred.
+ * Sends the CLAIM commands that claim_must_wait() held back earlier and now allows. Returns how many are
+ * still held back.
  */
 static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 {
@@ -520,9 +529,9 @@ static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Advances the clock past the fences of the nodes that rejected the token, so that the next token is higher.
- * This runs only if the rejections prevented a majority. A single recovered node, whose floor is ahead of all
- * tokens, is repaired instead and does not move the clock (I23).
+ * Advances the hybrid clock past the fences of the nodes that rejected the token as too low, so that the next
+ * token passes. Call this only if those rejections prevented a majority. A node that has just recovered has a
+ * fence in the future, and following it needlessly would push tokens ahead of real time (I23).
  */
 static void observe_fences(struct quorum *q, const struct attempt *a)
 {

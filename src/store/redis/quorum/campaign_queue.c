@@ -30,8 +30,8 @@ static void become_head(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Returns true if a new campaign may share the head's result (I24). The head must be in the first round of a
- * try, and none of that round's commands can have reached a node.
+ * Returns true if a new campaign may reuse the result of `head`, the first campaign in the queue (I24). That
+ * result must not predate the new campaign, so `head` must not yet have sent any command of its first round.
  */
 static bool can_share_result(const struct quorum *q, const struct attempt *head)
 {

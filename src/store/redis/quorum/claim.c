@@ -12,16 +12,16 @@ static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
         return true;
     }
     /*
-     * Only a committed lease rules out the claim. An uncommitted one may be undone before the claim arrives.
+     * Another candidate's lease blocks the claim only if it has a token. A lease without one may be undone
+     * before the claim arrives.
      */
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
     return !held_by_other && !s->was_recovering && s->fence < token;
 }
 
 /*
- * Returns true if this node's grant must not be replaced yet (I8). The grant belongs to the same candidate
- * and is on a minority, but a concurrent attempt may still be claiming it on other nodes. It may be replaced
- * once this attempt's own claims have made a majority for it impossible.
+ * The candidate's existing token on this node is on a minority, but a concurrent attempt may still be
+ * claiming it on other nodes. It may be replaced only once too few nodes can accept it for a majority (I8).
  */
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
@@ -87,8 +87,9 @@ bool claim_is_allowed(const struct quorum *q, const struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         /*
-         * An unexpected grant may still be gaining a majority, since other nodes may have replied before it
-         * reached them (I8). This does not apply to the expected token, which won earlier.
+         * A token other than the expected one may belong to a concurrent claim that reached the other nodes
+         * after they replied, so it may yet win (I8). The expected token is exempt, because its claim
+         * finished earlier.
          */
         bool is_unexpected =
             slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;

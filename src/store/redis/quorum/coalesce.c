@@ -6,7 +6,7 @@
  */
 #include "store/redis/quorum/internal.h"
 
-/* requests whose deadlines differ by more than this are not coalesced */
+/* The maximum difference between the deadlines of requests that are coalesced. */
 #define DEADLINE_DIFFERENCE_MAX_US 100000
 
 static uint64_t coalesce_hash(const struct quorum *q, const struct election_request *request)
@@ -15,8 +15,8 @@ static uint64_t coalesce_hash(const struct quorum *q, const struct election_requ
 }
 
 /*
- * Only the first round can be shared. In a later round, the attempt may count a node that it refilled before
- * the new request arrived.
+ * Returns true if a new request may still join the attempt, which must not have sent its first round yet. A
+ * later round does not qualify, because it may count a write from before the new request arrived.
  */
 static bool can_share_result(const struct quorum *q, const struct attempt *a)
 {

@@ -70,7 +70,7 @@ struct quorum_claim {
 #define QUORUM_ID_BYTES 41 /* 40 characters and a terminator */
 
 struct quorum_marker {
-    bool there; /* if false, the key is missing and the other fields are zero */
+    bool there; /* false if the marker key is missing; the other fields are then zero */
     bool blank;
     uint64_t nonce;
     char run_id[QUORUM_ID_BYTES]; /* the server's run_id; in cluster mode, that of the slot's primary */
@@ -85,12 +85,15 @@ bool quorum_marker_is(const struct quorum_marker *a, const struct quorum_marker 
  */
 bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
 
-/* The last possible data loss of a deployment's only node (holdoff.c). Times are on the node's clock. */
+/*
+ * A record of the last time that a deployment's only node may have lost data. It determines how long new
+ * leases are held off (holdoff.c). Times are on the node's clock.
+ */
 struct quorum_holdoff {
-    uint64_t nonce;    /* of the recovering marker; 0: no loss is recorded */
-    int64_t start_ms;  /* the loss happened before this time */
-    int64_t synced_ms; /* the node's data is complete up to this time */
-    int64_t term_ms;   /* the term assumed for every election */
+    uint64_t nonce;    /* the nonce of the recovery after this loss, or 0 if no loss is recorded */
+    int64_t start_ms;  /* when the hold-off starts; the loss happened earlier */
+    int64_t synced_ms; /* the time up to which the node's data is known to be complete */
+    int64_t term_ms;   /* the lease duration that every election must wait out, at least */
     int64_t factor;    /* how many terms to wait: 2 after a promotion, otherwise 1 */
 };
 
@@ -105,7 +108,7 @@ struct quorum_names {
     struct str candidate; /* the caller, or the successor in a handover; empty for a read */
     struct str from;      /* the leader that a handover must replace, or empty for any leader */
     uint64_t hash;
-    struct str metadata; /* points into the request, and is cleared when the request completes */
+    struct str metadata; /* the candidate's metadata; points into the request until that completes */
 };
 
 /* The maximum number of tokens that one campaign tries, and therefore the number that an UNDO can list. */
@@ -285,19 +288,25 @@ struct quorum_command {
      */
     union {
         struct {
-            /* CLAIM, RENEW, REPAIR, HANDOVER: the TTL. SET, UNDO: the TTL of an uncommitted lease. */
+            /*
+             * The lease's TTL for CLAIM, RENEW, REPAIR and HANDOVER. For SET and UNDO, the short TTL of a
+             * lease that has no token yet.
+             */
             int64_t term_ms;
-            uint64_t token;             /* CLAIM, REPAIR, RESIGN, HANDOVER, UNDO_HANDOVER, UNDO_RENEW */
-            struct quorum_owner owner;  /* the commands that use `token`, and RENEW */
+            uint64_t token; /* used by CLAIM, REPAIR, RESIGN, HANDOVER, UNDO_HANDOVER and UNDO_RENEW */
+            struct quorum_owner owner;  /* used by RENEW, and by every command that uses `token` */
             struct quorum_claim expect; /* CLAIM, HANDOVER: the grant that the node must currently have */
-            bool force;                 /* REPAIR, RESIGN */
-            bool exact;                 /* READ, RENEW: also check whether the node is recovering */
-            uint64_t nonce;             /* REPAIR, UNDO: the nonce of a recovering node's marker, or 0 */
-            int64_t expires_ms;         /* UNDO_RENEW: the previous expiry, as RENEW returned it */
-            unsigned n_tried;           /* UNDO */
+            /* REPAIR: ignore the node's floor. RESIGN: raise the fence even if no lease matches. */
+            bool force;
+            bool exact;         /* READ, RENEW: also check whether the node is recovering */
+            uint64_t nonce;     /* REPAIR, UNDO: the nonce of a recovering node's marker, or 0 */
+            int64_t expires_ms; /* UNDO_RENEW: the previous expiry, as RENEW returned it */
+            unsigned n_tried;   /* UNDO: the number of entries in `tried`, the claims to remove */
             struct quorum_claim tried[QUORUM_CLAIMS_MAX];
-            /* Scripts store or publish these two fields for display. They never affect a result. */
-            int32_t priority; /* the candidate's priority */
+            /*
+             * The scripts store or publish `priority` and `wall` for display only. Neither affects a result.
+             */
+            int32_t priority;
             struct wall wall; /* when the operation started */
         };
         struct { /* arguments of the NODE_ commands */
@@ -307,14 +316,15 @@ struct quorum_command {
             uint64_t ceiling;
             int64_t max_term_ms;
             uint64_t cursor;
-            const struct quorum_holdoff *holdoff; /* NULL keeps the stored hold-off */
+            /* the hold-off record to store, or NULL to keep the stored one */
+            const struct quorum_holdoff *holdoff;
         };
     };
 
     /* The sender may use these fields between hooks.send and quorum_reply(). */
     struct quorum_command *next;
     void *user;
-    unsigned redirects; /* starts as 0 */
+    unsigned redirects; /* how often a Redis cluster has redirected the command */
 };
 
 enum quorum_answer {
@@ -344,8 +354,8 @@ struct quorum_election {
 };
 
 /*
- * The reply to a command. Only the fields that the specification above lists for its result are read. `name`
- * and `elections` need to stay valid only during quorum_reply().
+ * A node's reply to a command. The comment on struct quorum_command lists the fields that each result sets.
+ * `name` and `elections` need to stay valid only during quorum_reply().
  */
 struct quorum_reply {
     enum quorum_answer answer;
@@ -355,8 +365,11 @@ struct quorum_reply {
     uint64_t fence;
     uint64_t fence_alone;
     struct quorum_owner owner;
-    struct quorum_owner replaced; /* RENEW: the grant's owner before this command */
-    /* an absolute time on this node's clock (PEXPIRETIME), so it is meaningless on other nodes */
+    struct quorum_owner replaced; /* for RENEW, the operation that owned the lease before this command */
+    /*
+     * When the lease expires (PEXPIRETIME). This is a time on this node's clock, and is meaningless on other
+     * nodes.
+     */
     int64_t expires_ms;
     int64_t left_ms;
     struct quorum_marker marker;

@@ -13,33 +13,33 @@ struct quorum;
  * Each FAULT(name) becomes a flag in struct quorum_faults. Its comment describes the bug that the flag
  * enables.
  */
-#define QUORUM_FAULTS(FAULT)                                                                    \
-    FAULT(resign_any_token)    /* a resignation ignores the given token and owner */            \
-    FAULT(set_on_recovering)   /* campaigns write to recovering nodes and count them */         \
-    FAULT(owner_clock_frozen)  /* every operation of this agent has the same owner clock */     \
-    FAULT(adopt_without_renew) /* a candidate wins if a majority has its name, without RENEW */ \
-    FAULT(undo_adopted)        /* a failed campaign also undoes a lease that existed before */  \
-    FAULT(final_with_floor)    /* a node rejoins before its leases are restored */              \
-    FAULT(any_owner_counts)    /* a renewal counts nodes that have another owner */             \
-    FAULT(past_ignored)        /* a campaign adopts a token that its client has resigned */     \
-    FAULT(renew_not_undone)    /* a failed renewal keeps the extended expiry */                 \
-    FAULT(validity_unchecked)  /* a request succeeds after its lease deadline */                \
-    FAULT(ceiling_not_raised)  /* tokens and terms may exceed the bounds that nodes store */    \
-    FAULT(fresh_when_quorum)   /* a blank majority is taken for a new deployment */             \
-    FAULT(claim_all_at_once)   /* a claim replaces a grant that may still reach a majority */   \
-    FAULT(undo_before_reply)   /* the undo for an unresponsive node is dropped */               \
-    FAULT(refill_unchecked)    /* a renewal refills empty nodes without checking fences */      \
-    FAULT(holdoff_one_term)    /* a promotion is waited out for one term only */                \
-    FAULT(holdoff_adopts)      /* a campaign can adopt a lease during a hold-off */             \
-    FAULT(holdoff_no_request)  /* the requested term is ignored */                              \
-    FAULT(holdoff_no_election) /* the stored term of the election is ignored */                 \
-    FAULT(holdoff_no_recent)   /* the terms of other elections are ignored */                   \
-    FAULT(holdoff_no_setting)  /* store.holdoff is ignored */                                   \
-    FAULT(holdoff_uncapped)    /* one long term delays all elections */                         \
-    FAULT(holdoff_stale_terms) /* terms that have expired still count */                        \
-    FAULT(holdoff_restarts)    /* each agent starts the hold-off again */                       \
-    FAULT(holdoff_not_carried) /* a second loss discards the running hold-off */                \
-    FAULT(count_recovering)    /* recovering nodes count like ready ones */
+#define QUORUM_FAULTS(FAULT)                                                                         \
+    FAULT(resign_any_token)    /* bug: a resignation ignores the given token and owner */            \
+    FAULT(set_on_recovering)   /* bug: campaigns write to recovering nodes and count them */         \
+    FAULT(owner_clock_frozen)  /* bug: every operation of this agent has the same owner clock */     \
+    FAULT(adopt_without_renew) /* bug: a candidate wins if a majority has its name, without RENEW */ \
+    FAULT(undo_adopted)        /* bug: a failed campaign also undoes a lease that existed before */  \
+    FAULT(final_with_floor)    /* bug: a node rejoins before its leases are restored */              \
+    FAULT(any_owner_counts)    /* bug: a renewal counts nodes that have another owner */             \
+    FAULT(past_ignored)        /* bug: a campaign adopts a token that its client has resigned */     \
+    FAULT(renew_not_undone)    /* bug: a failed renewal keeps the extended expiry */                 \
+    FAULT(validity_unchecked)  /* bug: a request succeeds after its lease deadline */                \
+    FAULT(ceiling_not_raised)  /* bug: tokens and terms may exceed the bounds that nodes store */    \
+    FAULT(fresh_when_quorum)   /* bug: a blank majority is taken for a new deployment */             \
+    FAULT(claim_all_at_once)   /* bug: a claim replaces a grant that may still reach a majority */   \
+    FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
+    FAULT(refill_unchecked)    /* bug: a renewal refills empty nodes without checking fences */      \
+    FAULT(holdoff_one_term)    /* bug: a promotion is waited out for one term only */                \
+    FAULT(holdoff_adopts)      /* bug: a campaign can adopt a lease during a hold-off */             \
+    FAULT(holdoff_no_request)  /* bug: the requested term is ignored */                              \
+    FAULT(holdoff_no_election) /* bug: the stored term of the election is ignored */                 \
+    FAULT(holdoff_no_recent)   /* bug: the terms of other elections are ignored */                   \
+    FAULT(holdoff_no_setting)  /* bug: store.holdoff is ignored */                                   \
+    FAULT(holdoff_uncapped)    /* bug: one long term delays all elections */                         \
+    FAULT(holdoff_stale_terms) /* bug: terms that have expired still count */                        \
+    FAULT(holdoff_restarts)    /* bug: each agent starts the hold-off again */                       \
+    FAULT(holdoff_not_carried) /* bug: a second loss discards the running hold-off */                \
+    FAULT(count_recovering)    /* bug: recovering nodes count like ready ones */
 
 struct quorum_faults {
 #define FAULT(name) bool name;

@@ -64,7 +64,10 @@ static void handover_send(struct quorum *q, struct attempt *a, struct attempt_sl
     if (attempt_phase(a) != PHASE_EXECUTE) {
         return;
     }
-    /* Roll back the first try before retrying, so that the request's conditions hold again on this node. */
+    /*
+     * If the first try may have written to this node, roll it back before retrying. Otherwise the retry would
+     * find the successor there instead of the leader that it must replace.
+     */
     if (s->written != WRITE_NONE) {
         roll_back(q, a, s);
         return;
@@ -110,8 +113,8 @@ static void handover_record(struct quorum *q, struct attempt *a, struct attempt_
 }
 
 /*
- * Returns true if the handover replaced a leader. Any two majorities overlap, so at least one node that
- * accepted the handover had the leader's grant.
+ * Returns true if the election had a leader before the handover. Any two majorities overlap, so in that case
+ * at least one of the accepting nodes reported the old leader's token.
  */
 static bool had_leader(const struct quorum *q, const struct attempt *a)
 {
@@ -152,7 +155,10 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
     }
 }
 
-/* Fails the request with EA_HELD, because a majority found that its conditions do not hold. */
+/*
+ * Fails the handover with EA_HELD, because a majority of nodes does not have the leader, token or version
+ * that the request specified.
+ */
 static void fail_condition(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                            const struct quorum_reply *reply)
 {

@@ -10,7 +10,7 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-/* one election's long term delays other elections by at most this much */
+/* The longest term that all elections must wait out. A longer term delays only the election that uses it. */
 #define SHARED_TERM_MAX_MS INT64_C(60000)
 
 /* Returns a lower bound for the current time on the node's clock. */
@@ -41,7 +41,10 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
     if (q->faults.holdoff_no_recent) {
         term_ms = 0;
     }
-    /* The cap relies on each election's stored term, which can be evicted together with its lease. */
+    /*
+     * Capping the shared wait is safe only because each election also waits for its own stored term. An
+     * eviction may have removed that term, so there is no cap after one.
+     */
     bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
     if (term_ms > SHARED_TERM_MAX_MS && capped) {
         term_ms = SHARED_TERM_MAX_MS;
@@ -59,7 +62,9 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
         .start_ms = node->read_clock_us / 1000 + 1,
         .synced_ms = node->synced_ms,
         .term_ms = shared_term_ms(q, node->recent_term_ms),
-        /* A former primary may renew leases for up to one more term. */
+        /*
+         * After a failover, wait two terms, because the former primary may keep renewing leases for one term.
+         */
         .factor = node->hello.original || q->faults.holdoff_one_term ? 1 : 2,
     };
     if (quorum_holdoff_left_ms(previous, node->max_term_ms, now_ms) > 0 && !q->faults.holdoff_not_carried) {
@@ -69,7 +74,10 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
             next.term_ms = max_i64(next.term_ms, previous->term_ms);
         }
     }
-    /* Replies from before the loss may still be counted, and lost tokens may be ahead of the clock (I23). */
+    /*
+     * Enforce a minimum wait. For one operation timeout, an agent may still count a reply from before the
+     * loss. Lost tokens may also be up to QUORUM_AHEAD_US ahead of the clock (I23).
+     */
     int64_t shortest_ms = max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
     next.term_ms = max_i64(next.term_ms, shortest_ms / next.factor);
     return next;
@@ -195,7 +203,10 @@ void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quoru
     bool expired =
         reply->expires_ms >= 0 && reply->expires_ms < holdoff.synced_ms && !q->faults.holdoff_stale_terms;
     a->holdoff_nonce = holdoff.nonce;
-    /* A renewal can have a longer term than the grant. */
+    /*
+     * The stored term is that of the original grant. A renewal may have used a longer one, so also consider
+     * the time until the lease expires.
+     */
     int64_t term_ms = max_i64(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
     a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : term_ms;
 }

@@ -48,15 +48,16 @@
 #define QUORUM_RECOVERY_POLL_MS 100
 
 /*
- * How far ahead of the hybrid clock the token ceiling is raised. This is less than a recovery takes, so the
- * floor that a node copies from the ceilings is in the past when the node rejoins (I23).
+ * How far ahead of the hybrid clock the ceiling (the upper bound for tokens that nodes store) is raised. A
+ * recovering node rejects all tokens up to the other nodes' ceiling. A recovery takes longer than this
+ * interval, so new tokens have passed that ceiling when the node rejoins (I23).
  */
 #define QUORUM_AHEAD_US INT64_C(2500000)
 
-/* A client's token is implausible if it is further ahead of the wall clock than this. */
+/* The furthest that a token from a client may be ahead of the wall clock and still be plausible. */
 #define QUORUM_CLIENT_TOKEN_AHEAD_US INT64_C(60000000)
 
-#define QUORUM_TIMER_US      1000 /* timers can fire this much late */
+#define QUORUM_TIMER_US      1000 /* the longest that a timer can fire late */
 #define QUORUM_STEP_SLACK_US 2000 /* how far a node's clock may jump, in addition to a drift of 1% */
 
 /* The range of the random delay before a campaign retries after a split vote. */
@@ -74,31 +75,35 @@ struct node {
     unsigned index;
     struct sm state; /* enum quorum_node_state */
     struct quorum_hello hello;
-    struct quorum_marker marker;  /* the marker from the last read */
-    struct mono recovering_since; /* when this agent first saw the current recovery nonce */
+    struct quorum_marker marker;  /* the node's data-loss marker (command.h), as last read */
+    struct mono recovering_since; /* when this agent first saw the node's current recovery */
     /*
-     * The number of the poll that first saw the nonce. Only later polls are sure to reflect the time of the
-     * data loss.
+     * The number of the poll in which this agent first saw the current recovery. Recovery decisions use only
+     * later polls, because earlier replies may predate the data loss.
      */
     uint64_t recovering_since_poll;
 
-    /* The current NODE_ command. At most one is in flight. */
+    /* The current command that concerns the whole node, such as NODE_READ. At most one is in flight. */
     struct quorum_command cmd;
     bool in_flight;
     bool needs_read;
-    bool replication_id_differs; /* the last read found another replication ID in the marker */
-    bool cmd_is_stale; /* `cmd` was sent before the slot moved to another server, so its reply is ignored */
+    bool replication_id_differs; /* the marker, as last read, does not have the server's replication ID */
+    /* `cmd` was sent before the cluster slot moved to another server, so its reply is ignored */
+    bool cmd_is_stale;
     struct mono sent_at;
     uint64_t cmd_poll_number; /* the poll that was current when `cmd` was sent */
 
-    /* The values from the last read, and the number of the poll that it belonged to. */
+    /*
+     * The node's state as NODE_READ last reported it (command.h). poll_number is the poll that sent that
+     * read.
+     */
     uint64_t poll_number;
     uint64_t floor;
     uint64_t ceiling;
     int64_t max_term_ms;
 
     int64_t recent_term_ms;
-    int64_t read_clock_us; /* the node's clock at that read */
+    int64_t read_clock_us; /* the time on the node's clock at the last read */
     int64_t synced_ms;
     struct quorum_holdoff holdoff;
     bool evicted; /* an eviction caused the current recovery */
@@ -110,23 +115,30 @@ struct node {
      */
     bool has_bounds;
     bool is_resynced;
-    bool in_majority_loss; /* a poll found a majority of nodes recovering at once, including this one */
+    /* a poll found this node and enough others to form a majority recovering at once */
+    bool in_majority_loss;
     bool wrote_nonce;
     bool delay_reported; /* a slow recovery has already been logged */
-    uint64_t own_nonce;  /* the last nonce that this agent wrote */
+    uint64_t own_nonce;  /* the random ID of the last recovery that this agent started on the node */
     int64_t wait_ms;
-    int64_t takeover_delay_us; /* how long to leave the resync to the agent that wrote the nonce */
-    uint64_t resync_nonce;     /* the recovery nonce that the current resync serves, or 0 */
+    /* how long this agent waits before it restores leases for a recovery that another agent started */
+    int64_t takeover_delay_us;
+    uint64_t resync_nonce; /* the ID (nonce) of the recovery that the current resync serves, or 0 */
 
     /*
-     * The ceiling and longest term that the node has confirmed storing (bounds.c). They are reset if it may
-     * have lost data. has_verified is set when a second read shows that it still stores them.
+     * The upper bounds for tokens and terms that the node has confirmed storing (bounds.c). They are reset if
+     * the node may have lost data. has_verified is true once a second read has shown that it still stores
+     * them.
      */
     uint64_t confirmed_ceiling;
     int64_t confirmed_term_ms;
     bool has_verified;
     uint64_t cmd_seq;
-    uint64_t last_read_seq; /* cmd_seq of the last completed command if it read the node's state, or 0 */
+    /*
+     * the cmd_seq of the last completed command, or 0 if that was a NODE_RAISE, which does not count as a
+     * read
+     */
+    uint64_t last_read_seq;
 
     /*
      * A sample of the node's clock, used to detect jumps. It showed clock_us at some local time between
@@ -146,7 +158,9 @@ enum write_state {
     WRITE_CONFIRMED,
 };
 
-/* The state of a REPAIR that a renewal sends to an empty node in order to reach a majority. */
+/*
+ * The progress of a refill: a renewal writes the lease to a node that has none, in order to reach a majority.
+ */
 enum refill { REFILL_NONE, REFILL_SENT, REFILL_DONE, REFILL_REJECTED };
 
 /*
@@ -161,23 +175,29 @@ struct attempt_slot {
     bool has_reply;      /* the node has replied in `round`, and the fields below describe that reply */
     bool has_own_lease;  /* the lease on this node belongs to the attempt's candidate */
     bool committed;
-    /* the candidate had a lease here before this attempt, so it is never undone (I10) */
+    /*
+     * true if the candidate had a lease on this node before the attempt; such a lease is never undone (I10)
+     */
     bool had_earlier_lease;
     bool repair_sent; /* A repair was sent to this node. restore.c clears the flag if the repair fails. */
     bool repair_accepted;
     bool released; /* a resignation has deleted the lease on this node */
     enum quorum_answer result;
     enum write_state written;
-    enum write_state written_before; /* the value of `written` before the command in flight */
+    /* the value of `written` before the latest command, restored if that command wrote nothing */
+    enum write_state written_before;
     enum refill refill;
     uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
-    uint64_t fence_alone;       /* the election's fence, ignoring the node's floor; used by restore.c */
-    struct quorum_claim seen;   /* the grant on this node, according to its last reply */
-    struct quorum_claim expect; /* the grant that a claim must find, or that a handover replaced */
-    struct quorum_claim handover_sent; /* the grant in the last HANDOVER to this node */
+    /* the election's highest token on the node; unlike `fence`, it excludes the node-wide floor */
+    uint64_t fence_alone;
+    struct quorum_claim seen; /* the token and owner of the node's lease, according to its last reply */
+    /* the token and owner that a CLAIM must find on the node, or that a HANDOVER replaced */
+    struct quorum_claim expect;
+    /* the token and owner in the last HANDOVER that was sent to this node */
+    struct quorum_claim handover_sent;
     struct quorum_claim renewed_grant;
-    /* the expiry of renewed_grant before the last RENEW, in case that must be undone */
+    /* when the lease would have expired without the last RENEW; a failed attempt restores this expiry */
     int64_t previous_expires_ms;
     int64_t left_ms; /* remaining TTL of the lease, or -1 if unknown */
     /*
@@ -235,41 +255,49 @@ struct attempt {
     struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
     struct attempt *prev;     /* links in the list quorum->attempts */
     struct attempt *next;
-    QUEUE(struct attempt) waiters; /* for the head of a campaign queue, the campaigns that wait behind it */
-    struct attempt *queue_next;    /* link in `waiters`, quorum->startable or quorum->finished */
+    /* if this campaign is first in its election's queue, the campaigns that wait behind it */
+    QUEUE(struct attempt) waiters;
+    struct attempt *queue_next; /* link in `waiters`, quorum->startable or quorum->finished */
     struct wheel_entry timer;
     const struct attempt_ops *ops;
-    /* NULL once completed. Coalesced requests are linked behind this one. */
+    /*
+     * The request being served, or NULL once it has completed. Identical requests that share the attempt are
+     * linked through its `next`.
+     */
     struct election_request *request;
     struct quorum_names names;
     struct sm phase;
     bool is_queue_head;  /* the attempt is in quorum->queue_heads */
     bool is_coalescable; /* the attempt is in quorum->coalescable */
     /*
-     * This queued campaign arrived before the head of its queue sent anything, so it may share the head's
-     * result.
+     * True if this queued campaign arrived before the first campaign in the queue sent its commands. It may
+     * then reuse that campaign's result.
      */
     bool shares_result;
     bool is_small; /* allocated from quorum->small rather than quorum->large */
-    bool won;      /* the request succeeded, so nodes that lack the lease may be repaired until valid_until */
-    bool repeated_round; /* the single permitted repeat of a RENEW or READ round has been used */
+    /* true if the request succeeded; nodes that lack the lease may then be repaired until valid_until */
+    bool won;
+    bool repeated_round; /* true if the RENEW or READ round has been repeated, which is allowed only once */
 
-    struct quorum_owner replaced; /* the greatest previous owner that a RENEW reported */
-    bool started_with_renew;      /* the campaign skipped SET, because its candidate is a known leader */
+    /* the newest operation that owned the lease before this attempt renewed it */
+    struct quorum_owner replaced;
+    /* true if the campaign began with RENEW instead of SET, because its candidate was known to lead */
+    bool started_with_renew;
     bool may_have_led;    /* the candidate may already have been leading when the campaign claimed a token */
     bool token_confirmed; /* a resignation found the grant with expected_token on at least one node */
-    bool in_second_step;  /* a handover is retrying with a higher token, or a restore has finished reading */
-    bool is_queued;       /* in a campaign queue or in quorum->startable, so it must not be freed */
-    bool is_finished;     /* in quorum->finished, waiting to be freed */
-    bool is_blocked;      /* counted in quorum->n_blocked */
-    bool awaits_term;     /* blocked until the reply to a TERM command; see holdoff_admits() */
+    /* true once a handover retries with a higher token, or a restore has finished reading */
+    bool in_second_step;
+    bool is_queued;   /* true while in a campaign queue or quorum->startable; it must not be freed then */
+    bool is_finished; /* true while in quorum->finished, waiting to be freed */
+    bool is_blocked;  /* true while suspended by attempt_block(), and counted in quorum->n_blocked */
+    bool awaits_term; /* true while blocked on reading the election's stored term, for a hold-off */
     bool undo_counted;
     unsigned round;
     unsigned n_tried;
     unsigned stale_rereads; /* how often the nodes were read again because one had replied late */
     unsigned rereads;       /* how often attempt_retry_soon() was called */
     enum phase resume;      /* the phase in which a blocked attempt continues */
-    struct mono started_at; /* no lease that this attempt writes starts before this time */
+    struct mono started_at; /* when the attempt was created; the leases that it writes start no earlier */
     struct mono sent_at;    /* the earliest time at which the current round's commands were sent */
     struct mono deadline;
     struct mono retry_at;
@@ -277,14 +305,16 @@ struct attempt {
     struct wall wall;
     int32_t term_ms;
     int32_t priority;
-    uint64_t holdoff_nonce; /* the hold-off for which stored_term_ms was read */
+    uint64_t holdoff_nonce; /* identifies the hold-off during which stored_term_ms was read from the node */
     int64_t stored_term_ms;
     /*
-     * The highest token that the client has given up. A campaign must never win with it or a lower one (I7).
+     * The highest fencing token that the client has resigned or handed over. A campaign must win with a
+     * higher token (I7).
      */
     uint64_t resigned_token;
-    uint64_t expected_token;   /* the token that a renewal, resignation or restore expects to find, or 0 */
-    struct quorum_claim claim; /* this attempt's owner and current token */
+    uint64_t expected_token; /* the token that a renewal, resignation or restore expects to find, or 0 */
+    /* the token that this attempt is using, and the owner ID that it writes with it */
+    struct quorum_claim claim;
     struct quorum_claim tried[QUORUM_CLAIMS_MAX];
     struct attempt_slot slots[]; /* one slot per node, followed by the bytes of `names` */
 };
@@ -297,7 +327,10 @@ struct known_lease {
     struct quorum_names names; /* the strings point into `bytes` */
     struct quorum_claim claim;
     struct mono valid_until; /* the lease deadline from the last grant or renewal through this agent */
-    /* The earliest time for another restore. A change of quorum->node_generation allows one sooner. */
+    /*
+     * The earliest time at which to try again to copy this lease to the nodes that lack it. The wait ends
+     * early if quorum->node_generation changes.
+     */
     struct mono restore_at;
     uint64_t node_generation;
     uint32_t missing_nodes; /* bit mask of the nodes that are not known to hold the lease */
@@ -307,7 +340,7 @@ struct known_lease {
 /* The state of the scan that restores all leases on recovering nodes (resync.c). */
 struct resync {
     bool is_active;
-    bool scan_is_due; /* the next NODE_SCAN, at `cursor`, is waiting to be sent to `node` */
+    bool scan_is_due; /* true if the NODE_SCAN for the page at `cursor` has yet to be sent to `node` */
     bool failed; /* a lease could not be restored or a node became unusable, so the scan must be repeated */
     unsigned node;
     uint64_t cursor;
@@ -358,23 +391,25 @@ struct quorum {
     uint64_t poll_number;
     struct mono poll_started_at;
     /*
-     * When a node last connected. A new deployment waits one operation timeout from then for the remaining
-     * nodes.
+     * When a node last connected. If the connected nodes are all empty, the others get one operation timeout
+     * from this time to connect before the deployment is treated as new.
      */
     struct mono reachable_since;
     bool memory_was_lost;
-    bool was_ready; /* some node has been ready, so blank nodes now mean data loss and not a new deployment */
-    bool is_verifying;             /* a second read of the bounds is in progress (bounds.c) */
-    bool rejecting;                /* set by quorum_set_rejecting() */
+    /* true once any node has been ready; after that, empty nodes mean data loss and not a new deployment */
+    bool was_ready;
+    /* true while the nodes are read again to verify the token and term bounds (bounds.c) */
+    bool is_verifying;
+    bool rejecting;                /* true while a majority of nodes rejects writes */
     int64_t seen_term_ms;          /* the longest term that any node has ever reported */
-    struct quorum_holdoff holdoff; /* the record that the NODE_MARK in flight points to */
-    /* for a single node, the longest recent term that it reported or this agent granted */
+    struct quorum_holdoff holdoff; /* storage for the hold-off record of the NODE_MARK command in flight */
+    /* the longest term that was recently in use; it sets the length of a single node's hold-off */
     int64_t recent_term_ms;
     struct mono holdoff_until; /* the latest end of a hold-off that was reported to a client */
     /*
-     * The token ceiling and longest term, in three stages (bounds.c). Nodes are raised to the wanted values.
-     * The verifying values are being checked by reads sent after verifying_seq. The verified values are safe
-     * to use.
+     * The upper bounds for tokens (the ceiling) and terms, in three stages (bounds.c). wanted_* are being
+     * written to the nodes. verifying_* are being read back, by commands numbered above verifying_seq.
+     * verified_* are stored on a majority, so tokens and terms up to them may be used.
      */
     uint64_t wanted_ceiling;
     int64_t wanted_term_ms;
@@ -431,8 +466,8 @@ static inline struct str copy_name(char **at, struct str name)
  */
 bool quorum_observe(struct quorum *q, uint64_t value);
 /*
- * Checks the range like quorum_observe(), but does not advance the clock. Use it for values that may be a
- * node's floor, which is ahead of all real tokens (I23).
+ * Returns false if a token from a node is out of range. Unlike quorum_observe(), this does not advance the
+ * clock. Use it for a value that may be a recovered node's floor, which lies in the future (I23).
  */
 bool quorum_is_in_range(uint64_t value);
 /* Returns false if a token from a client is too far in the future to have been issued. */
@@ -465,8 +500,8 @@ static inline enum phase attempt_phase(const struct attempt *a)
 void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase);
 
 /*
- * Suspends the attempt until the nodes' state or bounds change. attempt_unblock_all() then calls ops->start,
- * which continues with the phase `resume`.
+ * Suspends the attempt until a node's state, or the bounds for tokens and terms, change.
+ * attempt_unblock_all() then calls ops->start, which continues with the phase `resume`.
  */
 void attempt_block(struct quorum *q, struct attempt *a, enum phase resume);
 void attempt_unblock_all(struct quorum *q);
@@ -478,8 +513,9 @@ void attempt_unblock_all(struct quorum *q);
 struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s, enum quorum_verb verb,
                                        struct mono deadline);
 /*
- * Both functions send the slot's command. attempt_send() makes it the node's command for the current round.
- * attempt_send_uncounted() is for undos and repairs, and keeps the node's last reply.
+ * Both functions send s->cmd. attempt_send() is for a command whose reply counts in the current round, and
+ * discards the node's previous reply. attempt_send_uncounted() is for undos and repairs, and keeps that
+ * reply.
  */
 void attempt_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void attempt_send_uncounted(struct quorum *q, struct attempt *a, struct attempt_slot *s);
@@ -492,8 +528,8 @@ void attempt_timer(struct quorum *q, struct attempt *a);
 void attempt_send_pending_undos(struct quorum *q, unsigned node);
 
 /*
- * Sets the candidate's name, which a restore learns only from the replies. Its space was reserved in
- * attempt_new().
+ * Sets the candidate's name in a restore attempt, which learns the name only from the nodes' replies.
+ * attempt_new() has reserved the space.
  */
 void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str name);
 
@@ -540,20 +576,22 @@ void attempt_retry_soon(struct quorum *q, struct attempt *a);
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                         const struct quorum_reply *reply);
-/* Returns how many nodes hold a grant with this token and this attempt's owner. */
+/* Returns how many nodes hold the lease with this token and record this attempt as its owner. */
 unsigned renew_round_count(const struct quorum *q, const struct attempt *a, uint64_t token);
 /* Returns the token with the highest renew_round_count(), and sets *count to that count. */
 uint64_t renew_round_best_token(const struct quorum *q, const struct attempt *a, unsigned *count);
 /* Returns true if a node reported that a newer operation has taken ownership of the grant. */
 bool renew_round_saw_newer_owner(const struct quorum *q, const struct attempt *a);
 /*
- * Repeats the RENEW round with a new, greater owner. Returns false if it was already repeated or the token
- * range is exhausted.
+ * Repeats the RENEW round under a new owner ID, which outranks all that were read. Returns false if the round
+ * was already repeated or the token range is exhausted.
  */
 bool renew_round_repeat(struct quorum *q, struct attempt *a);
-/* Reverts the expiry that this attempt's RENEW extended on a node. */
+/* Undoes this attempt's RENEW on one node, by restoring the lease's previous expiry. */
 void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-/* Copies the grant that this attempt won to a node, if the node's reply showed that it lacks the grant. */
+/*
+ * Copies the lease and token that this attempt won to a node, if the node's reply showed that it lacks them.
+ */
 void attempt_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 
 /* Returns true if this attempt generated `token` for one of its own claims. */
@@ -575,12 +613,15 @@ static inline bool slot_is_current(const struct attempt *a, const struct attempt
 
 /* --- leader.c --- */
 
-/* Updates the slot's tracked lease after a reply. The caller must first set s->name_hash and s->left_ms. */
+/*
+ * Records when the node's lease expires, and whether it was extended since the previous reply. The caller
+ * must first set s->name_hash and s->left_ms.
+ */
 void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct attempt_slot *s);
 /* Whether the replies show that a given lease holder is the leader (I26). */
 enum leader_status {
     LEADER_NO_MAJORITY,  /* fewer than a majority of nodes report this name */
-    LEADER_UNSETTLED,    /* it may be a campaign that has not won yet; read again shortly */
+    LEADER_UNSETTLED,    /* the holder may be a campaign that has not won yet; read again shortly */
     LEADER_PENDING,      /* a reply that is still outstanding may decide */
     LEADER_UNVERIFIABLE, /* too few nodes have the token; the result is unknown until the lease expires */
     LEADER_CONFIRMED,    /* the holder leads; its token is 0 if another implementation granted the lease */
@@ -597,8 +638,8 @@ struct mono leader_expires(const struct quorum *q, const struct attempt *a, cons
 /* --- campaign_queue.c --- */
 
 /*
- * Adds a campaign to its election's queue. If the queue was empty, the campaign starts at the end of the
- * current call.
+ * Adds a campaign to its election's queue. If the queue was empty, the campaign starts just before the
+ * current quorum_*() call returns.
  */
 void campaign_queue_enter(struct quorum *q, struct attempt *a);
 /*
@@ -615,21 +656,25 @@ void campaign_queue_leave(struct quorum *q, struct attempt *a);
  */
 enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
 
-/* Returns the weakest such proof among the grants that the candidate has not given up. */
+/*
+ * Checks whether the replies prove that none of the candidate's existing tokens is on a majority. Tokens that
+ * the client has resigned are ignored. With several tokens, returns the least conclusive result.
+ */
 enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struct attempt *a);
 /*
- * Returns how many ready nodes hold the candidate's lease, either uncommitted or under this attempt's owner.
+ * Returns how many ready nodes could accept a new token from this attempt. They hold the candidate's lease,
+ * either without a token or with this attempt as its owner.
  */
 unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a);
 /*
- * Returns true if the grant on this node must not be replaced yet, because it may still reach a majority
- * (I8).
+ * Returns true if the candidate's token on this node must not be replaced yet, because a concurrent attempt
+ * may still get that token onto a majority (I8).
  */
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
 /*
- * Returns true if a RENEW round shows that a new token may be claimed: a majority of ready nodes holds the
- * candidate's lease, and none of its existing grants can have a majority (I5).
+ * Returns true if the replies to RENEW allow claiming a new token: a majority of ready nodes holds the
+ * candidate's lease, and none of the candidate's existing tokens can have a majority (I5).
  */
 bool claim_is_allowed(const struct quorum *q, const struct attempt *a);
 
@@ -665,11 +710,11 @@ void known_leases_mark_lost(struct quorum *q, const struct node *node);
 /* --- restore.c --- */
 
 /*
- * Starts restoring the known leases that a usable node lacks. Only a limited number run at once, and each one
- * that finishes starts more.
+ * Starts copying the leases that this agent has granted or renewed to the usable nodes that lack them. Only a
+ * limited number of restores run at once, and each one that finishes starts more.
  */
 void restore_known_leases(struct quorum *q);
-/* Restores one election's lease for a resync, and then calls resync_restore_done(). */
+/* Copies one election's lease to the nodes that lack it, and then calls resync_restore_done(). */
 void restore_for_resync(struct quorum *q, struct str kind, struct str election);
 void restores_fini(struct quorum *q);
 
@@ -715,7 +760,7 @@ void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *
 /* Checks a ready node again, because a script reported that it may have lost data. */
 void node_suspect(struct quorum *q, struct node *node);
 
-/* Sends the next NODE_ command, if one is needed and none is in flight. */
+/* Sends the node its next NODE_READ, NODE_RAISE or NODE_SCAN, if one is needed and none is in flight. */
 void node_send_next(struct quorum *q, struct node *node);
 void node_send(struct quorum *q, struct node *node, enum quorum_verb verb);
 
@@ -725,20 +770,21 @@ void node_poll(struct quorum *q);
 /* --- bounds.c --- */
 
 /*
- * Return true if a majority of nodes is verified to store a ceiling, or a longest term, of at least this
- * value. Otherwise they start raising the nodes and return false, and the attempt must block.
+ * These return true if the token or term may be used, because a majority of nodes is verified to store an
+ * upper bound that covers it. Otherwise they start raising that bound and return false, and the caller must
+ * block the attempt.
  */
 bool bounds_cover_token(struct quorum *q, uint64_t token);
 bool bounds_cover_term(struct quorum *q, int64_t term_ms);
 /*
- * A weaker form of bounds_cover_term() that is sufficient for renewals. It uses the last values read, and
- * also counts recovering nodes.
+ * Returns true if a majority of nodes, including recovering ones, last reported a longest term of at least
+ * `term_ms`. This is weaker than bounds_cover_term(), but sufficient for renewals.
  */
 bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms);
 void bounds_raise_ahead(struct quorum *q);
-/* Records that a ready node stores at least this ceiling and longest term. */
+/* Records that a ready node stores at least these upper bounds for tokens and terms. */
 void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64_t max_term_ms);
-/* Forgets what the node has confirmed, because it may have lost data. */
+/* Forgets the bounds that the node has confirmed storing. Call it when the node may have lost data. */
 void bounds_reset_node(struct node *node);
 /* Discards the verified bounds, because a majority of nodes may have lost data. */
 void bounds_reset(struct quorum *q);
@@ -747,20 +793,20 @@ void bounds_reset(struct quorum *q);
 
 /* Returns true if the only node is recovering and the deployment is not new. */
 bool holdoff_is_active(const struct quorum *q);
-/* Returns the time left of the wait that applies to all elections. */
+/* Returns the time left of the part of the hold-off that applies to all elections. */
 int64_t holdoff_left_ms(const struct quorum *q);
-/* Returns true if a lost lease with this term could still be valid. */
+/* Returns true if the only node may have lost a lease with this term that has not expired yet. */
 bool holdoff_covers(const struct quorum *q, int64_t term_ms);
 /* Returns the hold-off record that the recovering node must store, or NULL if its record is up to date. */
 const struct quorum_holdoff *holdoff_update(struct quorum *q);
 /*
- * Call this before a campaign or handover sends anything. If it returns false, it has blocked or failed the
- * attempt.
+ * Returns true if no hold-off prevents a campaign or handover from starting. Otherwise blocks or fails the
+ * attempt, and returns false.
  */
 bool holdoff_admits(struct quorum *q, struct attempt *a);
 /*
- * Call this before a campaign or handover succeeds, since a hold-off may have started meanwhile. If it
- * returns false, it has failed the attempt.
+ * Checks again, just before a campaign or handover succeeds, that no hold-off has started. If one has, fails
+ * the attempt and returns false.
  */
 bool holdoff_confirms(struct quorum *q, struct attempt *a);
 void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply);
@@ -774,5 +820,5 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
 void recovery_start_poll(struct quorum *q);
 /* Returns true if every connected node has replied to the current poll, or the poll has timed out. */
 bool recovery_poll_is_done(const struct quorum *q);
-/* Takes the next recovery step for each recovering node, as far as the current poll allows. */
+/* Takes the next recovery step for each recovering node, based on the nodes' replies to the current poll. */
 void recovery_advance(struct quorum *q);

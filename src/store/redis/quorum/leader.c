@@ -34,9 +34,9 @@ struct mono leader_expires(const struct quorum *q, const struct attempt *a, cons
 }
 
 /*
- * Detects whether a lease was extended between two replies. The node measured the TTL after the command was
- * sent and before now, which bounds the expiry on both sides. The lease was extended if its earliest expiry
- * is now beyond the previous latest one.
+ * Detects whether a lease was extended between two replies. The node measured the TTL at some time between
+ * sent_at and now, so each reply gives an earliest and a latest possible expiry. The lease was extended if
+ * the new earliest expiry is after the previous latest one.
  */
 void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct attempt_slot *s)
 {
@@ -54,9 +54,10 @@ void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct
 }
 
 /*
- * Returns true if an uncommitted lease could belong to a campaign in progress, which sets a TTL of at most
- * one operation timeout. A longer lease belongs to a leader from another implementation. So does a lease that
- * was extended, but only if such agents are configured. Otherwise, a campaign undid it and set it again.
+ * Returns true if a lease without a token could belong to a campaign in progress, rather than to a leader
+ * from another implementation. A campaign sets a TTL of at most one operation timeout, and never extends it.
+ * An apparent extension is ignored unless another implementation is configured, because a campaign that
+ * undoes its lease and sets it again looks the same.
  */
 static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a,
                                  const struct attempt_slot *s)
@@ -123,7 +124,7 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         HOLDS(q, I26, *token != 0);
         return LEADER_CONFIRMED;
     }
-    /* Different tokens come from competing claims, and neither has won yet. */
+    /* Neither competing claims with different tokens nor a campaign in progress has produced a leader yet. */
     if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
         return LEADER_UNSETTLED;
     }

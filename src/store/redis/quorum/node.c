@@ -49,8 +49,8 @@ static bool may_be_new_deployment(const struct quorum *q)
 }
 
 /*
- * Returns true if the node should be ready soon: it is being checked, it is new, or its final marker is being
- * written.
+ * Returns true if the node should be ready soon: it is being checked, the deployment is new, or the write
+ * that ends its recovery is in flight.
  */
 static bool is_joining(const struct node *node, bool is_new)
 {
@@ -152,8 +152,9 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
 }
 
 /*
- * Either server may reply to the commands in flight. The new server may lack the data, so these replies are
- * treated as coming from a recovering node (I4). That is also safe for replies from the old server.
+ * Handles the move of a cluster slot to another server. Either server may reply to the commands in flight,
+ * and the new one may lack the data. Those replies are therefore treated as coming from a recovering node
+ * (I4), which is safe for both servers.
  */
 void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *hello)
 {

@@ -49,7 +49,7 @@ uint64_t quorum_clock_next(struct quorum *q)
 struct quorum_owner quorum_owner_new(struct quorum *q)
 {
     uint64_t clock = q->faults.owner_clock_frozen ? 1 : quorum_clock_next(q);
-    /* the new owner must be greater than every owner that was read */
+    /* I3: the owner must be the clock's latest value, so that it outranks every owner that was read. */
     HOLDS(q, I3, clock == 0 || clock == q->hlc.last);
     return clock != 0 ? (struct quorum_owner){clock, q->options.agent} : (struct quorum_owner){0};
 }
@@ -198,7 +198,7 @@ static void submit(struct quorum *q, struct election_request *request)
         reject(q, request, "the store is shutting down");
         return;
     }
-    /* S5: a request whose deadline has passed must not change anything. */
+    /* A request whose deadline has passed must not change anything (S5 in core/DESIGN.md). */
     if (!mono_before(mono_add_us(q->now.mono, QUORUM_TIMER_US), request->deadline)) {
         reject(q, request, "deadline expired before the request was sent to Redis");
         return;

@@ -69,18 +69,16 @@ struct quorum_hello {
     char run_id[QUORUM_ID_BYTES];
     char replication_id[QUORUM_ID_BYTES];
     bool master;
-    bool evicts;          /* maxmemory is set, and the policy can evict any key, including the marker */
-    bool evicts_volatile; /* it evicts only keys with an expiry, which the scripts detect */
+    bool evicts; /* maxmemory is set, and the policy can evict any key, including the marker */
+    /* the policy evicts only keys with an expiry; the Lua scripts detect such evictions */
+    bool evicts_volatile;
     /*
-     * The server was never promoted from a replica (master_replid2 is zero). Its replication ID can still
-     * change without any loss of data, when the first replica or backup attaches or long after the last one
-     * has left.
+     * True if the server was never promoted from a replica (master_replid2 is zero). A change of its
+     * replication ID then does not mean data loss. The ID also changes when the first replica or backup
+     * attaches, and long after the last one has left.
      */
     bool original;
-    /*
-     * When the connection became ready. A quorum that is created later for the same connection receives the
-     * same time.
-     */
+    /* When the connection to the server became ready, which can be before this quorum was created. */
     struct mono since;
 };
 
@@ -123,9 +121,11 @@ struct quorum_options {
     int64_t max_term_ms;          /* lease.max_term */
     int64_t holdoff_ms;           /* store.holdoff */
     bool allow_eviction;          /* redis.allow_eviction */
-    bool shared;          /* another implementation uses the same lease keys, without writing tokens */
-    unsigned running_max; /* limit on the leases that the agent remembers; 0 selects about a million */
-    unsigned undos_max;   /* limit on attempts that are kept for an unconfirmed undo; 0 selects 65,536 */
+    bool shared; /* true if another implementation uses the same lease keys, without writing tokens */
+    /* the maximum number of leases that the agent remembers; 0 selects about a million */
+    unsigned running_max;
+    /* the maximum number of failed operations kept to retry their rollback; 0 selects 65,536 */
+    unsigned undos_max;
     struct quorum_hooks hooks;
 };
 
@@ -206,15 +206,15 @@ struct quorum_status {
     unsigned ready;
     unsigned recovering;
     unsigned quorum;      /* the number of nodes that form a majority */
-    bool holding_off;     /* the only node is recovering: it renews leases but grants none */
-    bool memory_was_lost; /* a majority of nodes has lost data at once, since this quorum was created */
-    uint64_t attempts;    /* operations in progress, including those that only wait for an undo */
-    uint64_t undos;       /* failed operations whose undo is not confirmed yet */
+    bool holding_off;     /* true during a hold-off, when the only node renews leases but grants none */
+    bool memory_was_lost; /* true if a majority of nodes has ever lost data at the same time */
+    uint64_t attempts;    /* operations in progress, including failed ones that are still rolling back */
+    uint64_t undos;       /* failed operations whose rollback is not confirmed yet */
     uint64_t retries;     /* total campaign retries after a split vote */
     uint64_t claims_low;  /* total claims and handovers that were repeated with a higher token */
     uint64_t repairs;     /* total REPAIR commands sent */
     int64_t wait_ms;      /* estimated time until all recovering nodes rejoin, or 0 if none is recovering */
-    uint64_t thin;        /* leases granted or renewed here that at least one node may lack */
+    uint64_t thin;        /* the number of this agent's leases that at least one node may lack */
 };
 
 void quorum_status(const struct quorum *quorum, struct quorum_status *out);

@@ -23,8 +23,9 @@ static void read_send(struct quorum *q, struct attempt *a, struct attempt_slot *
         return;
     }
     /*
-     * The second read is exact: it also checks for data loss, so that a node that was just flushed is not
-     * counted.
+     * An `exact` read also checks the node for data loss, so that a node that was just flushed is not
+     * counted. OP_INFO always uses one, and OP_GET uses one when it reads again to confirm that there is no
+     * leader.
      */
     attempt_command(a, s, QUORUM_READ, a->deadline)->exact = a->request->op == OP_INFO || a->repeated_round;
     attempt_send(q, a, s);
@@ -71,8 +72,8 @@ static bool has_no_leader(const struct quorum *q, const struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         /*
-         * A recovering node's reply is reliable only if it has a token. The node may have lost the real
-         * lease, even if an uncommitted one was set there since.
+         * A recovering node may have lost the leader's lease. Its reply counts only if it shows a lease with
+         * a token, because a lease without one may have been set after the loss.
          */
         bool is_reliable = slot_is_current(a, s) &&
                            ((s->result == QUORUM_NAME && (s->seen.token != 0 || !s->was_recovering)) ||

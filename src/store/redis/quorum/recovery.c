@@ -30,8 +30,8 @@
 #include "store/redis/quorum/internal.h"
 
 /*
- * The agent that wrote the recovery marker runs the resync. Other agents take over after a random delay in
- * this range.
+ * The range of the random delay before an agent restores the leases for a recovery that another agent
+ * started. The agent that started it normally finishes first.
  */
 #define TAKEOVER_DELAY_MIN_US INT64_C(10000000)
 #define TAKEOVER_DELAY_MAX_US INT64_C(20000000)
@@ -67,8 +67,9 @@ static struct quorum_marker make_marker(const struct node *node, uint64_t nonce,
 }
 
 /*
- * Replaces the marker, provided that it is unchanged since the last read, and raises the node's floor,
- * ceiling and longest term. A value of 0 leaves a bound unchanged.
+ * Replaces the node's data-loss marker with `next`, provided that the marker is unchanged since the last
+ * read. The same command raises the node's bounds for tokens (floor and ceiling) and terms. A value of 0
+ * leaves a bound unchanged.
  */
 static void write_marker(struct quorum *q, struct node *node, struct quorum_marker next, uint64_t floor,
                          uint64_t ceiling, int64_t max_term_ms)
@@ -91,12 +92,15 @@ static void start_recovery(struct quorum *q, struct node *node, const char *reas
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.there || node->marker.blank);
     /*
-     * A single node that was in use is never marked as blank, because a new agent would then skip the
-     * hold-off.
+     * `blank` means that the node may simply be new. Never set it for a single node that was in use, because
+     * an agent that starts later would then skip the hold-off.
      */
     blank = blank && (q->n > 1 || !q->was_ready);
     uint64_t nonce = rng_next(&q->rng);
-    /* A node that keeps evicting stays in the recovering state, so that renewals continue. */
+    /*
+     * Take the node out of use, unless it is already recovering and has evicted keys again. Such a node stays
+     * usable, so that repeated evictions do not interrupt renewals.
+     */
     if (!node->evicted || node->marker.nonce == 0 || node_state(node) != QUORUM_NODE_RECOVERING) {
         node_set_state(q, node, QUORUM_NODE_CHECKING, reason);
     }
@@ -141,8 +145,8 @@ static const char reason_holdoff[] = "may have lost data; no lease is granted un
 static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
 /*
- * A normal recovery takes about one operation timeout. After two timeouts, the estimate becomes the longest
- * term, although a resync can still finish earlier.
+ * A normal recovery takes about one operation timeout, which is the initial estimate. If it is still running
+ * after two timeouts, assume that the node must wait for the longest term to expire.
  */
 int64_t recovery_wait_ms(const struct quorum *q, const struct node *node)
 {
@@ -173,7 +177,10 @@ static void report_delay(struct quorum *q, struct node *node)
     q->hooks.node(q->hooks.arg, node->index, QUORUM_NODE_RECOVERING, reason);
 }
 
-/* Handles a marker that has a recovery nonce. A new nonce restarts the recovery from its first step. */
+/*
+ * Handles a node whose marker shows a recovery in progress. If the marker's nonce has changed, this is a new
+ * recovery, and the progress of the previous one is discarded.
+ */
 static void note_recovering(struct quorum *q, struct node *node, bool same_nonce)
 {
     if (!same_nonce || node_state(node) != QUORUM_NODE_RECOVERING) {
@@ -201,9 +208,8 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
 }
 
 /*
- * Updates the marker after a harmless change of the server's replication ID. This agent's copy of the ID may
- * itself be outdated, and another agent may have written the current one. The marker is therefore rewritten
- * only if two consecutive reads show a difference.
+ * Rewrites the node's marker if the server's replication ID has changed without data loss. A single mismatch
+ * may only mean that this agent's copy of the ID is outdated, so two consecutive reads must show one.
  */
 static void update_replication_id(struct quorum *q, struct node *node)
 {
@@ -233,8 +239,9 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     q->seen_term_ms = max_i64(q->seen_term_ms, reply->max_term_ms);
     node->poll_number = node->cmd_poll_number;
     /*
-     * A marker for another process means that the server has restarted or failed over. A marker for this
-     * process is either final, or has the nonce of a recovery in progress.
+     * The node's marker names the server process whose data is trusted. If that is another process, the
+     * server has restarted or failed over. Otherwise, the marker is final (nonce 0) unless a recovery is in
+     * progress.
      */
     bool is_this_server = is_for_this_server(node, &reply->marker);
     bool final = is_this_server && reply->marker.nonce == 0;
@@ -254,8 +261,8 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
                 ? "ready after a majority may have lost data; fencing token order depends on agent clocks"
                 : "ready");
         /*
-         * Discard earlier confirmations: since the last read, the node may have lost data and been recovered
-         * by another agent.
+         * Replace the bounds that the node confirmed earlier with those just read. Since the last read, it
+         * may have lost data and been recovered by another agent.
          */
         bounds_reset_node(node);
         bounds_confirm(q, node, reply->ceiling, reply->max_term_ms);
@@ -300,12 +307,12 @@ struct poll_summary {
     unsigned ready;
     unsigned recovering;
     unsigned blank;
-    bool nonces_predate_poll; /* every recovering node had its nonce before this poll started */
+    bool nonces_predate_poll; /* every recovering node's recovery began before this poll started */
     bool complete;            /* every connected node has replied to this poll */
     bool all_connected;
-    uint64_t ready_floor; /* the highest floor or ceiling on a ready node */
+    uint64_t ready_floor; /* the highest token bound (floor or ceiling) on a ready node */
     int64_t ready_term_ms;
-    uint64_t any_floor; /* the highest floor or ceiling on any node that replied */
+    uint64_t any_floor; /* the highest token bound on any node that replied, including recovering ones */
     int64_t any_term_ms;
 };
 
@@ -339,7 +346,7 @@ static struct poll_summary summarize_poll(const struct quorum *q)
 
 /*
  * Returns true if any lease with this term that the node lost has expired by now. The wait starts when this
- * agent first saw the recovery nonce (I22).
+ * agent first saw the node's current recovery (I22).
  */
 static bool has_waited(const struct quorum *q, const struct node *node, int64_t term_ms)
 {
@@ -347,8 +354,9 @@ static bool has_waited(const struct quorum *q, const struct node *node, int64_t 
 }
 
 /*
- * Takes the next recovery step for a node while only a minority is recovering. It first copies the bounds
- * from the ready nodes. It writes the final marker once the leases are restored or have expired.
+ * Takes the next recovery step for a node while only a minority is recovering. The node first gets the bounds
+ * for tokens and terms from the ready nodes. It is marked as recovered once its leases are restored or have
+ * expired.
  */
 static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
@@ -358,8 +366,8 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
             return;
         }
         /*
-         * The ceilings of the ready nodes are above every token that was issued, so they become this node's
-         * floor.
+         * Every token that was issued is at most the ready nodes' highest ceiling. That value becomes this
+         * node's floor, so that it rejects all those tokens.
          */
         bool stores_bounds = node->floor >= summary->ready_floor && node->ceiling >= summary->ready_floor &&
                              node->max_term_ms >= summary->ready_term_ms;
@@ -380,7 +388,8 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
 
 /*
  * Takes the next recovery step for a node after a majority has lost data, or in a new deployment. Too few
- * ready nodes remain to supply the bounds, so the floor also depends on this agent's clock.
+ * ready nodes remain to know the highest token, so the node's floor (up to which it rejects tokens) is also
+ * derived from this agent's clock.
  */
 static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
@@ -392,8 +401,8 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
     int64_t longest_ms = max_i64(max_i64(q->wanted_term_ms, q->seen_term_ms), summary->any_term_ms);
     int64_t wait_ms = max_i64(longest_ms, q->options.operation_timeout_ms);
     /*
-     * The latest ceiling may have been lost too. It was at most QUORUM_AHEAD_US ahead of the clock, so the
-     * new floor must be at least that high.
+     * The nodes may have lost their upper bound for tokens too. That bound was at most QUORUM_AHEAD_US ahead
+     * of the clock, so a floor that far ahead rejects every earlier token.
      */
     uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     uint64_t clock = max_u64(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
@@ -413,14 +422,17 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
         q->memory_was_lost = true;
         write_marker(q, node, make_marker(node, 0, false), floor, floor, summary->any_term_ms);
     } else if (unrecorded || node->max_term_ms < longest_ms) {
-        /* Store the hold-off record and the longest term now, so that current leaders can keep renewing. */
+        /*
+         * While the node is still waiting, store the hold-off record and the longest term. Leaders cannot
+         * renew until a majority stores their term.
+         */
         write_marker(q, node, node->marker, 0, 0, longest_ms);
     }
 }
 
 /*
- * Starts another poll immediately if the current one is complete but saw a new nonce. Recovery needs a poll
- * that started after the nonce was written (I21), and this avoids waiting for the timer.
+ * Starts another poll immediately if the one that just finished discovered a new recovery. A recovery can
+ * advance only on a poll that started after it began (I21), and this avoids waiting for the timer.
  */
 static void repoll_if_nonce_is_new(struct quorum *q)
 {
@@ -450,8 +462,8 @@ void recovery_advance(struct quorum *q)
     struct poll_summary summary = summarize_poll(q);
     bool majority_is_recovering = summary.recovering > q->n - q->majority;
     /*
-     * Recovery without witnesses needs a complete poll that has read a majority and started after every nonce
-     * was written.
+     * Recovering from the loss of a majority requires a poll that is complete, has read a majority, and
+     * started after all current recoveries began.
      */
     bool conclusive =
         summary.complete && summary.nonces_predate_poll && summary.recovering + summary.ready >= q->majority;
@@ -464,8 +476,9 @@ void recovery_advance(struct quorum *q)
             continue;
         }
         /*
-         * Nodes that lost data together rejoin one by one. The last of them is no longer part of a recovering
-         * majority, but may still have too few witnesses, so remember that it was.
+         * Remember that this node lost its data together with a majority. Such nodes rejoin one by one, so
+         * the last one no longer sees a recovering majority, but may still find too few ready nodes for a
+         * normal recovery.
          */
         node->in_majority_loss = node->in_majority_loss || (majority_is_recovering && conclusive);
         if (majority_is_recovering ||

@@ -25,9 +25,9 @@ static void renew_start(struct quorum *q, struct attempt *a)
         a->claim.owner = quorum_owner_new(q);
         a->valid_until = lease_valid_until(a->request->start, a->term_ms);
         /*
-         * Empty nodes are refilled only with a token that the client sent or that this agent saw on a
-         * majority (I14). Any other token could be a crashed agent's partial claim, which was never granted
-         * (E4).
+         * A renewal may write the lease to nodes that lack it, but only with a token that the client sent or
+         * that this agent saw on a majority (I14). Any other token could be a crashed agent's partial claim,
+         * which was never granted (E4 in core/DESIGN.md).
          */
         a->expected_token = a->request->token != 0 ? a->request->token : known_leases_token(q, &a->names);
     }
@@ -58,10 +58,10 @@ static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slo
 
 /* The number of nodes in each situation during a RENEW round. */
 struct renew_counts {
-    /* ready nodes with the expected token and this attempt's owner, including refilled ones */
+    /* ready nodes that hold the expected token with this attempt as its owner, including refilled ones */
     unsigned holding;
-    unsigned refilling;  /* nodes with a refill in flight */
-    unsigned refillable; /* ready nodes without a lease whose fence is not above the expected token */
+    unsigned refilling;  /* nodes to which the missing lease is being written */
+    unsigned refillable; /* ready nodes with no lease, and no token above the expected one */
     unsigned missing;    /* ready nodes without a lease */
     unsigned pending;    /* nodes that have not replied to RENEW yet */
 };
@@ -115,7 +115,10 @@ static void refill(struct quorum *q, struct attempt *a)
 static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
     if (token < a->request->token && holdoff_covers(q, a->term_ms)) {
-        /* the client's newer lease was lost, and may still be restored */
+        /*
+         * The node has lost the client's newer lease. That lease may still be restored, so let the client
+         * retry.
+         */
         attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
         attempt_fail_held(q, a, a->request->candidate, token);
@@ -147,15 +150,16 @@ static bool is_latest(const struct quorum *q, const struct attempt *a)
 }
 
 /*
- * Claims a new token for the leader's uncommitted lease. A failed claim is not undone, because the leader
- * held the lease before this attempt (I10).
+ * Claims a new token for the leader's lease, which has none on a majority. A failed claim is not undone,
+ * because the leader held the lease before this attempt (I10).
  */
 static void claim_uncommitted(struct quorum *q, struct attempt *a)
 {
-    uint64_t token = quorum_clock_next(q); /* I1: the clock has observed every token that was read */
+    uint64_t token = quorum_clock_next(q); /* I1: this exceeds every token that the nodes have reported */
     if (token == 0) {
         attempt_fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
-    } else if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores a high enough ceiling */
+    } else if (!bounds_cover_token(q, token)) {
+        /* I20: wait until a majority stores an upper bound for this token */
         attempt_block(q, a, PHASE_CLAIM);
     } else {
         a->claim.token = token;
@@ -176,8 +180,8 @@ static void renew_send(struct quorum *q, struct attempt *a, struct attempt_slot 
 }
 
 /*
- * Returns true if the client's token cannot have won. A node that accepted a token has a fence or floor at
- * least that high, so a majority with lower values never accepted it.
+ * Returns true if the client's token cannot have won an election. A node's `fence` is at least as high as
+ * every token that it accepted, so a majority with lower fences never accepted this one.
  */
 static bool was_never_won(const struct quorum *q, const struct attempt *a)
 {
@@ -192,9 +196,9 @@ static bool was_never_won(const struct quorum *q, const struct attempt *a)
 }
 
 /*
- * Returns true if another candidate's `token` is older than the caller's, and must not be reported as the
- * leader. After data loss, an agent that did not know the newer lease can restore an older one. The agent
- * that granted the newer lease will restore that too.
+ * Returns true if another candidate's lease with `token` may be older than the renewing client's lease, and
+ * so must not be reported as the leader. This happens after data loss, if one agent restores the older lease
+ * before another agent restores the newer one.
  */
 static bool is_superseded(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
@@ -239,11 +243,11 @@ static bool lacks_own_lease(const struct attempt *a, const struct attempt_slot *
 }
 
 /*
- * Handles another candidate's uncommitted lease on a majority of ready nodes, which another implementation
- * may have granted. Returns true if it has completed the request or scheduled a retry.
+ * Handles the case that a majority of ready nodes has another candidate's lease without a token, which
+ * another implementation may have granted. Returns true if it has completed the request or scheduled a retry.
  *
- * Every node must have replied that it has no lease for the caller. Otherwise the other name could be a
- * campaign that is about to lose, and it must not end a valid leadership (scenario 10).
+ * Every node must have replied that it has no lease for the renewing client. Otherwise the other candidate
+ * could be a campaign that is about to lose, which must not end a valid leadership (scenario 10).
  */
 static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                                       const struct quorum_reply *reply)
@@ -288,8 +292,8 @@ static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const
 }
 
 /*
- * Decides the next step while no token is on a majority under this attempt's owner: refill empty nodes, claim
- * a token, wait for more replies, or fail.
+ * Decides the next step while the renewal has not succeeded on a majority: write the lease to nodes that lack
+ * it, claim a new token, wait for more replies, or fail.
  */
 static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                                     const struct quorum_reply *reply)
@@ -341,7 +345,10 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
     if (attempt_phase(a) != PHASE_RENEW) {
         return;
     }
-    /* The only node has started recovering. Repeat the round under the rules of the hold-off. */
+    /*
+     * If the only node turns out to be recovering, send RENEW again in the form that is allowed during a
+     * hold-off.
+     */
     if (latest != NULL && latest->cmd.exact && reply->answer == QUORUM_AMNESIAC) {
         if (node_usable(&q->nodes[0])) {
             attempt_start_round(q, a, PHASE_RENEW);
@@ -360,7 +367,7 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     if (renew_round_saw_newer_owner(q, a) && best + attempt_pending(q, a) < q->majority) {
-        /* scenario 4: another request for this leader keeps taking ownership */
+        /* A newer request for the same leader has taken ownership of the lease. Retry once (scenario 4). */
         if (!renew_round_repeat(q, a)) {
             attempt_fail(q, a, EA_UNAVAILABLE, reason_concurrent);
         }

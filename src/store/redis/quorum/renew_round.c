@@ -12,8 +12,8 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_LOOK, a->deadline);
     cmd->token = 0;
     /*
-     * On a single node, make RENEW fail during recovery. Another agent may have started a hold-off and
-     * restored an outdated lease, which must not be mistaken for the current one (I27).
+     * With a single node, `exact` makes RENEW fail if the node is recovering. Another agent may have started
+     * a hold-off and restored an outdated lease, which must not be mistaken for the current one (I27).
      */
     cmd->exact = q->n == 1 && (a->ops == &campaign_ops || node_state(&q->nodes[0]) == QUORUM_NODE_READY);
     attempt_send(q, a, s);
@@ -39,8 +39,8 @@ static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slo
         a->tried[a->n_tried++] = s->seen;
     }
     /*
-     * For an undo, keep the expiry that the latest RENEW found, even if this attempt's first RENEW set it.
-     * Another request may have returned that expiry to a client in between.
+     * Remember the expiry that this RENEW replaced, in case it must be undone. If the attempt renews twice,
+     * keep the later value, because another request may have promised that expiry to a client in between.
      */
     s->renewed_grant = s->seen;
     s->previous_expires_ms = reply->expires_ms;
@@ -172,8 +172,8 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
 }
 
 /*
- * Returns true if the node's last reply shows that it lacks this attempt's grant and that a repair could
- * succeed. A repair never overwrites another candidate's uncommitted lease (I15).
+ * Returns true if the node's last reply shows that it lacks the token that this attempt won, and that a
+ * repair could succeed. A repair never overwrites another candidate's lease that has no token yet (I15).
  */
 static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -186,8 +186,8 @@ static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
     case QUORUM_NONE:
     case QUORUM_NO:
     case QUORUM_CHANGED:
-    case QUORUM_LOW:  /* the node's floor rejected the claim, but a repair ignores the floor */
-    case QUORUM_BARE: /* the candidate's own uncommitted lease */
+    case QUORUM_LOW:  /* a recovered node rejected the token as too low, but may accept it as a repair */
+    case QUORUM_BARE: /* the node has the candidate's lease, but without a token */
     case QUORUM_NAME:
         return true;
     case QUORUM_OTHER:

@@ -81,15 +81,18 @@ static void resign_record(struct quorum *q, struct attempt *a, struct attempt_sl
     s->has_own_lease = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);
 }
 
-/* Returns true if this reply deleted the lease and also raised the node's fence above its token. */
+/*
+ * Returns true if the node deleted the lease and also raised its fence, so that it rejects the lease's token
+ * from now on.
+ */
 static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
 {
     return s->result == QUORUM_OK && (s->cmd.force || !has_owner_condition(a));
 }
 
 /*
- * Returns true if a RESIGN with `force` would raise this node's fence: the node has no lease, or only another
- * candidate's uncommitted one.
+ * Returns true if a RESIGN with `force` would raise this node's fence. That is the case if the node has no
+ * lease, has deleted it without raising the fence, or has only another candidate's lease without a token.
  */
 static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -98,9 +101,9 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 }
 
 /*
- * Returns true if the resigned lease can never return to this node, because the node has a higher fence or a
- * later token. The same token under another owner is still the same lease. An uncommitted lease settles
- * nothing by itself: the candidate's own may still be claimed, and another candidate's may be undone.
+ * Returns true if no repair can write the resigned lease back to this node, because the node has a higher
+ * fence or a lease with a later token. A lease without a token is not enough: the candidate's own may still
+ * be committed, and another candidate's may be undone.
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -111,10 +114,10 @@ static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 
 /* The number of nodes in each situation during a resignation. */
 struct resign_counts {
-    unsigned released;    /* this attempt deleted the lease */
-    unsigned sealed;      /* the lease cannot return; see is_sealed() */
-    unsigned other_owner; /* the node still has the lease, under another owner */
-    unsigned not_found;   /* the node is ready, and had no lease that matched the request */
+    unsigned released;    /* nodes on which this attempt deleted the lease */
+    unsigned sealed;      /* nodes to which no repair can write the lease back */
+    unsigned other_owner; /* nodes that kept the lease, because another operation has renewed it */
+    unsigned not_found;   /* ready nodes that had no lease matching the request */
 };
 
 static struct resign_counts count_replies(const struct quorum *q, const struct attempt *a)
@@ -139,9 +142,10 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
 }
 
 /*
- * Returns true if it is safe to raise fences above the token. A node must have confirmed the token, and no
- * other owner may still need to repair the lease. Unless a majority has deleted it, a request with an owner
- * waits for all replies to rule that out.
+ * Returns true if it is safe to make the nodes reject the resigned token from now on. Some node must have
+ * confirmed that the token is real. In addition, a majority must have deleted the lease, or no node may
+ * report that another operation renewed it. A request that specifies an owner waits for all replies to rule
+ * that out.
  */
 static bool may_force_fence(const struct quorum *q, const struct attempt *a)
 {
@@ -204,8 +208,8 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
 }
 
 /*
- * Raises the fence on a node whose reply was not needed for the majority. Otherwise a repair in flight could
- * write the lease back there (scenario 11).
+ * After the resignation has completed, makes a remaining node reject the resigned token too. Otherwise a
+ * repair in flight could write the lease back there (scenario 11).
  */
 static void resign_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {

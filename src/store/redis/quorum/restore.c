@@ -24,22 +24,26 @@
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-#define RESTORES_MAX 256 /* the limit on concurrent restores when starting those of known leases */
+#define RESTORES_MAX 256 /* restore_known_leases() starts no restore while this many are running */
 /* The number of under-replicated leases that one call of restore_known_leases() examines. */
 #define SCAN_MAX              1000
 #define RETRY_DELAY_US        1000000
 #define STALE_TIMEOUT_DIVISOR 8 /* replies are stale after redis.operation_timeout divided by this */
 
-/* The internal request that drives one restore, and the holders' names from the replies. */
+/*
+ * One restore in progress: the internal request that drives it, and the lease holders that the nodes
+ * reported.
+ */
 struct restore {
     struct election_request request;
     struct quorum *q;
     struct list link;        /* in quorum->restores */
     bool is_for_resync;      /* started by resync.c */
-    bool needs_another_pass; /* an obsolete grant was removed first, so the restore must be repeated */
-    struct mono valid_until; /* the deadline of the known lease, if there is one */
+    bool needs_another_pass; /* true if this restore only removed an obsolete lease, and must be repeated */
+    /* the deadline of the lease that this agent remembers for the election, if any */
+    struct mono valid_until;
     uint8_t holder_lengths[QUORUM_NODES_MAX];
-    char holders[]; /* the leader's name on each node, NAME_BYTES_MAX bytes apart */
+    char holders[]; /* the lease holder's name on each node, NAME_BYTES_MAX bytes apart */
 };
 
 static struct restore *restore_of(const struct attempt *a)
@@ -133,8 +137,8 @@ struct restore_counts {
     unsigned ready;         /* nodes that replied and are not recovering */
     unsigned ready_holding; /* ready nodes that have the token */
     unsigned may_hold;      /* nodes that have the token, may have lost it, or did not reply */
-    bool may_know_later;    /* a node without the token has a higher fence, so a later lease may exist */
-    int64_t left_ms;        /* the longest remaining TTL among the nodes with the token */
+    bool may_know_later; /* true if a node without the token has a higher fence, so a later lease may exist */
+    int64_t left_ms;     /* the longest remaining TTL among the nodes with the token */
 };
 
 static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -151,14 +155,17 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         bool holds = token != 0 && s->seen.token == token;
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
-        /* A recovering node may have lost this token, unless it has another grant or a higher fence. */
+        /*
+         * A recovering node may have held this token and lost it, unless it has another token or a higher
+         * fence.
+         */
         bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->fence_alone <= token;
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
-         * On a recovering node, compare only the election's own fence: the floor was copied from other nodes
-         * and is not evidence of a later lease. The same applies to a single node, whose hold-off covers the
-         * lease.
+         * A higher fence on a node without the token suggests a later lease. On a recovering node, ignore the
+         * node-wide floor that s->fence includes, because recovery set it and no lease did. Ignore it on a
+         * single node too, where the hold-off prevents a later lease.
          */
         counts.may_know_later =
             counts.may_know_later ||
@@ -172,7 +179,8 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
 
 /*
  * Returns true if the node was recovering when it replied, and still appears to be. Another agent may have
- * finished the recovery since, so commands that rely on this include the nonce.
+ * finished the recovery since, so commands that rely on this result pass the recovery's nonce for the node to
+ * check.
  */
 static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 {
@@ -183,7 +191,7 @@ static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 static void send_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     const struct node *node = &q->nodes[s->cmd.node];
-    /* A command in flight here is the removal of another grant, which must finish first. */
+    /* Skip a node that is unusable, has not replied, or is still removing another lease. */
     if (s->in_flight || !slot_is_current(a, s) || !node_usable(node)) {
         return;
     }
@@ -191,7 +199,9 @@ static void send_repair(struct quorum *q, struct attempt *a, struct attempt_slot
     cmd->force = true;
     cmd->nonce = node_state(node) == QUORUM_NODE_RECOVERING ? node->marker.nonce : 0;
     HOLDS(q, I16, a->term_ms > 0);
-    /* An uncommitted placeholder (token 0) may be written only to a recovering node. */
+    /*
+     * A lease without a token, which only blocks other candidates, may be written only to a recovering node.
+     */
     HOLDS(q, I17, cmd->token != 0 || cmd->nonce != 0);
     s->repair_sent = true;
     q->repairs++;
@@ -210,11 +220,11 @@ static void send_removal(struct quorum *q, struct attempt *a, struct attempt_slo
 }
 
 /*
- * Copies the attempt's grant to the nodes that lack it, without extending it (I16).
+ * Copies the chosen lease to the nodes that lack it, without extending it (I16).
  *
- * A TTL read from one node can be used unchanged on another, because the original grant allowed for 1% of
- * clock drift. If this agent knows a later lease deadline, the TTL is computed from that deadline with a new
- * drift allowance. Nodes whose copy expires before that deadline are repaired too.
+ * The copy gets `left_ms`, the TTL that was read from the other nodes, which already allows for 1% of clock
+ * drift. If this agent has promised the leader a later deadline, the copy lasts until that deadline plus a
+ * drift allowance. Nodes whose lease would expire before that deadline then get the copy too.
  */
 static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, bool recovering_only)
 {
@@ -242,8 +252,8 @@ static void finish(struct quorum *q, struct attempt *a)
         const struct attempt_slot *s = &a->slots[i];
         bool was_written = s->cmd.verb != QUORUM_READ && slot_is_current(a, s);
         /*
-         * Only a failure on a recovering node fails the restore. A ready node may reject the copy because of
-         * its fence, but it is already part of the quorum.
+         * Only a failed write to a recovering node fails the restore. A ready node is already part of the
+         * quorum, and may rightly reject the copy because it has seen a higher token.
          */
         succeeded = succeeded && (!was_written || s->repair_sent || !s->was_recovering);
         bool holds = was_written ? s->repair_sent : s->seen.token == a->claim.token;
@@ -260,8 +270,8 @@ static void finish(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Removes a grant that cannot have a majority from the recovering nodes (I18). On ready nodes it is left to
- * expire.
+ * Removes the lease with this token, which cannot have a majority, from the recovering nodes (I18). On ready
+ * nodes it is left to expire.
  */
 static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
 {
@@ -276,8 +286,8 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
 }
 
 /*
- * Sets a->claim to the highest grant that could have a majority, or to zero if there is none. Higher grants
- * are removed from recovering nodes.
+ * Sets a->claim to the highest token that could have a majority, or to zero if there is none. Leases with
+ * higher tokens are removed from recovering nodes.
  */
 static void choose_grant(struct quorum *q, struct attempt *a)
 {
@@ -306,13 +316,16 @@ static void choose_grant(struct quorum *q, struct attempt *a)
         }
         below = a->claim.token;
         remove_from_recovering(q, a, below);
-        /* stop after a removal, because its commands still refer to the candidate's name */
+        /*
+         * Stop once a removal was sent: it points to a->names.candidate, which another pass would overwrite.
+         */
     } while (!restore_of(a)->needs_another_pass);
 }
 
 /*
- * Handles the case that no node has a viable grant as new as the lease that this agent knows, if any. That
- * lease is restored only if all nodes replied and none has a higher fence (I19).
+ * Handles the case that the nodes have no lease that could be active, or only one that is older than the
+ * lease that this agent remembers. The remembered lease is restored only if all nodes replied and none has
+ * seen a higher token (I19).
  */
 static void evaluate_known_lease(struct quorum *q, struct attempt *a)
 {
@@ -326,7 +339,7 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
         copy_grant(q, a, 0, false);
         return;
     }
-    /* A higher fence shows that the known lease has ended, and so has any older grant. */
+    /* If a node has seen a higher token, the remembered lease has ended, and so has any older one. */
     if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
         known_leases_remove(q, &a->names, (struct str){NULL, 0});
         remove_from_recovering(q, a, a->claim.token);
@@ -336,8 +349,8 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Writes an uncommitted lease to the recovering nodes that lack the grant. It blocks other candidates until
- * the unverifiable lease has expired (I17).
+ * Handles a lease that may or may not be active. The recovering nodes that lack it get a lease with the same
+ * name and TTL but no token, which blocks other candidates without confirming a leader (I17).
  */
 static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_ms)
 {
@@ -354,8 +367,8 @@ static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_
 }
 
 /*
- * Returns true if a node has a different grant. Without a majority for either, one of them may be a claim in
- * progress, and copying it could elect a second leader.
+ * Returns true if a node has a token other than the chosen one. If neither has a majority, one of them may be
+ * a claim in progress, and copying it could elect a second leader.
  */
 static bool has_conflicting_grant(const struct quorum *q, const struct attempt *a)
 {
@@ -368,7 +381,9 @@ static bool has_conflicting_grant(const struct quorum *q, const struct attempt *
     return false;
 }
 
-/* Applies the cases that are listed at the top of this file, once all nodes have replied. */
+/*
+ * Decides which lease to copy to which nodes, once all have replied. The top of this file explains each case.
+ */
 static void decide(struct quorum *q, struct attempt *a)
 {
     if (mono_sub(q->now.mono, a->sent_at) > q->options.operation_timeout_ms * 1000 / STALE_TIMEOUT_DIVISOR) {
@@ -386,7 +401,7 @@ static void decide(struct quorum *q, struct attempt *a)
     } else if (counts.ready_holding >= q->majority) {
         copy_grant(q, a, counts.left_ms, false);
     } else if ((counts.replied < q->n && counts.ready < q->witnesses) || has_conflicting_grant(q, a)) {
-        attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* undecidable now; retried later */
+        attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* the replies are inconclusive, so retry later */
     } else if (!counts.may_know_later) {
         copy_grant(q, a, counts.left_ms, true);
     } else {
@@ -450,7 +465,7 @@ static struct attempt *new_restore(struct quorum *q, struct str kind, struct str
     return a;
 }
 
-/* `lease` is the lease that this agent knows for the election, or NULL. */
+/* Starts a restore attempt. `lease` is the lease that this agent remembers for the election, or NULL. */
 static void start_restore(struct quorum *q, struct attempt *a, const struct known_lease *lease)
 {
     if (lease != NULL) {

@@ -17,9 +17,9 @@
 #define RETRY_MAX_US 1500000
 
 /*
- * Returns true once an operation timeout has passed since the recovery began. Until then, an operation could
- * still win by counting a reply from before the data loss, and the scan could miss its lease. Agents that did
- * not write the marker wait longer.
+ * Returns true once an operation timeout has passed since the node's recovery began. Until then, an operation
+ * could still win by counting a reply from before the data loss, and the scan could miss its lease. If
+ * another agent started the recovery, this agent waits longer, to let that one do the scan.
  */
 static bool may_start(const struct quorum *q, const struct node *node)
 {
@@ -60,7 +60,10 @@ void resync_fini(struct quorum *q)
     }
 }
 
-/* Ends the resync. After success, the nodes that are still recovering under the same nonce may rejoin. */
+/*
+ * Ends the resync. After success, the nodes that it served may rejoin, unless they have started another
+ * recovery since. After failure, schedules a retry.
+ */
 static void finish(struct quorum *q)
 {
     struct resync *resync = &q->resync;
@@ -107,8 +110,8 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     resync->failed = resync->failed || reply->answer != QUORUM_OK;
     resync->cursor = reply->answer == QUORUM_OK ? reply->cursor : 0;
     /*
-     * Count this function as pending too, so that the scan does not advance until the whole page has been
-     * started.
+     * Start the count at 1, so that it cannot reach 0 and advance the scan before all restores for this page
+     * have started.
      */
     resync->n_pending = 1;
     for (size_t i = 0; reply->answer == QUORUM_OK && i < reply->n_elections; i++) {
