@@ -2,8 +2,7 @@
  * Types and functions that the quorum's files share. They are used only on the quorum's worker thread, and
  * struct quorum owns all their memory. command.h defines the data that is stored on a node.
  *
- * An "attempt" is one operation in progress. It sends commands to all nodes in rounds, and decides as soon as
- * the replies allow it. Numbers such as I9 refer to the invariants in DESIGN.md.
+ * attempt.h defines an operation in progress. Numbers such as I9 refer to the invariants in DESIGN.md.
  *
  *   quorum.c          entry points
  *   attempt.c         rounds, replies and completion, for every kind of operation
@@ -38,6 +37,7 @@
 #include "base/sm.h"
 #include "base/wheel.h"
 #include "core/names.h"
+#include "store/redis/quorum/attempt.h"
 #include "store/redis/quorum/fault.h"
 #include "store/redis/quorum/quorum.h"
 
@@ -147,176 +147,6 @@ struct node {
     int64_t clock_us;
     struct mono clock_earliest;
     struct mono clock_latest;
-};
-
-/* --- Attempts --- */
-
-/* Whether an attempt has written a lease to a node. If the attempt fails, it must undo that write. */
-enum write_state {
-    WRITE_NONE,
-    WRITE_POSSIBLE, /* the write was sent, but its outcome is unknown */
-    WRITE_CONFIRMED,
-};
-
-/*
- * The progress of a refill: a renewal writes the lease to a node that has none, in order to reach a majority.
- */
-enum refill { REFILL_NONE, REFILL_SENT, REFILL_DONE, REFILL_REJECTED };
-
-/*
- * An attempt's state for one node: its command, and the node's last reply. An attempt has at most one command
- * in flight per node, so an undo can never overtake the write that it reverts (I9).
- */
-struct attempt_slot {
-    struct quorum_command cmd;
-    unsigned round; /* the last round in which the attempt sent this node a command */
-    bool in_flight;
-    bool was_recovering; /* the node was recovering when the command was sent */
-    bool has_reply;      /* the node has replied in `round`, and the fields below describe that reply */
-    bool has_own_lease;  /* the lease on this node belongs to the attempt's candidate */
-    bool committed;
-    /*
-     * true if the candidate had a lease on this node before the attempt; such a lease is never undone (I10)
-     */
-    bool had_earlier_lease;
-    bool repair_sent; /* A repair was sent to this node. restore.c clears the flag if the repair fails. */
-    bool repair_accepted;
-    bool released; /* a resignation has deleted the lease on this node */
-    enum quorum_answer result;
-    enum write_state written;
-    /* the value of `written` before the latest command, restored if that command wrote nothing */
-    enum write_state written_before;
-    enum refill refill;
-    uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
-    uint64_t fence;
-    /* the election's highest token on the node; unlike `fence`, it excludes the node-wide floor */
-    uint64_t fence_alone;
-    struct quorum_claim seen; /* the token and owner of the node's lease, according to its last reply */
-    /* the token and owner that a CLAIM must find on the node, or that a HANDOVER replaced */
-    struct quorum_claim expect;
-    /* the token and owner in the last HANDOVER that was sent to this node */
-    struct quorum_claim handover_sent;
-    struct quorum_claim renewed_grant;
-    /* when the lease would have expired without the last RENEW; a failed attempt restores this expiry */
-    int64_t previous_expires_ms;
-    int64_t left_ms; /* remaining TTL of the lease, or -1 if unknown */
-    /*
-     * The last lease that this attempt saw on the node: its holder, its latest possible expiry, and whether a
-     * later reply showed that it had been extended. leader.c maintains these fields.
-     */
-    uint64_t tracked_name_hash;
-    struct mono tracked_expires;
-    struct mono tracked_at; /* when the lease was last seen */
-    bool was_extended;
-};
-
-/* The phases of an attempt. attempt.c describes them. */
-enum phase {
-    PHASE_QUEUED,
-    PHASE_BLOCKED,
-    PHASE_SET,
-    PHASE_RENEW,
-    PHASE_CLAIM,
-    PHASE_WAIT,
-    PHASE_EXECUTE,
-    PHASE_DONE,
-    PHASE_COUNT
-};
-
-extern const struct sm_state attempt_phases[PHASE_COUNT];
-
-struct attempt;
-
-/*
- * The callbacks that implement one kind of operation. They may complete the request with attempt_complete().
- */
-struct attempt_ops {
-    void (*start)(struct quorum *q, struct attempt *a);
-    /*
-     * Sends the current phase's command to a node, if the phase needs one. The node has no command in flight.
-     */
-    void (*send)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-    /* Stores the contents of a reply in the slot. */
-    void (*record)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
-                   const struct quorum_reply *reply);
-    /*
-     * Completes the request or starts another round, if the replies so far allow a decision. It is not called
-     * after completion. `s` and `reply` describe the latest reply, and are NULL if the round sent no command.
-     */
-    void (*evaluate)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
-                     const struct quorum_reply *reply);
-    /* Called for each idle node after the request has completed, to repair the node or undo a write. */
-    void (*clean_up)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-    void (*time_out)(struct quorum *q, struct attempt *a);
-};
-
-/* One operation in progress. It outlives its request until all its commands and undos have finished. */
-struct attempt {
-    struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
-    struct attempt *prev;     /* links in the list quorum->attempts */
-    struct attempt *next;
-    /* if this campaign is first in its election's queue, the campaigns that wait behind it */
-    QUEUE(struct attempt) waiters;
-    struct attempt *queue_next; /* link in `waiters`, quorum->startable or quorum->finished */
-    struct wheel_entry timer;
-    const struct attempt_ops *ops;
-    /*
-     * The request being served, or NULL once it has completed. Identical requests that share the attempt are
-     * linked through its `next`.
-     */
-    struct election_request *request;
-    struct quorum_names names;
-    struct sm phase;
-    bool is_queue_head;  /* the attempt is in quorum->queue_heads */
-    bool is_coalescable; /* the attempt is in quorum->coalescable */
-    /*
-     * True if this queued campaign arrived before the first campaign in the queue sent its commands. It may
-     * then reuse that campaign's result.
-     */
-    bool shares_result;
-    bool is_small; /* allocated from quorum->small rather than quorum->large */
-    /* true if the request succeeded; nodes that lack the lease may then be repaired until valid_until */
-    bool won;
-    bool repeated_round; /* true if the RENEW or READ round has been repeated, which is allowed only once */
-
-    /* the newest operation that owned the lease before this attempt renewed it */
-    struct quorum_owner replaced;
-    /* true if the campaign began with RENEW instead of SET, because its candidate was known to lead */
-    bool started_with_renew;
-    bool may_have_led;    /* the candidate may already have been leading when the campaign claimed a token */
-    bool token_confirmed; /* a resignation found the grant with expected_token on at least one node */
-    /* true once a handover retries with a higher token, or a restore has finished reading */
-    bool in_second_step;
-    bool is_queued;   /* true while in a campaign queue or quorum->startable; it must not be freed then */
-    bool is_finished; /* true while in quorum->finished, waiting to be freed */
-    bool is_blocked;  /* true while suspended by attempt_block(), and counted in quorum->n_blocked */
-    bool awaits_term; /* true while blocked on reading the election's stored term, for a hold-off */
-    bool undo_counted;
-    unsigned round;
-    unsigned n_tried;
-    unsigned stale_rereads; /* how often the nodes were read again because one had replied late */
-    unsigned rereads;       /* how often attempt_retry_soon() was called */
-    enum phase resume;      /* the phase in which a blocked attempt continues */
-    struct mono started_at; /* when the attempt was created; the leases that it writes start no earlier */
-    struct mono sent_at;    /* the earliest time at which the current round's commands were sent */
-    struct mono deadline;
-    struct mono retry_at;
-    struct mono valid_until;
-    struct wall wall;
-    int32_t term_ms;
-    int32_t priority;
-    uint64_t holdoff_nonce; /* identifies the hold-off during which stored_term_ms was read from the node */
-    int64_t stored_term_ms;
-    /*
-     * The highest fencing token that the client has resigned or handed over. A campaign must win with a
-     * higher token (I7).
-     */
-    uint64_t resigned_token;
-    uint64_t expected_token; /* the token that a renewal, resignation or restore expects to find, or 0 */
-    /* the token that this attempt is using, and the owner ID that it writes with it */
-    struct quorum_claim claim;
-    struct quorum_claim tried[QUORUM_CLAIMS_MAX];
-    struct attempt_slot slots[]; /* one slot per node, followed by the bytes of `names` */
 };
 
 /* An unexpired lease that this agent has granted or renewed (known_leases.c). */
@@ -475,103 +305,6 @@ bool quorum_is_plausible_token(const struct quorum *q, uint64_t token);
 uint64_t quorum_clock_next(struct quorum *q); /* returns 0 if the token range is exhausted */
 struct quorum_owner quorum_owner_new(struct quorum *q);
 
-/* --- attempt.c --- */
-
-extern const struct attempt_ops campaign_ops;
-extern const struct attempt_ops renew_ops;
-extern const struct attempt_ops resign_ops;
-extern const struct attempt_ops handover_ops;
-extern const struct attempt_ops read_ops;
-extern const struct attempt_ops restore_ops;
-
-void attempts_init(struct quorum *q);
-struct attempt *attempt_new(struct quorum *q, struct election_request *request,
-                            const struct attempt_ops *ops);
-void attempt_set_phase(struct attempt *a, enum phase phase);
-static inline enum phase attempt_phase(const struct attempt *a)
-{
-    return (enum phase)sm_now(&a->phase);
-}
-
-/*
- * Enters `phase` and sends its command to each usable node. A node that still has a command in flight gets
- * the new one after it replies.
- */
-void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase);
-
-/*
- * Suspends the attempt until a node's state, or the bounds for tokens and terms, change.
- * attempt_unblock_all() then calls ops->start, which continues with the phase `resume`.
- */
-void attempt_block(struct quorum *q, struct attempt *a, enum phase resume);
-void attempt_unblock_all(struct quorum *q);
-
-/*
- * Initializes the slot's command with the attempt's names, token, owner and term. The caller may adjust it
- * before sending.
- */
-struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s, enum quorum_verb verb,
-                                       struct mono deadline);
-/*
- * Both functions send s->cmd. attempt_send() is for a command whose reply counts in the current round, and
- * discards the node's previous reply. attempt_send_uncounted() is for undos and repairs, and keeps that
- * reply.
- */
-void attempt_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-void attempt_send_uncounted(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-
-void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
-                   const struct quorum_reply *reply);
-void attempt_timer(struct quorum *q, struct attempt *a);
-
-/* Sends the undos that attempts could not deliver while this node was unusable. */
-void attempt_send_pending_undos(struct quorum *q, unsigned node);
-
-/*
- * Sets the candidate's name in a restore attempt, which learns the name only from the nodes' replies.
- * attempt_new() has reserved the space.
- */
-void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str name);
-
-/*
- * Both functions complete the request without a lease. attempt_fail_held() returns EA_HELD and reports the
- * current leader.
- */
-void attempt_fail(struct quorum *q, struct attempt *a, enum err err, const char *reason);
-void attempt_fail_held(struct quorum *q, struct attempt *a, struct str leader, uint64_t token);
-
-/*
- * Completes the request, whose `lease` the caller has already set. Then calls ops->clean_up for each usable
- * node that has no command in flight.
- */
-void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const char *reason);
-
-/* Completes the request successfully, with a lease for the attempt's candidate under `token`. */
-void attempt_win(struct quorum *q, struct attempt *a, uint64_t token);
-
-/* Schedules the attempt to be freed if its request is complete and it has no command or undo outstanding. */
-void attempt_release_if_done(struct quorum *q, struct attempt *a);
-void attempt_free(struct quorum *q, struct attempt *a);
-
-/* Returns true if no command of the current round can have reached a node yet. */
-bool attempt_is_unsent(const struct quorum *q, const struct attempt *a);
-
-/* Returns how many of the attempt's commands are in flight. */
-unsigned attempt_pending(const struct quorum *q, const struct attempt *a);
-
-/* Hashes a candidate's name. Never returns 0, which means "no lease". */
-uint64_t attempt_hash_name(const struct quorum *q, struct str name);
-
-/*
- * Returns how many nodes gave the same result and leader name as `s` in this round. *same_token is set to how
- * many of them also have the same token.
- */
-unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a,
-                                 const struct attempt_slot *s, unsigned *same_token);
-
-/* Waits a few milliseconds for a concurrent campaign to finish, and then calls ops->start again. */
-void attempt_retry_soon(struct quorum *q, struct attempt *a);
-
 /* --- renew_round.c --- */
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
@@ -593,23 +326,6 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
  * Copies the lease and token that this attempt won to a node, if the node's reply showed that it lacks them.
  */
 void attempt_repair(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-
-/* Returns true if this attempt generated `token` for one of its own claims. */
-static inline bool attempt_tried(const struct attempt *a, uint64_t token)
-{
-    for (unsigned i = 0; i < a->n_tried; i++) {
-        if (a->tried[i].token == token) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Returns true if the node has replied in the attempt's current round. */
-static inline bool slot_is_current(const struct attempt *a, const struct attempt_slot *s)
-{
-    return s->has_reply && s->round == a->round;
-}
 
 /* --- leader.c --- */
 
