@@ -54,8 +54,8 @@ static size_t slots_bytes(const struct quorum *q)
 
 void attempts_init(struct quorum *q)
 {
-    slab_init(&q->small, slots_bytes(q) + SMALL_NAMES_BYTES, 64);
-    slab_init(&q->large, slots_bytes(q) + LARGE_NAMES_BYTES, 16);
+    slab_init(&q->small_attempts, slots_bytes(q) + SMALL_NAMES_BYTES, 64);
+    slab_init(&q->large_attempts, slots_bytes(q) + LARGE_NAMES_BYTES, 16);
 }
 
 /* Copies the names into the attempt, because its commands can outlive the request that owns the originals. */
@@ -110,7 +110,7 @@ struct attempt *attempt_new(struct quorum *q, struct election_request *request, 
     size_t names = request->kind.n + request->election.n + request->candidate.n + request->from.n;
     assert(names <= LARGE_NAMES_BYTES);
     bool small = names <= SMALL_NAMES_BYTES;
-    struct attempt *a = slab_alloc(small ? &q->small : &q->large);
+    struct attempt *a = slab_alloc(small ? &q->small_attempts : &q->large_attempts);
     memset(a, 0, slots_bytes(q));
     a->is_small = small;
     a->ops = ops;
@@ -138,7 +138,7 @@ void attempt_free(struct quorum *q, struct attempt *a)
     wheel_stop(&q->wheel, &a->timer);
     unlink_attempt(q, a);
     q->n_undos -= a->undo_counted ? 1 : 0;
-    slab_free(a->is_small ? &q->small : &q->large, a);
+    slab_free(a->is_small ? &q->small_attempts : &q->large_attempts, a);
 }
 
 /* --- Pending undos and release --- */

@@ -122,8 +122,9 @@ void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64
 {
     node->confirmed_ceiling = max_u64(node->confirmed_ceiling, ceiling);
     node->confirmed_term_ms = max_i64(node->confirmed_term_ms, max_term_ms);
-    bool read = node->last_read_seq > q->verifying_seq;
-    if (q->is_verifying && read && ceiling >= q->verifying_ceiling && max_term_ms >= q->verifying_term_ms) {
+    bool is_second_read = node->last_read_seq > q->verifying_seq;
+    if (q->is_verifying && is_second_read && ceiling >= q->verifying_ceiling &&
+        max_term_ms >= q->verifying_term_ms) {
         node->has_verified = true;
         finish_verification(q);
     }

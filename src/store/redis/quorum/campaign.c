@@ -46,10 +46,10 @@ static void lose_one(struct quorum *q, struct attempt *a, const struct election_
 static bool handle_loss(struct quorum *q, struct attempt *a, const struct attempt_slot *s,
                         const struct quorum_reply *reply)
 {
-    bool named = s != NULL && slot_is_current(a, s) && !s->has_own_lease && s->name_hash != 0 &&
-                 (s->result == QUORUM_NAME || s->result == QUORUM_OTHER);
+    bool has_other_holder = s != NULL && slot_is_current(a, s) && !s->has_own_lease && s->name_hash != 0 &&
+                            (s->result == QUORUM_NAME || s->result == QUORUM_OTHER);
     uint64_t token = 0;
-    enum leader_status status = named ? leader_evaluate(q, a, s, &token) : LEADER_NO_MAJORITY;
+    enum leader_status status = has_other_holder ? leader_evaluate(q, a, s, &token) : LEADER_NO_MAJORITY;
     if (status == LEADER_UNSETTLED) {
         if (mono_before(q->now.mono, a->valid_until)) {
             attempt_retry_soon(q, a);
@@ -70,8 +70,8 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
         .token = token,
         .expires = leader_expires(q, a, s),
     };
-    bool by_sets = attempt_phase(a) == PHASE_SET;
-    for (struct attempt *waiter = by_sets ? a->waiters.head : NULL; waiter != NULL;
+    bool in_set_round = attempt_phase(a) == PHASE_SET;
+    for (struct attempt *waiter = in_set_round ? a->waiters.head : NULL; waiter != NULL;
          waiter = waiter->queue_next) {
         if (waiter->request != NULL && waiter->shares_result &&
             !str_eq(waiter->names.candidate, reply->name)) {
@@ -87,10 +87,10 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
 /* --- Sending --- */
 
 /* Returns the TTL for the first round's SET, which reserves the lease until a token is committed. */
-static int64_t set_ms(const struct quorum *q, const struct attempt *a)
+static int64_t reservation_ms(const struct quorum *q, const struct attempt *a)
 {
-    int64_t most_ms = q->options.operation_timeout_ms;
-    return a->term_ms < most_ms ? a->term_ms : most_ms;
+    int64_t max_ms = q->options.operation_timeout_ms;
+    return a->term_ms < max_ms ? a->term_ms : max_ms;
 }
 
 static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s)
@@ -103,7 +103,7 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
      * lost the current lease (I4, scenario 5).
      */
     if (ready) {
-        cmd->term_ms = set_ms(q, a);
+        cmd->term_ms = reservation_ms(q, a);
         s->written_before = s->written;
         s->written = WRITE_POSSIBLE;
     }
@@ -116,9 +116,9 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
     bool has_other_owner = s->expect.token != 0 && !quorum_owner_is(s->expect.owner, a->claim.owner);
     /* true if another attempt has meanwhile given the node a token at least as high as this one's */
-    bool greater = s->expect.token >= a->claim.token;
+    bool has_higher_token = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
-        greater || claim_must_wait(q, a, s)) {
+        has_higher_token || claim_must_wait(q, a, s)) {
         return;
     }
     HOLDS(q, I8, a->n_tried > 0 && a->tried[a->n_tried - 1].token == a->claim.token);
@@ -140,7 +140,7 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * candidate may be leading with it. A term of 0 makes UNDO leave such a lease in place. If this attempt
      * did set it, it expires soon anyway (I10).
      */
-    cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : set_ms(q, a);
+    cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
     cmd->n_tried = a->n_tried;
     for (unsigned i = 0; i < a->n_tried; i++) {
         cmd->tried[i] = a->tried[i];
@@ -280,13 +280,14 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
     bool shared = false;
     for (struct attempt *waiter = a->waiters.head; waiter != NULL; waiter = waiter->queue_next) {
-        bool equal = waiter->request != NULL && waiter->shares_result && waiter->term_ms <= a->term_ms &&
-                     waiter->resigned_token < token && str_eq(waiter->names.candidate, a->names.candidate);
-        if (equal) {
+        bool can_share = waiter->request != NULL && waiter->shares_result && waiter->term_ms <= a->term_ms &&
+                         waiter->resigned_token < token &&
+                         str_eq(waiter->names.candidate, a->names.candidate);
+        if (can_share) {
             waiter->valid_until = lease_valid_until(waiter->request->start, waiter->term_ms);
         }
         /* I6: never succeed after the lease deadline */
-        if (equal && mono_before(q->now.mono, waiter->valid_until)) {
+        if (can_share && mono_before(q->now.mono, waiter->valid_until)) {
             HOLDS(q, I24, waiter->term_ms <= a->term_ms && waiter->round == 0);
             waiter->request->renewed = true;
             waiter->claim.owner = a->claim.owner;
@@ -316,7 +317,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
     };
     /* attempt_win() clears a->request, but the request stays valid during this call */
     struct election_request *request = a->request;
-    bool led = a->may_have_led;
+    bool was_leading = a->may_have_led;
     /* A token that this attempt claimed in an earlier try still counts as a new lease, not a renewal. */
     request->renewed = !claimed && !attempt_tried(a, token);
     attempt_win(q, a, token);
@@ -329,7 +330,7 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
      * implementation. In those cases, return a version that matches no lease, so that such a resignation has
      * no effect.
      */
-    if (share_win(q, a, token) || (claimed && led)) {
+    if (share_win(q, a, token) || (claimed && was_leading)) {
         request->lease.version = (struct lease_version){.at = 1};
     }
     campaign_queue_leave(q, a);
@@ -428,8 +429,8 @@ static bool may_still_find_leader(const struct quorum *q, const struct attempt *
     for (unsigned i = 0; i < q->n; i++) {
         unsigned tokens;
         const struct attempt_slot *s = &a->slots[i];
-        bool named = slot_is_current(a, s) && s->result == QUORUM_NAME && !s->has_own_lease;
-        unsigned same = named ? attempt_count_same_name(q, a, s, &tokens) : 0;
+        bool has_other_holder = slot_is_current(a, s) && s->result == QUORUM_NAME && !s->has_own_lease;
+        unsigned same = has_other_holder ? attempt_count_same_name(q, a, s, &tokens) : 0;
         if (same > max_count) {
             max_count = same;
         }
@@ -622,15 +623,15 @@ static void begin_campaign(struct quorum *q, struct attempt *a)
 
 static void retry(struct quorum *q, struct attempt *a)
 {
-    unsigned ready = node_count(q, QUORUM_NODE_READY) + node_count(q, QUORUM_NODE_RECOVERING);
-    bool clean = true;
+    unsigned n_usable = node_count(q, QUORUM_NODE_READY) + node_count(q, QUORUM_NODE_RECOVERING);
+    bool all_undone = true;
     for (unsigned i = 0; i < q->n; i++) {
-        clean = clean && !a->slots[i].in_flight && a->slots[i].written == WRITE_NONE;
+        all_undone = all_undone && !a->slots[i].in_flight && a->slots[i].written == WRITE_NONE;
     }
-    if (clean) {
+    if (all_undone) {
         a->n_tried = 0; /* all earlier claims have been undone */
     }
-    if (ready < q->majority || a->n_tried == QUORUM_CLAIMS_MAX) {
+    if (n_usable < q->majority || a->n_tried == QUORUM_CLAIMS_MAX) {
         wait_and_retry(q, a);
     } else if (holdoff_admits(q, a)) {
         start_set(q, a);

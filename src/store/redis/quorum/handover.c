@@ -163,10 +163,11 @@ static void fail_condition(struct quorum *q, struct attempt *a, struct attempt_s
                            const struct quorum_reply *reply)
 {
     unsigned tokens = 0;
-    bool named = latest != NULL && latest->result == QUORUM_NO && slot_is_current(a, latest) &&
-                 latest->seen.token != 0;
+    bool has_holder = latest != NULL && latest->result == QUORUM_NO && slot_is_current(a, latest) &&
+                      latest->seen.token != 0;
     /* Report the current leader only if a majority agrees on its name and token (I26). */
-    if (named && attempt_count_same_name(q, a, latest, &tokens) >= q->majority && tokens >= q->majority) {
+    if (has_holder && attempt_count_same_name(q, a, latest, &tokens) >= q->majority &&
+        tokens >= q->majority) {
         attempt_fail_held(q, a, reply->name, latest->seen.token);
     } else {
         attempt_fail(q, a, EA_HELD, NULL);

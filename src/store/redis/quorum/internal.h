@@ -183,8 +183,8 @@ struct resync {
 struct quorum {
     struct quorum_options options;
     unsigned n;
-    unsigned majority;  /* n / 2 + 1 */
-    unsigned witnesses; /* n - majority + 1: any set of this many nodes overlaps every majority */
+    unsigned majority;        /* n / 2 + 1 */
+    unsigned recovery_quorum; /* n - majority + 1: any set of this many nodes overlaps every majority */
     struct quorum_now now;
     struct quorum_hooks hooks;
     struct quorum_faults faults;
@@ -192,8 +192,8 @@ struct quorum {
     struct rng rng;
     uint64_t seed;
     struct wheel wheel;
-    struct slab small;
-    struct slab large;
+    struct slab small_attempts;
+    struct slab large_attempts;
     struct map queue_heads;
     struct map coalescable;
     struct attempt *attempts; /* all attempts, oldest first */

@@ -20,12 +20,13 @@ struct mono leader_expires(const struct quorum *q, const struct attempt *a, cons
         unsigned longer = 0;
         for (unsigned k = 0; k < q->n; k++) {
             const struct attempt_slot *other = &a->slots[k];
-            bool named =
+            bool same_holder =
                 slot_is_current(a, other) && other->result == s->result && other->name_hash == s->name_hash;
-            longer += named && other->left_ms >= one->left_ms ? 1 : 0;
+            longer += same_holder && other->left_ms >= one->left_ms ? 1 : 0;
         }
-        bool named = slot_is_current(a, one) && one->result == s->result && one->name_hash == s->name_hash;
-        if (named && longer >= q->majority && one->left_ms > best_ms) {
+        bool same_holder =
+            slot_is_current(a, one) && one->result == s->result && one->name_hash == s->name_hash;
+        if (same_holder && longer >= q->majority && one->left_ms > best_ms) {
             best_ms = one->left_ms;
         }
     }

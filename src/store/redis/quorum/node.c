@@ -80,11 +80,12 @@ bool nodes_are_joining(const struct quorum *q)
 static void schedule_poll(struct quorum *q)
 {
     unsigned n_joining = node_count(q, QUORUM_NODE_CHECKING) + node_count(q, QUORUM_NODE_RECOVERING);
-    bool any = n_joining + node_count(q, QUORUM_NODE_READY) > 0;
-    bool waiting = holdoff_is_active(q) && q->n_under_replicated == 0 && holdoff_left_ms(q) > QUORUM_POLL_MS;
-    struct mono at =
-        mono_add_ms(q->now.mono, n_joining > 0 && !waiting ? QUORUM_RECOVERY_POLL_MS : QUORUM_POLL_MS);
-    wheel_start(&q->wheel, &q->poll_timer, any ? at : MONO_NEVER);
+    bool any_connected = n_joining + node_count(q, QUORUM_NODE_READY) > 0;
+    bool in_long_holdoff =
+        holdoff_is_active(q) && q->n_under_replicated == 0 && holdoff_left_ms(q) > QUORUM_POLL_MS;
+    struct mono at = mono_add_ms(q->now.mono, n_joining > 0 && !in_long_holdoff ? QUORUM_RECOVERY_POLL_MS
+                                                                                : QUORUM_POLL_MS);
+    wheel_start(&q->wheel, &q->poll_timer, any_connected ? at : MONO_NEVER);
 }
 
 void node_set_state(struct quorum *q, struct node *node, enum quorum_node_state state, const char *reason)

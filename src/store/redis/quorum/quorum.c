@@ -63,7 +63,7 @@ struct quorum *quorum_new(const struct quorum_options *options, struct quorum_no
     q->options.undos_max = options->undos_max != 0 ? options->undos_max : UNDOS_DEFAULT;
     q->n = options->nodes;
     q->majority = q->n / 2 + 1;
-    q->witnesses = q->n - q->majority + 1;
+    q->recovery_quorum = q->n - q->majority + 1;
     q->now = now;
     q->hooks = options->hooks;
     rng_seed(&q->rng, options->seed);
@@ -91,8 +91,8 @@ void quorum_free(struct quorum *q)
     }
     map_fini(&q->queue_heads);
     map_fini(&q->coalescable);
-    slab_fini(&q->small);
-    slab_fini(&q->large);
+    slab_fini(&q->small_attempts);
+    slab_fini(&q->large_attempts);
     restores_fini(q);
     resync_fini(q);
     known_leases_fini(q);

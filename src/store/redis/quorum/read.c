@@ -110,8 +110,8 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
     }
     static const struct election_lease none;
     uint64_t token = 0;
-    bool named = latest != NULL && slot_is_current(a, latest) && latest->result == QUORUM_NAME;
-    enum leader_status status = named ? leader_evaluate(q, a, latest, &token) : LEADER_NO_MAJORITY;
+    bool has_holder = latest != NULL && slot_is_current(a, latest) && latest->result == QUORUM_NAME;
+    enum leader_status status = has_holder ? leader_evaluate(q, a, latest, &token) : LEADER_NO_MAJORITY;
     if (status == LEADER_UNSETTLED) {
         attempt_retry_soon(q, a);
     } else if (status == LEADER_PENDING) {

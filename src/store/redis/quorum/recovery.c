@@ -358,11 +358,11 @@ static bool has_waited(const struct quorum *q, const struct node *node, int64_t 
  * for tokens and terms from the ready nodes. It is marked as recovered once its leases are restored or have
  * expired.
  */
-static void recover_with_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
+static void recover_from_ready_nodes(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
     struct quorum_marker final = make_marker(node, 0, false);
     if (!node->has_bounds) {
-        if (summary->ready < q->witnesses) {
+        if (summary->ready < q->recovery_quorum) {
             return;
         }
         /*
@@ -376,7 +376,8 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
             write_marker(q, node, next, summary->ready_floor, summary->ready_floor, summary->ready_term_ms);
             return;
         }
-        HOLDS(q, I21, node->recovering_since_poll < node->poll_number && summary->ready >= q->witnesses);
+        HOLDS(q, I21,
+              node->recovering_since_poll < node->poll_number && summary->ready >= q->recovery_quorum);
         node->has_bounds = true;
         node->wait_ms = summary->ready_term_ms;
     }
@@ -391,7 +392,8 @@ static void recover_with_witnesses(struct quorum *q, struct node *node, const st
  * ready nodes remain to know the highest token, so the node's floor (up to which it rejects tokens) is also
  * derived from this agent's clock.
  */
-static void recover_without_witnesses(struct quorum *q, struct node *node, const struct poll_summary *summary)
+static void recover_after_majority_loss(struct quorum *q, struct node *node,
+                                        const struct poll_summary *summary)
 {
     bool waited_for_nodes = summary->all_connected || mono_sub(q->now.mono, q->reachable_since) >=
                                                           q->options.operation_timeout_ms * 1000;
@@ -410,8 +412,8 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
         clock += QUORUM_AHEAD_US;
     }
     uint64_t floor = max_u64(summary->any_floor, clock);
-    bool unrecorded = holdoff_is_active(q) && holdoff_update(q) != NULL;
-    bool is_done = q->n == 1 ? !unrecorded && holdoff_left_ms(q) == 0
+    bool holdoff_is_unsaved = holdoff_is_active(q) && holdoff_update(q) != NULL;
+    bool is_done = q->n == 1 ? !holdoff_is_unsaved && holdoff_left_ms(q) == 0
                              : node->is_resynced || has_waited(q, node, wait_ms);
     node->wait_ms = wait_ms;
     if (is_new_deployment) {
@@ -421,7 +423,7 @@ static void recover_without_witnesses(struct quorum *q, struct node *node, const
         HOLDS(q, I22, floor >= node->ceiling && floor >= node->floor);
         q->memory_was_lost = true;
         write_marker(q, node, make_marker(node, 0, false), floor, floor, summary->any_term_ms);
-    } else if (unrecorded || node->max_term_ms < longest_ms) {
+    } else if (holdoff_is_unsaved || node->max_term_ms < longest_ms) {
         /*
          * While the node is still waiting, store the hold-off record and the longest term. Leaders cannot
          * renew until a majority stores their term.
@@ -482,13 +484,13 @@ void recovery_advance(struct quorum *q)
          */
         node->in_majority_loss = node->in_majority_loss || (majority_is_recovering && conclusive);
         if (majority_is_recovering ||
-            (node->in_majority_loss && !node->has_bounds && summary.ready < q->witnesses)) {
+            (node->in_majority_loss && !node->has_bounds && summary.ready < q->recovery_quorum)) {
             if (conclusive && !node->in_flight) {
-                recover_without_witnesses(q, node, &summary);
+                recover_after_majority_loss(q, node, &summary);
             }
         } else if (node->poll_number == q->poll_number && !node->in_flight &&
                    node->recovering_since_poll < q->poll_number) {
-            recover_with_witnesses(q, node, &summary);
+            recover_from_ready_nodes(q, node, &summary);
         }
     }
 }

@@ -135,7 +135,7 @@ static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
  * Returns false if the client's token may be outdated. It is current if a majority of nodes holds the
  * client's lease and has accepted no later token. A request without a token always passes.
  */
-static bool is_latest(const struct quorum *q, const struct attempt *a)
+static bool client_token_is_current(const struct quorum *q, const struct attempt *a)
 {
     uint64_t client_token = a->request->token;
     unsigned n = 0;
@@ -305,7 +305,7 @@ static void evaluate_without_quorum(struct quorum *q, struct attempt *a, const s
         refill(q, a);
         return;
     }
-    if (claim_is_allowed(q, a) && is_latest(q, a)) {
+    if (claim_is_allowed(q, a) && client_token_is_current(q, a)) {
         claim_uncommitted(q, a);
         return;
     }

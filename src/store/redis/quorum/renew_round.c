@@ -158,8 +158,8 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * (I11, scenario 22). It does so only while it owns the grant, because a newer owner may have returned
      * the longer expiry to a client.
      */
-    bool ours = s->renewed_grant.token != 0 && quorum_owner_is(s->renewed_grant.owner, a->claim.owner);
-    if (!ours || q->faults.renew_not_undone) {
+    bool owns_grant = s->renewed_grant.token != 0 && quorum_owner_is(s->renewed_grant.owner, a->claim.owner);
+    if (!owns_grant || q->faults.renew_not_undone) {
         return;
     }
     HOLDS(q, I11, !a->won);

@@ -343,7 +343,7 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
     if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
         known_leases_remove(q, &a->names, (struct str){NULL, 0});
         remove_from_recovering(q, a, a->claim.token);
-    } else if (counts.replied < q->n && counts.ready < q->witnesses) {
+    } else if (counts.replied < q->n && counts.ready < q->recovery_quorum) {
         attempt_complete(q, a, EA_UNAVAILABLE, NULL);
     }
 }
@@ -400,7 +400,7 @@ static void decide(struct quorum *q, struct attempt *a)
         evaluate_known_lease(q, a);
     } else if (counts.ready_holding >= q->majority) {
         copy_grant(q, a, counts.left_ms, false);
-    } else if ((counts.replied < q->n && counts.ready < q->witnesses) || has_conflicting_grant(q, a)) {
+    } else if ((counts.replied < q->n && counts.ready < q->recovery_quorum) || has_conflicting_grant(q, a)) {
         attempt_complete(q, a, EA_UNAVAILABLE, NULL); /* the replies are inconclusive, so retry later */
     } else if (!counts.may_know_later) {
         copy_grant(q, a, counts.left_ms, true);

@@ -152,7 +152,7 @@ void resync_poll(struct quorum *q)
      * To find every active lease, the scan must cover enough ready nodes to overlap every majority. With
      * fewer ready nodes, it must cover all nodes.
      */
-    bool has_enough_nodes = ready >= q->witnesses || ready + recovering == q->n;
+    bool has_enough_nodes = ready >= q->recovery_quorum || ready + recovering == q->n;
     if (q->n == 1 || resync->is_active || !has_enough_nodes || mono_before(q->now.mono, resync->retry_at)) {
         return;
     }
