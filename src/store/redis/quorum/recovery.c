@@ -7,13 +7,13 @@
  *
  *   1. Detect. The marker is missing or names another process, the node's clock jumped, or it evicted a key.
  *      The agent writes a marker with a random nonce, which puts the node in recovery for all agents.
- *   2. Copy the bounds. The agent reads enough ready nodes to overlap every majority (the "witnesses"), and
+ *   2. Copy the bounds. The agent reads enough ready nodes to overlap every majority (a recovery quorum), and
  *      raises the node's floor above every token that can have been issued (bounds.c).
  *   3. Restore the active leases (resync.c). If that is impossible, wait for the longest term instead, so
  *      that every lost lease has expired.
  *   4. Write the final marker, which has no nonce. The node is ready again.
  *
- * If a majority is recovering, there are too few witnesses. If all reachable nodes are blank, the deployment
+ * If a majority is recovering, too few ready nodes remain. If all reachable nodes are blank, the deployment
  * is new and they become ready at once. Otherwise step 2 uses the highest values that remain, and the agent's
  * clock. A single node cannot be restored, and waits for a hold-off instead (holdoff.c).
  *
