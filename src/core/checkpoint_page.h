@@ -9,14 +9,18 @@
 struct checkpoint_page {
     struct election_request *request;
     struct election_leader after;
-    struct election_leader *rows; /* Has capacity for two pages, and is cut back to one when it fills. */
+    /*
+     * The rows collected so far. The array holds two pages, and is cut back to the first page when it fills.
+     */
+    struct election_leader *rows;
     size_t n;
-    bool truncated; /* Rows were discarded. The first page_size rows are then sorted. */
+    /* True once rows have been discarded. From then on, the first page_size rows are in sorted order. */
+    bool truncated;
 };
 
 void checkpoint_page_init(struct checkpoint_page *page, struct election_request *request);
 
-/* The row's strings must stay valid until checkpoint_page_finish(). */
+/* Offers a row for the page. The row's strings must stay valid until checkpoint_page_finish(). */
 void checkpoint_page_add(struct checkpoint_page *page, const struct election_leader *row);
 
 /* Sets request->list, with copies in the request's arena, and releases the page. */

@@ -6,8 +6,8 @@
 #include "core/checkpoint_page.h"
 
 /*
- * The most checkpoints that one call deletes. Each write adds at most one, so the table shrinks without
- * delaying any write for long.
+ * The maximum number of checkpoints that one checkpoints_expire() call deletes, to keep it fast. It runs
+ * before every write of a checkpoint, which adds at most one, so old checkpoints cannot pile up.
  */
 #define EXPIRE_MAX 8
 

@@ -213,7 +213,10 @@ static struct election_event read_event(const struct election_history *history, 
     };
 }
 
-/* The buffer is compacted only when half of it is unused, so that dropping takes amortized constant time. */
+/*
+ * Drops the oldest event by advancing the start offset. The remaining events are moved to the front only when
+ * half of the buffer is unused, so dropping takes amortized constant time.
+ */
 static void drop_oldest_event(struct election_history *history)
 {
     (void)read_event(history, &history->first_event);

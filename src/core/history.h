@@ -20,19 +20,20 @@
 struct recent_candidate {
     struct mono seen;
     struct wall seen_at;
-    uint64_t order; /* breaks ties between equal times: a later request has a greater number */
+    /* a sequence number that orders candidates with equal `seen` times; greater means later */
+    uint64_t order;
     char *name;
-    uint32_t hash; /* of the name, to speed up searches */
+    uint32_t hash; /* a hash of the name, to speed up searches */
     int32_t priority;
     uint8_t name_bytes;
 
-    /* Only the record engine uses these two. They are 0 in a new entry. */
+    /* The next two fields are used only by the PostgreSQL and Kubernetes stores. They start at 0. */
     int32_t term_ms;    /* the term that the candidate requested */
     struct mono shared; /* when the candidate was last reported to other processes */
 };
 
 struct election_history {
-    struct recent_candidate *candidates; /* unordered, and may include expired ones */
+    struct recent_candidate *candidates; /* in no particular order; may include entries that have expired */
     uint32_t n_candidates;
     uint32_t candidates_cap;
     uint64_t last_order;
@@ -67,19 +68,25 @@ struct recent_candidate *election_history_put(struct election_history *history, 
 int32_t election_history_take(struct election_history *history, struct str name, struct mono now);
 
 /*
- * Copies the live candidates to request->info, most recently seen first. `leader` is inserted according to
- * `leader_seen`, and is NULL if the election is vacant.
+ * Copies the unexpired candidates to request->info, most recently seen first. The list includes `leader`, at
+ * the position that the time `leader_seen` gives it. `leader` is NULL if the election is vacant.
  */
 void election_history_list_candidates(const struct election_history *history,
                                       const struct election_candidate *leader, struct mono leader_seen,
                                       struct mono now, struct election_request *request);
 
-/* Appends an event without its metadata, and drops the oldest beyond ELECTION_EVENTS_KEPT. */
+/*
+ * Appends an event, without its metadata. If the history already has ELECTION_EVENTS_KEPT events, the oldest
+ * is dropped.
+ */
 void election_history_add_event(struct election_history *history, const struct election_event *event);
 
 /* Returns the leader in the newest event, or an empty string. It is valid until the next event is added. */
 struct str election_history_last_leader(const struct election_history *history);
 
-/* Copies the events to request->info, oldest first. If `newest` is not NULL, it is listed as if it had been added. */
+/*
+ * Copies the events to request->info, oldest first. `newest` is an optional event that is not stored in the
+ * history, and is listed last.
+ */
 void election_history_list_events(const struct election_history *history, const struct election_event *newest,
                                   struct election_request *request);

@@ -17,7 +17,10 @@ int64_t lease_drift_us(int64_t term_ms);
  */
 struct mono lease_valid_until(struct mono start, int64_t term_ms);
 
-/* Like lease_valid_until(), for a lease that the store holds from `start` until `end`. */
+/*
+ * Returns the lease deadline for a lease that the store holds from `start` until `end`. The result is `end`
+ * minus the safety margin for that duration.
+ */
 struct mono lease_valid_before(struct mono start, struct mono end);
 
 /* Returns the time until the lease deadline in milliseconds, rounded down, or 0 if it has passed. */

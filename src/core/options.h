@@ -24,7 +24,7 @@ static inline bool election_options_are_set(const struct election_options *optio
     return options->fail_back_delay_ms > 0 || options->min_tenure_ms > 0 || options->lock_delay_ms > 0;
 }
 
-#define ELECTION_OPTION_MS_MAX 3600000 /* the maximum of each option */
+#define ELECTION_OPTION_MS_MAX 3600000 /* the maximum value of each option */
 
 /*
  * Formats the options for storage, as three numbers in the order of the struct: "2000 5000 0". Returns the

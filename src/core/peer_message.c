@@ -27,8 +27,8 @@ void peer_message_format(const struct peer_message *message, struct buf *out)
         type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
         STR_ARG(message->candidate), message->priority, message->named, message->alive_ms, message->drain_ms);
     /*
-     * An older agent rejects a message with these two extra fields, so it never takes over a lease without
-     * checking the version.
+     * The lease version is appended as two extra fields. An older agent that cannot check versions rejects
+     * the longer message, instead of taking over the lease unconditionally.
      */
     if (message->version.by != 0) {
         buf_format(out, "\t%" PRIu64 "\t%" PRIu64, message->version.at, message->version.by);
@@ -56,7 +56,10 @@ static bool parse_type(struct str text, enum peer_message_type *out)
     return false;
 }
 
-/* Parses the optional version at the end of a message. `text` must be exhausted or hold both numbers. */
+/*
+ * Parses the optional lease version at the end of a message. `text` is what remains after the required
+ * fields: either nothing, or two numbers separated by a tab.
+ */
 static bool parse_version(struct str text, struct lease_version *out)
 {
     struct str at;

@@ -20,7 +20,7 @@ enum peer_message_type {
      * agent that has just handed this lease to the candidate replies with PEER_TAKE_OVER.
      */
     PEER_STEP_DOWN,
-    /* Announces the leader's priority. A candidate with a better one replies with PEER_STEP_DOWN. */
+    /* Announces the leader's priority. A candidate with a better priority replies with PEER_STEP_DOWN. */
     PEER_LEADER_PRIORITY,
     /* The leader has stopped. The agent at which `candidate` waits should take over the lease for it. */
     PEER_TAKE_OVER,
@@ -30,8 +30,8 @@ enum peer_message_type {
      */
     PEER_TRANSFER,
     /*
-     * The leader has reconnected on a new Hold stream, whose number is in `priority`. Its older stream should
-     * end.
+     * The leader has reconnected on a new Hold stream, so the agent that serves its older stream should close
+     * that one. The field `priority` carries the number of the new stream.
      */
     PEER_STREAM_MOVED,
     PEER_HANDOVER_DONE, /* The handover to `candidate` has finished, successfully or not. */
@@ -57,8 +57,8 @@ struct peer_message {
 };
 
 /*
- * Appends the message as one line of text. Its prefix distinguishes it from the events that share the same
- * channel.
+ * Appends the message to `out` as one line of text. Leader change events travel on the same channel, so the
+ * line starts with a prefix that marks it as a peer message.
  */
 void peer_message_format(const struct peer_message *message, struct buf *out);
 

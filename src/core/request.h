@@ -73,7 +73,8 @@ enum election_block election_block_parse(struct str name); /* Returns BLOCK_NONE
 
 /*
  * Identifies one grant or renewal of a lease. Every successful campaign, renewal and handover returns a new
- * version. Only the store that issued a version can interpret its members. `by` is 0 if there is no version.
+ * version. The two numbers are opaque to all but the store that issued them, except that by == 0 means that
+ * there is no version.
  */
 struct lease_version {
     uint64_t at;
@@ -171,25 +172,26 @@ struct election_request {
      */
     uint64_t token;
     /*
-     * A resignation or handover fails if the lease was renewed after this version (E5). Zero means no
-     * condition. An agent sets it when it releases a lease without its client's consent, for example a grant
-     * that it could not deliver. The client may have renewed that lease through another agent in the
-     * meantime.
+     * If set, a resignation or handover fails when the lease has been renewed since this version (E5). An
+     * agent sets it when it releases a lease on its own, for example a grant that it could not deliver. The
+     * check protects a client that has meanwhile renewed the lease through another agent.
      */
     struct lease_version version;
     /*
-     * The highest fencing token that the candidate has resigned or handed over. A campaign never resumes a
-     * lease with this token or a lower one (T4).
+     * The highest fencing token that the candidate has resigned or handed over. A campaign by the current
+     * leader normally renews its lease. If the lease's token is not above this value, the campaign gets a new
+     * lease and token instead (T4).
      */
     uint64_t past;
     int32_t term_ms;
     int32_t priority; /* Used by a campaign. A lower number is preferred. */
-    bool named;       /* The campaign is for the target of a handover, so lock_delay does not apply (E10). */
+    /* True if the candidate is the target of a handover, which exempts its campaign from lock_delay (E10). */
+    bool named;
     /* A campaign sets these options if the election has none yet. OP_SET_OPTIONS always sets them. */
     struct election_options options;
     /*
-     * Stored with the lease that `candidate` wins, renews or receives by handover. If it is empty, a renewal
-     * keeps the stored metadata.
+     * The leader metadata to store with the lease that `candidate` wins, renews or receives by handover. If
+     * it is empty, a renewal keeps the stored metadata.
      */
     struct str metadata;
     struct str checkpoint; /* For OP_SET_CHECKPOINT, 1 to CHECKPOINT_BYTES_MAX bytes. */
@@ -222,13 +224,13 @@ struct election_request {
     enum err err;
     struct str reason;
     bool elected;
-    bool renewed; /* The campaign was won by renewing a lease that the candidate already held. */
+    bool renewed; /* True if the candidate already held the lease, so that its campaign only renewed it. */
     /*
-     * Why no leader can be elected. A campaign and OP_INFO set it, whatever `err` is. Any other request sets
-     * it when it fails because of a hold-off.
+     * The reason why no leader can be elected at the moment, or BLOCK_NONE. Campaigns and OP_INFO report it
+     * whether or not they succeed. Other requests report it only when they fail because of a hold-off.
      */
     enum election_block blocked;
-    struct mono blocked_until; /* 0 if the end of the block is unknown. */
+    struct mono blocked_until; /* When the cause in `blocked` ends, or 0 if that is unknown. */
     struct election_lease lease;
     struct election_info info;
     struct election_list list;

@@ -14,14 +14,14 @@ enum store_sharing { STORE_EXCLUSIVE = 1, STORE_SHARED };
 
 /* Communication between the processes on a shared store. */
 struct store_peer_ops {
-    /* Required for a shared store that the agent uses. */
+    /* Sends a message to all processes. Required for a shared store that the agent uses. */
     void (*publish)(struct store *store, unsigned worker, struct str kind, struct str election,
                     struct str text);
-    /* Optional. Without it, the driver must always deliver messages and events. */
+    /* Implements store_subscribe(). If NULL, the driver must always deliver messages and events. */
     void (*subscribe)(struct store *store, unsigned mask);
-    /* Optional. Without it, each process keeps the heartbeats that it receives in memory. */
+    /* Implements store_heartbeat(). If NULL, each process keeps the heartbeats that it receives in memory. */
     void (*heartbeat)(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
-    /* Optional. Without it, a waiting candidate is not listed by other processes. */
+    /* Implements store_note_candidate(). If NULL, other processes do not list a waiting candidate. */
     void (*note_candidate)(struct store *store, unsigned worker, const struct election_request *campaign);
 };
 
@@ -29,16 +29,16 @@ struct store_ops {
     const char *name;
     enum store_sharing sharing;
     /*
-     * Set if count() sees only some of the elections. The driver's submit() must then handle OP_KINDS.
-     * Otherwise store.c computes OP_KINDS from count().
+     * True if the count() hook sees only some of the store's elections, in which case submit() must handle
+     * OP_KINDS. If false, store.c computes OP_KINDS from count().
      */
     bool partial_count;
 
     /* --- Required hooks --- */
 
     /*
-     * Called on the main thread, before the loops run. Requests may fail with EA_UNAVAILABLE until the store
-     * is up.
+     * Opens the store. Called on the main thread, before the event loops run. Requests may fail with
+     * EA_UNAVAILABLE until the store is up.
      */
     enum err (*open)(struct store **out, const struct store_options *options, struct error *error);
     void (*close)(struct store *store);
@@ -56,11 +56,13 @@ struct store_ops {
     void *(*settings)(const struct config *config, struct arena *arena);
     /* Validates the options without connecting or writing. The options describe a single worker. */
     enum err (*check)(const struct store_options *options, struct error *error);
-    /* NULL if the store has no shards. */
+    /*
+     * Returns true if the part of a sharded store that holds this election is up. NULL for unsharded stores.
+     */
     bool (*shard_is_up)(struct store *store, unsigned worker, struct str kind, struct str election);
-    /* Without this hook, the store is reported as a single node. */
+    /* Reports node states and counters. Without this hook, the store is reported as a single node. */
     void (*metrics)(struct store *store, const struct store_metrics *out);
-    /* Without this hook, the request completes unchanged and nothing is stored. */
+    /* Reads or writes the agents' standby state. Without this hook, the state is not stored. */
     void (*standby_state)(struct store *store, struct standby_state_request *standby_state);
     void (*reload)(struct store *store);
 
@@ -70,16 +72,20 @@ struct store_ops {
 /* The part that all stores have in common. A driver embeds it in its own struct. */
 struct store {
     const struct store_ops *ops;
-    int64_t operation_timeout_ms; /* set by the driver if it has such a setting */
+    /* the request timeout from the driver's own settings, or 0 if it has none */
+    int64_t operation_timeout_ms;
     const struct clock *clock;
     struct local_heartbeats *local_heartbeats; /* private to store.c */
 };
 
-/* These set up and release the common part. store_open() and store_close() call them. */
+/* Initialize and release the struct store that a driver embeds. store_open() and store_close() call them. */
 void store_init(struct store *store, const struct store_ops *ops, const struct clock *clock);
 void store_fini(struct store *store);
 
-/* A store ID is 64 bits in hexadecimal. Parsing leaves `out` unchanged if the text is not an ID. */
+/*
+ * Format, generate and parse a store ID, which is a 64-bit number written in hexadecimal. store_id_parse()
+ * returns false and leaves `out` unchanged if the text is not an ID.
+ */
 void store_id_format(uint64_t bits, char out[STORE_ID_BYTES]);
 void store_id_generate(char out[STORE_ID_BYTES]);
 bool store_id_parse(struct str text, char out[STORE_ID_BYTES]);

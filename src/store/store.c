@@ -96,7 +96,9 @@ void store_submit(struct store *store, unsigned worker, struct election_request 
     }
     struct store_status status;
     store_status(store, &status);
-    /* A shared store that is not up may have stale counts. */
+    /*
+     * The list of kinds comes from locally cached counts, which may be stale while a shared store is not up.
+     */
     if (store_is_shared(store) && status.state != STORE_UP) {
         election_request_clear(request, EA_UNAVAILABLE, arena_str(request->arena, str_of(status.reason)));
     } else {

@@ -42,16 +42,19 @@ enum store_state { STORE_STARTING, STORE_UP, STORE_DOWN, STORE_CLOSING };
 struct store_status {
     enum store_state state;
     /*
-     * Printable text that explains the state. When the store is up, it is empty or a remark for a read_only
-     * caller.
+     * Printable text that explains the state. It is empty while the store is up, except that a store opened
+     * with `read_only` may leave an informational message here.
      */
     char reason[STORE_REASON_BYTES];
     /*
-     * The store is not up and retrying cannot help, because the credentials, permissions or configuration are
-     * invalid.
+     * True if the store is not up and retrying cannot help, because the credentials, permissions or
+     * configuration are invalid.
      */
     bool permanent;
-    /* A recovering node is connected, and will rejoin the quorum only if some process keeps running. */
+    /*
+     * True while a Redis node that may have lost data is waiting to rejoin the quorum. It rejoins only if
+     * some process stays connected to the store until then.
+     */
     bool readmitting;
     /*
      * The store ID: 16 hexadecimal digits, equal in all processes that share the same elections. Empty until
@@ -69,15 +72,14 @@ struct store_options {
     int64_t max_term_ms; /* The longest term that a request may specify (the setting lease.max_term). */
     bool read_only;      /* The caller only reads, so a store that does not exist yet is not created. */
     /*
-     * Optional. Called for each change of leader, in order for each election, on the worker that owns the
-     * election. A shared store may report only this process's changes until STORE_EVENTS is subscribed. The
-     * event is valid only during the call.
+     * Optional. Called for each change of leader, on the worker that owns the election. The events of one
+     * election arrive in order, and each is valid only during the call. A shared store may omit the changes
+     * that other processes make, unless the caller has passed STORE_EVENTS to store_subscribe().
      */
     void (*on_event)(void *user, unsigned worker, const struct election_event *event);
     /*
-     * Optional. Called on worker 0 when the events of an election no longer describe its state, because some
-     * were missed or a lease that seemed to have ended continues. Observers must then read the election
-     * again. An empty kind means all elections.
+     * Optional. Called on worker 0 when observers must read an election again, because events were missed or
+     * a lease that was reported as ended has turned out to be active. An empty `kind` means all elections.
      */
     void (*on_lagged)(void *user, struct str kind, struct str election);
     /*
@@ -102,9 +104,10 @@ struct store_options {
 };
 
 /*
- * A request to read or write the standby state, a short text that all agents with the same name share. The
- * text is kept until it is overwritten. The caller owns the request until `done`, which may be called
- * immediately. Only one request may be pending, and only on worker 0.
+ * A request to read or write the standby state, a short text that records whether the agents with a given
+ * name are active or in standby. The store keeps the text until it is overwritten. The caller owns the
+ * request until `done`, which may be called immediately. Only one request may be pending, and only on worker
+ * 0.
  */
 #define STORE_STANDBY_STATE_BYTES 32
 struct standby_state_request {
@@ -115,10 +118,11 @@ struct standby_state_request {
      */
     char text[STORE_STANDBY_STATE_BYTES];
     /*
-     * Set by the store: how soon to read again, because other agents can change the text. 0 if they cannot.
+     * Set by the store: how long to wait before polling for changes by other agents. 0 if the store is not
+     * shared, so that polling is unnecessary.
      */
     int64_t again_ms;
-    /* EA_OK or EA_UNAVAILABLE. After EA_UNAVAILABLE, a write may or may not have taken effect. */
+    /* The result: EA_OK or EA_UNAVAILABLE. After EA_UNAVAILABLE, a write may or may not have taken effect. */
     enum err err;
     char reason[STORE_REASON_BYTES];
     void (*done)(struct standby_state_request *standby_state);
@@ -149,16 +153,16 @@ enum err store_open_driver(struct store **out, const struct store_ops *ops,
                            const struct store_options *options, struct error *error) EA_MUST_CHECK;
 
 /*
- * Must be called on the main thread, after the loops have stopped. Pending requests complete with
- * EA_UNAVAILABLE first.
+ * Closes the store, after completing pending requests with EA_UNAVAILABLE. Must be called on the main thread,
+ * after the event loops have stopped.
  */
 void store_close(struct store *store);
 
 const char *store_name(const struct store *store);
 
 /*
- * Returns true if other processes can grant and renew the same leases. This process may then not know every
- * lease deadline.
+ * Returns true if other processes can grant and renew the same leases. On such a store, a lease may have been
+ * renewed without this process knowing it.
  */
 bool store_is_shared(const struct store *store);
 
@@ -172,8 +176,9 @@ void store_submit(struct store *store, unsigned worker, struct election_request 
 void store_status(struct store *store, struct store_status *out);
 
 /*
- * A sharded store reports STORE_DOWN if any shard is down. This returns true if the shard of the given
- * election still works. It returns false if the store has no shards or `election` is empty.
+ * Returns true if the store is sharded and the shard that holds this election is up. Callers need this
+ * because store_status() reports STORE_DOWN as soon as any shard is down. Returns false if `election` is
+ * empty.
  */
 bool store_shard_is_up(struct store *store, unsigned worker, struct str kind, struct str election);
 
@@ -188,7 +193,7 @@ struct store_metrics {
     /* Called for each node. `state` is 0 for up, 1 for recovering and 2 for down. */
     void (*node)(void *arg, const char *name, int state);
     void *arg;
-    uint64_t *numbers; /* indexed by enum metrics_id */
+    uint64_t *numbers; /* receives the store's counters and gauges, indexed by enum metrics_id */
 };
 
 /* Reports the state of each node and the store's own counters. Any thread can call this. */
@@ -206,8 +211,9 @@ enum store_subscription {
 };
 
 /*
- * Subscribes to the enum store_subscription flags in `mask`. The subscription takes effect shortly after the
- * call and cannot be undone. A store may deliver more than was requested. Any thread can call this.
+ * Starts the delivery of messages or events from other processes. `mask` is a combination of STORE_MESSAGES
+ * and STORE_EVENTS. Delivery starts shortly after the call and cannot be stopped. A store may deliver more
+ * than was requested. Any thread can call this.
  */
 void store_subscribe(struct store *store, unsigned mask);
 

@@ -79,7 +79,11 @@ enum err shard_group_check(struct str group, struct error *error)
 
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena)
 {
-    /* Shards sort before slots. Both continue with a digit, and ':' follows the digits in ASCII. */
+    /*
+     * A group's names form two ranges in sort order: "GROUP." plus a digit for shards, then "GROUP.member-"
+     * plus a digit for slots. Each range ends at its prefix plus ':', the character that follows '9' in
+     * ASCII.
+     */
     static const char *const prefixes[] = {".", "." SLOT_PREFIX};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {
         struct str end = arena_format(arena, "%.*s%s:", STR_ARG(group), prefixes[i]);

@@ -9,17 +9,20 @@
 
 #define SHARDS_MAX      256
 #define SLOTS_MAX       256
-#define GROUP_BYTES_MAX 230 /* leaves space for the longest suffix */
+#define GROUP_BYTES_MAX 230 /* leaves room in the election name for the longest suffix */
 #define SLOT_PREFIX     "member-"
 
 struct shard_name {
     struct str group;
     bool is_slot;
     int index;  /* the number of the shard or slot, starting at 0 */
-    int shards; /* N in the name of a shard, or 0 for a slot */
+    int shards; /* the group's shard count (N in GROUP.I-of-N), or 0 for a slot */
 };
 
-/* Returns false if the election is neither a shard nor a slot. Each has exactly one valid spelling. */
+/*
+ * Parses an election name as a shard or slot name. Returns false if it is neither. Numbers with leading zeros
+ * are rejected, so that each shard and slot has only one name.
+ */
 bool shard_name_parse(struct str election, struct shard_name *out);
 
 struct str shard_name_format(const struct shard_name *name, struct arena *arena);
@@ -31,9 +34,9 @@ int shard_count_parse(struct str text);
 enum err shard_group_check(struct str group, struct error *error) EA_MUST_CHECK;
 
 /*
- * Helps to list a group page by page with OP_LIST or ListLeaders. Given the last name of the previous page
- * (empty for the first page), returns the `after` of the next one. It skips ranges of names that cannot
- * belong to the group, and returns an empty string when the group is complete. The result is `last` or is in
- * the arena.
+ * Returns the cursor (`after`) for the next OP_LIST or ListLeaders page when listing the elections of a
+ * group, or an empty string if the listing is complete. `last` is the last name of the previous page, or
+ * empty at the start. The cursor skips names that cannot belong to the group. It is either `last` itself or
+ * allocated in the arena.
  */
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena);

@@ -6,8 +6,8 @@ static bool parse_row(const struct election_leader *row, struct str group, struc
 }
 
 /*
- * Fills in the slots, and determines the group's shard count: that of the lowest slot, or else that of the
- * first shard (A6).
+ * Fills in plan->slots, and determines the group's shard count. The count comes from the metadata of the
+ * lowest-numbered slot. If no slot has a valid count, it comes from the name of the first shard (A6).
  */
 static void read_slots(struct shard_plan *plan, struct str group, const struct election_leader *rows,
                        size_t n)

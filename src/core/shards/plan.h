@@ -8,21 +8,25 @@
 #include "core/request.h"
 #include "core/shards/name.h"
 
-/* A member is identified by the number of its lowest slot. */
+/*
+ * A member is identified by the number of its slot, or the lowest if it holds several. This value means none.
+ */
 #define NO_MEMBER (-1)
 
 struct plan_slot {
     struct str leader; /* empty if the slot is vacant */
     uint64_t token;
     int shards; /* the shard count in the slot's metadata, or 0 if that is malformed */
-    int member; /* NO_MEMBER unless `shards` equals the plan's n_shards */
+    /* the member that holds the slot; NO_MEMBER if it is vacant or has another shard count than the group */
+    int member;
 };
 
 struct plan_shard {
     struct str leader; /* empty if the shard is vacant */
     uint64_t token;
-    int owner;    /* NO_MEMBER if the shard is vacant, or its leader is not a member */
-    int assignee; /* NO_MEMBER only if the group has no members */
+    /* the member that leads the shard now; NO_MEMBER if it is vacant or its leader is not a member */
+    int owner;
+    int assignee; /* the member that should lead the shard; NO_MEMBER only if the group has no members */
 };
 
 struct shard_plan {
@@ -33,6 +37,9 @@ struct shard_plan {
     struct plan_shard shards[SHARDS_MAX];
 };
 
-/* `rows` are sorted by election name. Rows that are not shards or slots of `group` are ignored. */
+/*
+ * Computes the plan of `group` from the active leases in `rows`, which must be sorted by election name. Rows
+ * that are not shards or slots of the group are ignored.
+ */
 void shard_plan_compute(struct shard_plan *plan, struct str group, const struct election_leader *rows,
                         size_t n_rows);

@@ -51,7 +51,10 @@ struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, 
             update.reassigned++;
         }
         update.vacant += vacant;
-        /* An overdue shard needs no timer: the arrival of a possible substitute causes the next update. */
+        /*
+         * Schedule the next update for the earliest due time in the future. A shard whose due time has passed
+         * is waiting for an eligible substitute, and the arrival of one triggers an update anyway.
+         */
         if (vacant && mono_before(now, shard->due)) {
             update.next = mono_min(update.next, shard->due);
         }

@@ -14,8 +14,11 @@ struct shard_vacancy {
 };
 
 struct shard_vacancies {
-    int n_shards; /* 0 while the group has no members */
-    /* The search for a substitute resumes here, so that one member does not get all vacant shards. */
+    int n_shards; /* the group's shard count, or 0 while it has no members */
+    /*
+     * The member that was last chosen as a substitute. The next search starts after it, so that vacant shards
+     * are spread over the members.
+     */
     int last_substitute;
     struct shard_vacancy shards[SHARDS_MAX];
 };
@@ -23,14 +26,21 @@ struct shard_vacancies {
 struct vacancy_update {
     int vacant;           /* the number of shards without a leader */
     int reassigned;       /* the number of shards that got a substitute in this update */
-    int first_reassigned; /* the lowest of the reassigned shards */
+    int first_reassigned; /* the lowest shard number that got a substitute in this update */
     struct mono next;     /* when to update again, even without a change; may be MONO_NEVER */
 };
 
-/* Records a new plan. `waiting` is indexed by member, and only those members can become substitutes. */
+/*
+ * Updates the vacancies from a new plan. A shard that has been vacant for a third of the term gets a
+ * substitute, which is a second member that campaigns for it. A member is eligible only if waiting[member] is
+ * true.
+ */
 struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, const struct shard_plan *plan,
                                              const bool waiting[SLOTS_MAX], int32_t term_ms, struct mono now);
 
-/* Writes the member's shards, planned or as a substitute, in ascending order. Returns their number. */
+/*
+ * Writes to `out` the shards for which the member is the assignee or the substitute, in ascending order.
+ * Returns how many there are.
+ */
 size_t shard_assignment(const struct shard_vacancies *vacancies, const struct shard_plan *plan, int member,
                         int32_t out[SHARDS_MAX]);

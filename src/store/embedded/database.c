@@ -87,7 +87,8 @@ enum err database_new(struct database **out, const char *path, size_t bytes, boo
         err = error_set(error, EA_CONFIG, "the path of the database is too long");
         goto out;
     }
-    (void)unlink(path); /* remove the leftover of an interrupted startup; this is never the live database */
+    /* a file here is left over from an interrupted startup, and is never the live database */
+    (void)unlink(path);
     int code = open_env(db);
     if (code != 0) {
         err = fail(db, error, "create", code);
@@ -138,7 +139,7 @@ static int write_once(struct database *db, enum err (*fill)(struct database_txn 
     }
     if (fill(&txn, arg) != EA_OK) {
         mdb_txn_abort(txn.txn);
-        /* `fill` only passes on errors of database_put() and database_delete(). */
+        /* `fill` can fail only in database_put() or database_delete(), and both set error_code. */
         assert(txn.error_code != 0);
         return txn.error_code;
     }

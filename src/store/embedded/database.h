@@ -39,8 +39,8 @@ enum err database_write(struct database *db, enum err (*fill)(struct database_tx
                         struct error *error) EA_MUST_CHECK;
 
 /*
- * Only a `fill` callback may call these two, and it must return their errors. Deleting a missing key
- * succeeds.
+ * Store or delete a key. Only a `fill` callback of database_write() may call these functions, and it must
+ * return their errors. Deleting a missing key succeeds.
  */
 enum err database_put(struct database_txn *txn, struct str key, struct str value) EA_MUST_CHECK;
 enum err database_delete(struct database_txn *txn, struct str key) EA_MUST_CHECK;

@@ -228,8 +228,8 @@ static enum err recover(struct embedded *self, struct error *error)
     }
     if (self->startup.create_error[0] != '\0') {
         /*
-         * The store still reports that it is up, because current leaders must be able to reach this agent to
-         * renew.
+         * The disk was too full to create the database. Log the error but keep reporting the store as up,
+         * because current leaders must be able to reach this agent to renew.
          */
         log_error("store", "disk is full; existing leases are renewed, but no new leader is elected",
                   LOG_TEXT("why", self->startup.create_error));
@@ -343,7 +343,10 @@ enum err embedded_open(struct store **out, const struct store_options *options,
     for (unsigned i = 0; i < self->n_workers; i++) {
         embedded_worker_start(&self->workers[i]);
     }
-    /* These three pointers refer to the caller's memory, so do not keep them. */
+    /*
+     * The array of loops, the driver options and the path belong to the caller, so do not keep pointers to
+     * them.
+     */
     self->options.workers = NULL;
     self->options.own = NULL;
     self->settings.path = NULL;

@@ -14,20 +14,23 @@
 #include "store/embedded/internal.h"
 
 /*
- * While a result is in transit, these slots of request->scratch hold the offsets of its strings in the batch.
+ * Indexes into request->scratch. While a result is on its way to another worker, these elements hold the
+ * offsets of its strings in the batch's string buffer.
  */
 #define SCRATCH_LEADER   0
 #define SCRATCH_REASON   1
 #define SCRATCH_METADATA 2
-#define IN_PLACE         UINT64_MAX /* the string is empty or belongs to the request, so it was not copied */
+/* the offset of a string that was not copied, because it is empty or belongs to the request */
+#define IN_PLACE UINT64_MAX
 
 struct forward_batch {
     struct loop_message message;
-    struct forward_batch *next; /* in the outbox's pool */
+    struct forward_batch *next; /* the next batch in the sender's pool */
     struct embedded_worker *from;
     struct embedded_worker *to;
     atomic_bool is_free;
-    struct election_request *requests; /* both are lists, linked through `next` */
+    /* the requests to execute, linked through their `next` fields like `results` */
+    struct election_request *requests;
     struct election_request *results;
     struct buf strings;
 };

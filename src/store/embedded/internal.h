@@ -34,21 +34,21 @@
 #define EMBEDDED_VACANT_BYTES ((size_t)32 * 1024 * 1024)
 
 /*
- * The most leases that a worker expires in one loop iteration. Each takes about 2 us, so the iteration stays
- * short.
+ * The maximum number of leases that a worker expires in one loop iteration. Each takes about 2 us, so a burst
+ * of expiries delays requests by about 1 ms.
  */
 #define EMBEDDED_EXPIRIES_PER_ITERATION 500
 
 /*
- * A worker stops removing expired leases while this many changes wait for the writer. Otherwise a grant
- * during a burst of expiries would wait for all their deletions. Requests still treat those leases as
- * expired.
+ * The number of unwritten changes at which a worker pauses the removal of expired leases. Without the pause,
+ * a grant during a burst of expiries would wait until all their deletions were written. Requests treat those
+ * leases as expired even before they are removed.
  */
 #define EMBEDDED_BACKLOG_CHANGES 1000
 
 /*
- * A worker rejects requests that need a write once this much is queued behind the batch in flight. The limit
- * bounds memory use if the disk hangs. It is about 100,000 grants.
+ * The maximum size of a worker's unwritten changes, which is about 100,000 grants. Above it, requests that
+ * need a write are rejected. This bounds memory use if the disk hangs.
  */
 #define EMBEDDED_BACKLOG_BYTES ((size_t)16 * 1024 * 1024)
 
@@ -77,9 +77,9 @@ struct embedded_worker {
     bool has_outgoing;
 
     /*
-     * The write path, which is unused if the store has no file. One batch collects changes while the other is
-     * with the writer. Having at most one in flight keeps changes in decision order on disk, even if a write
-     * fails (S2).
+     * Changes to be written, if the store has a file. One batch (`filling`) collects new changes while the
+     * writer thread commits the other (`in_flight`). With at most one batch in flight, changes reach the disk
+     * in order even if a write fails (S2).
      */
     struct write_batch batches[2];
     struct write_batch *filling;
@@ -108,7 +108,7 @@ struct embedded {
     bool closing;
 
     char id[STORE_ID_BYTES];
-    /* Used only if the store has no file, and only by worker 0. */
+    /* The standby state of a store that has no file. Only worker 0 accesses it. */
     char standby_state[STORE_STANDBY_STATE_BYTES];
 
     uv_mutex_t status_lock; /* guards workers_down and reason */
@@ -124,7 +124,10 @@ struct embedded {
 /* --- standby_state.c --- */
 
 void embedded_standby_state(struct store *store, struct standby_state_request *standby_state);
-/* Reads or creates the store ID. If it cannot be stored, it changes at the next start. */
+/*
+ * Reads the store ID from its file, or generates and saves a new one. If saving fails, the next start
+ * generates another ID.
+ */
 void embedded_load_id(struct embedded *self);
 
 /* --- embedded.c --- */

@@ -21,7 +21,7 @@
 /* The file is compacted when it exceeds this size and has also doubled since the last compaction. */
 #define COMPACT_BYTES ((size_t)1024 * 1024)
 
-/* A larger file is not read, because no valid journal gets this large. */
+/* The maximum size of a journal that is read. A valid journal never gets this large. */
 #define FILE_BYTES_MAX ((off_t)1024 * 1024 * 1024)
 
 #define ENCODED_BYTES_MAX (3 * METADATA_BYTES_MAX)
@@ -279,7 +279,10 @@ void journal_open(struct journal *journal, const char *directory, bool sync,
     buf_fini(&text);
 }
 
-/* A file that was created or renamed survives a power failure only once its directory is synced. */
+/*
+ * Syncs the journal to disk. After the file was created or renamed, this also syncs its directory, without
+ * which the file could disappear in a power failure.
+ */
 static bool sync_file(struct journal *journal)
 {
     if (!journal->directory_synced) {

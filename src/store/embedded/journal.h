@@ -31,7 +31,8 @@
 #include "core/options.h"
 #include "store/embedded/table/lease_table.h"
 
-#define JOURNAL_OPTIONS 0 /* the type of an entry that holds options instead of an attachment */
+/* the `type` of a journal entry that holds election options, not metadata or a checkpoint */
+#define JOURNAL_OPTIONS 0
 
 struct journal_entry {
     struct str kind;
@@ -59,7 +60,8 @@ void journal_for_each_entry(struct str text, void (*visit)(void *arg, const stru
                             void *arg);
 
 /*
- * The open journal. Only the first of consecutive failures is logged, and each append tries the file again.
+ * An open journal file. After a failure, each append tries the file again, and only the first failure in a
+ * row is logged.
  */
 struct journal {
     char path[4096 + 32];

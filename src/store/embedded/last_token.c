@@ -8,7 +8,10 @@
 
 #define SLOTS 2
 
-/* One record in the lock file. Only the boot that wrote it reads it, so native byte order is safe. */
+/*
+ * One record in the lock file. A record is ignored after a reboot or on another host, so it can use native
+ * byte order.
+ */
 struct last_token_slot {
     uint64_t token;
     uint64_t ceiling;
@@ -47,7 +50,7 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
         }
         if (slot->ceiling == ceiling) {
             found = true;
-            last->slot = i; /* a record for a new ceiling must go into the other slot */
+            last->slot = i; /* remember the slot, so that a write with a new ceiling does not overwrite it */
             last->ceiling = ceiling;
             last->token = slot->token;
         }
@@ -70,7 +73,10 @@ enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceil
         last->ceiling = ceiling;
         return EA_OK;
     }
-    /* An outdated record could cause a token to be reused, but a missing one is safe. */
+    /*
+     * The write failed, so empty the file. After a crash, an outdated record could cause a token to be issued
+     * twice. Without a record, the next start safely continues from the ceiling in the database.
+     */
     if (ftruncate(last->fd, 0) == 0) {
         last->disabled = true;
         return EA_OK;

@@ -28,8 +28,8 @@
 #define MAP_EXTRA_BYTES    ((size_t)1024 * 1024)
 
 /*
- * The child's limit on elapsed time is this multiple of its limit on CPU time. A file that makes LMDB loop
- * uses CPU time, while a slow disk or a paused host only adds elapsed time.
+ * The parent waits for the child process for this multiple of the child's CPU time limit. The CPU limit
+ * catches a damaged file that makes LMDB loop. The wait is longer, to tolerate a slow disk or a paused host.
  */
 #define WAIT_FACTOR 6
 
@@ -154,8 +154,8 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
 }
 
 /*
- * Returns true if the file can be mapped at its real size. If so, ENOMEM from LMDB means that a damaged meta
- * page requested an impossible map size.
+ * Returns true if there is enough memory to map the file. If there is, an ENOMEM from LMDB is not a real
+ * shortage, but means that a damaged meta page requested an impossible map size.
  */
 static bool can_map(int file, size_t bytes)
 {
@@ -198,8 +198,8 @@ static void prepare_for_crash(int64_t limit_ms, pid_t parent)
                                   SIGPIPE, SIGTERM, SIGINT, SIGXCPU};
     struct rlimit none = {0, 0};
     /*
-     * The soft limit sends SIGXCPU, which lets the parent distinguish an endless loop from an out-of-memory
-     * kill.
+     * The soft CPU limit is below the hard one, so that an endless loop ends with SIGXCPU. The parent could
+     * not distinguish the hard limit's SIGKILL from an out-of-memory kill.
      */
     struct rlimit cpu = {(rlim_t)(limit_ms / 1000 + 1), (rlim_t)(limit_ms / 1000 + 10)};
     int null = open("/dev/null", O_WRONLY | O_CLOEXEC);
@@ -277,8 +277,8 @@ static bool is_crash(int number)
 }
 
 /*
- * Returns the overall result. `err` is the result of receiving the stream. The child's exit status is checked
- * before the stream's completeness, because a crash explains why the stream is truncated.
+ * Combines the child's wait status with `err`, the result of reading its output, into the result of reading
+ * the file. A crash is reported in preference to truncated output, because it is the cause of the truncation.
  */
 static enum err check_child_exit(int status, enum err err, const struct record_stream *stream,
                                  struct error *error)

@@ -34,11 +34,12 @@
 
 /* The header record, which describes the database as a whole. */
 struct database_header {
-    uint64_t ceiling;            /* no fencing token above this has been issued */
-    int32_t longest_ms;          /* no active lease has a longer term */
-    bool clean;                  /* the last shutdown was clean, so every acknowledged change is on disk */
-    bool power;                  /* every commit was synced to disk before it was acknowledged */
-    char boot_id[BOOT_ID_BYTES]; /* the boot that wrote the file, or zeros if it is unknown */
+    uint64_t ceiling;   /* an upper bound on all fencing tokens issued so far */
+    int32_t longest_ms; /* an upper bound on the terms of all active leases */
+    bool clean;         /* the last shutdown was clean, so every acknowledged change is on disk */
+    bool power;         /* every commit was synced to disk before it was acknowledged */
+    /* the kernel's boot ID when the file was written, or zeros if it is unknown */
+    char boot_id[BOOT_ID_BYTES];
 };
 
 extern const struct str header_key;
@@ -57,13 +58,14 @@ enum err record_decode(struct str key, struct str value, struct stored_lease *ou
 /* Splits a lease's key into kind and election. Returns false if the separator is missing. */
 bool record_split_key(struct str key, struct str *kind, struct str *election);
 
-/* These convert the header to and from its stored value. Decoding fails with EA_CORRUPT. */
+/* Convert the database header to and from its stored form. header_decode() fails with EA_CORRUPT. */
 void header_encode(const struct database_header *header, char out[HEADER_VALUE_BYTES]);
 enum err header_decode(struct str value, struct database_header *out, struct error *error) EA_MUST_CHECK;
 
 /*
- * Parses the reader's stream incrementally. It calls `header` once, and then `lease` for each lease. It
- * verifies that the keys ascend, and that no lease exceeds the header's ceiling or longest term.
+ * An incremental parser for the records that the child process reads from the database file at startup. It
+ * calls `header` once, and then `lease` for each lease. It verifies that the keys ascend, and that no lease
+ * exceeds the header's bounds on tokens and terms.
  */
 struct record_stream {
     void (*header)(void *arg, const struct database_header *header);
@@ -90,6 +92,9 @@ enum err record_stream_feed(struct record_stream *stream, const void *p, size_t 
 enum err record_stream_end(const struct record_stream *stream, struct error *error) EA_MUST_CHECK;
 void record_stream_fini(struct record_stream *stream);
 
-/* The reader process uses these two to append a frame and the end marker to the stream. */
+/*
+ * Append one record, or the end-of-stream frame, to `out`. The child process that reads the database file
+ * uses these functions.
+ */
 void record_stream_add(struct buf *out, struct str key, struct str value);
 void record_stream_add_end(struct buf *out, uint64_t leases);

@@ -282,7 +282,10 @@ static void recover_header(struct startup *s, const struct startup_load *load)
 {
     uint64_t last = load->found ? last_token_read(&s->last, load->old.ceiling) : 0;
     s->first_token = load->max_token > last ? load->max_token : last;
-    /* The new ceiling must be durable before any token is issued (S4). */
+    /*
+     * The new header raises the ceiling, the upper bound on fencing tokens. It must be on disk before any
+     * token is issued (S4).
+     */
     s->header = (struct database_header){.ceiling = startup_ceiling(s->first_token, clock_wall(s->clock)),
                                          .longest_ms = load->longest_ms};
     if (load->found && may_have_lost_writes(&load->old, s->boot_id)) {

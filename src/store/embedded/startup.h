@@ -20,12 +20,13 @@
 #include "store/embedded/table/lease_table.h"
 
 /*
- * The ceiling is a durable upper bound on the fencing tokens issued. Tokens follow the wall clock in
- * microseconds, and the ceiling is set ten minutes ahead of it. The writer raises it when half of that is
- * used, so grants rarely wait.
+ * How far ahead the token ceiling is set. The ceiling is a durable upper bound on the fencing tokens issued.
+ * Tokens follow the wall clock in microseconds, so the ceiling is normally ten minutes ahead of the clock.
+ * The writer raises it when half of that margin is used, so grants rarely wait.
  *
- * After a power failure, tokens resume at the ceiling and increase by one. The ceiling then needs to be only
- * a million tokens ahead, so repeated power failures do not push tokens far beyond the clock.
+ * After a power failure, tokens resume at the ceiling, ahead of the clock, and increase by one per grant. The
+ * next ceiling is then only a million tokens higher, so that repeated power failures do not push tokens far
+ * beyond the clock.
  */
 #define CEILING_STEP_US     UINT64_C(600000000)
 #define CEILING_STEP_TOKENS UINT64_C(1000000)
@@ -40,17 +41,20 @@ struct startup_options {
 struct startup {
     int lock_fd;
     const struct clock *clock;
-    struct database
-        *db; /* NULL if the disk was too full for the new file, or after the writer has taken it over */
+    /* the new database; NULL if the disk was too full to create it, or once the writer thread owns it */
+    struct database *db;
     /*
-     * The header of the new file. During a quarantine it has no boot ID and no `power` flag, so that another
-     * restart repeats the quarantine.
+     * The header of the new database file. If quarantine_ms is set, the header has no boot ID and no `power`
+     * flag, so that the next start also assumes that writes were lost.
      */
     struct database_header header;
     bool sync_power;
     char boot_id[BOOT_ID_BYTES]; /* the ID of the current boot */
-    uint64_t first_token;        /* no earlier run issued a greater token */
-    /* How long to reject campaigns and renewals because recent writes may have been lost, or 0. */
+    uint64_t first_token;        /* an upper bound on the fencing tokens that earlier runs issued */
+    /*
+     * The length of the quarantine, or 0 if there is none. After a host crash that may have lost recent
+     * writes, campaigns and renewals are rejected for this long, until any lost lease has expired.
+     */
     int64_t quarantine_ms;
     uint64_t leases;
     struct last_token last;
@@ -62,8 +66,9 @@ struct startup {
 };
 
 /*
- * Performs the startup. If the disk is full, it succeeds and leaves `db` NULL. Fails with EA_BUSY if another
- * process holds the lock, or with EA_CONFIG, EA_CORRUPT or EA_IO.
+ * Locks the directory, and copies the existing database into a new file. If the disk is too full for that, it
+ * still succeeds and leaves out->db NULL. Fails with EA_BUSY if another process holds the lock, or with
+ * EA_CONFIG, EA_CORRUPT or EA_IO.
  */
 enum err startup_run(struct startup *out, const struct startup_options *options,
                      struct error *error) EA_MUST_CHECK;
@@ -81,5 +86,8 @@ enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const
 /* Closes what startup_run() opened. */
 void startup_fini(struct startup *startup);
 
-/* Returns the ceiling to write, given the last token issued and the current time. */
+/*
+ * Returns a new ceiling (the stored upper bound on fencing tokens), which is ahead of both the last token
+ * issued and the clock.
+ */
 uint64_t startup_ceiling(uint64_t token, struct wall now);

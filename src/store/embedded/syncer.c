@@ -23,8 +23,8 @@ struct syncer {
 };
 
 /*
- * Waits for a request, and returns the latest ticket, or 0 if the thread should exit. After a failed sync, it
- * pauses first.
+ * Waits until a sync is requested. Returns the sequence number of the latest request, or 0 if the thread
+ * should exit. If the previous sync failed, it first pauses for RETRY_AFTER_NS.
  */
 static uint64_t wait_for_request(struct syncer *syncer, bool failed)
 {

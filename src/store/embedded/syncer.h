@@ -17,8 +17,8 @@ struct syncer;
 enum err syncer_start(struct syncer **out, const char *path, struct error *error) EA_MUST_CHECK;
 
 /*
- * Requests a sync of everything written so far, and returns a ticket. The sync is complete when
- * syncer_completed() returns at least that ticket.
+ * Requests a sync of everything written so far, and returns a sequence number (a ticket). The sync is
+ * complete when syncer_completed() returns that number or a higher one.
  */
 uint64_t syncer_request(struct syncer *syncer);
 uint64_t syncer_completed(struct syncer *syncer);

@@ -24,7 +24,9 @@
 static void on_put_lease(void *arg, const struct stored_lease *record)
 {
     struct embedded_worker *worker = arg;
-    /* Only a new lease has a token greater than all earlier ones (T1). */
+    /*
+     * A token above all earlier ones means a new lease (T1). Otherwise an existing lease got a longer term.
+     */
     bool is_grant = record->token > worker->last_token;
     if (is_grant) {
         worker->last_token = record->token;
@@ -48,8 +50,9 @@ static void on_delete_lease(void *arg, struct str kind, struct str election, boo
 }
 
 /*
- * Adds a journal entry to the current batch, without scheduling a flush. An entry that is added during
- * startup, when restoring evicts an election, is written with the first batch.
+ * Adds a journal entry to the batch that is being filled. It does not schedule a flush, because it can also
+ * run during startup, when restoring leases evicts an election. Such an entry is written with the first
+ * batch.
  */
 static void add_journal_entry(struct embedded_worker *worker, const struct journal_entry *entry)
 {
@@ -107,9 +110,10 @@ static void on_count_changed(void *arg, void **slot, struct str kind, uint64_t e
 /* --- time --- */
 
 /*
- * Returns the time for a decision. This is the loop's cached time, but not before `not_before` or the
- * previous decision. A forwarded request may carry a later start time from another worker, and the client
- * counts its lease deadline from that start (L2).
+ * Returns the time at which to decide a request. This is the loop's cached time, but never earlier than the
+ * previous decision or `not_before`, the request's start time. Another worker may have read the clock more
+ * recently when it received the request. The client counts its lease from that start time, so the store must
+ * not count from an earlier one (L2).
  */
 static struct mono worker_time(struct embedded_worker *worker, struct mono not_before)
 {
@@ -166,8 +170,9 @@ static struct write_batch *batch_of(struct embedded_worker *worker, uint64_t seq
 }
 
 /*
- * Makes a request wait until the batch with this sequence number is committed. The lease table can change in
- * the meantime, so the result's strings are replaced with the request's own.
+ * Makes a request wait until the batch with this sequence number is committed. The result's strings point
+ * into the lease table, which can change during the wait, so they are redirected to the request's own
+ * strings.
  */
 static void worker_wait(struct embedded_worker *worker, struct election_request *request, uint64_t sequence)
 {
@@ -253,10 +258,10 @@ static void batch_failed(struct embedded_worker *worker, struct write_batch *bat
     }
     lease_table_freeze(worker->table, worker->reason);
     /*
-     * Also reject the requests that were decided while the failed batch was in flight, because they may
-     * depend on it (S1). For example, a leader may have extended the term of a grant that has now failed. No
-     * grant in either batch was acknowledged, so roll them all back. The retry writes the original changes in
-     * order, followed by the deletions from the rollback.
+     * Requests that were decided while the failed batch was being written may depend on it, so they fail too
+     * (S1). For example, one may have renewed a lease whose grant has now failed. No client was told of a
+     * grant in either batch, so all those grants are rolled back. The retry writes the changes of both
+     * batches in order, followed by the deletions from the rollback.
      */
     batch_prepend(later, batch);
     batch->sequence = later->sequence;
@@ -377,13 +382,17 @@ void embedded_worker_decide(struct embedded_worker *worker, struct election_requ
     }
     lease_table_decide(worker->table, now, loop_wall(worker->loop), request, &outcome);
     if (outcome.changed) {
-        embedded_worker_queue_flush(worker); /* sends the batch and updates the expiry timer */
+        /* the flush sends the batch to the writer and updates the expiry timer */
+        embedded_worker_queue_flush(worker);
         required_sequence = worker->filling->sequence;
         if (outcome.write_sequence != NULL) {
             *outcome.write_sequence = required_sequence;
         }
     } else if (outcome.write_sequence != NULL && embedded_confirms_lease(request)) {
-        /* A lease is confirmed only once its last change is durable (S1). */
+        /*
+         * This request wrote nothing, but its response confirms a lease. It must wait until the last change
+         * to that lease is on disk (S1).
+         */
         required_sequence = *outcome.write_sequence;
     }
     if (required_sequence > worker->durable_sequence && worker->store->writer != NULL) {
@@ -443,14 +452,17 @@ void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
                              const struct stored_lease *record)
 {
     bool restored = lease_table_restore(worker->table, now, record);
-    assert(restored); /* the file's keys are unique */
+    assert(restored); /* restoring fails only for a duplicate election, and the file has none */
     (void)restored;
     if (record->token > worker->last_token) {
         worker->last_token = record->token;
     }
 }
 
-/* The remaining lock delay is capped at its configured length, in case the wall clock was set back. */
+/*
+ * Applies one journal entry at startup. The end of a lock delay is stored as wall clock time, so the time
+ * left is capped at the configured delay in case the clock was set back.
+ */
 void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono now, struct wall wall,
                                     const struct journal_entry *entry)
 {

@@ -16,10 +16,13 @@
  */
 #define SYNC_AFTER_NS UINT64_C(2000000000)
 
-/* How often an idle writer checks that the token ceiling is still far enough ahead of the clock. */
+/*
+ * How often an idle writer checks that the token ceiling, the stored upper bound on fencing tokens, is still
+ * far enough ahead of the clock.
+ */
 #define CEILING_CHECK_NS UINT64_C(60000000000)
 
-/* A batch frees its buffer after use if the buffer has grown beyond this size. */
+/* The largest buffer that a batch keeps for reuse. A larger one is freed when the batch is cleared. */
 #define BATCH_KEEP_BYTES ((size_t)1024 * 1024)
 
 /* --- batches --- */
@@ -165,13 +168,19 @@ struct writer {
     struct database *db;     /* NULL while the disk is too full to create the file */
     const struct clock *clock;
     struct database_header header; /* the header that is known to be on disk */
-    /* The last ceiling written. It exceeds header.ceiling until the syncer has synced it. */
+    /*
+     * The last upper bound on fencing tokens that was written. It exceeds header.ceiling until the background
+     * sync of that write has finished.
+     */
     uint64_t ceiling;
-    uint64_t ceiling_ticket; /* the syncer's ticket for the write of `ceiling` */
-    struct syncer *syncer;   /* NULL with embedded.sync=power */
+    uint64_t ceiling_ticket; /* the number of the background sync that makes `ceiling` durable */
+    struct syncer *syncer;   /* the background sync thread; NULL with embedded.sync=power */
     char boot_id[BOOT_ID_BYTES];
     bool power;
-    /* Leases lost in a host restart may still be active, so the header must not mark the file as complete. */
+    /*
+     * True while leases that were lost in a host crash may still be active. During that time, the header is
+     * written so that the next start also assumes lost writes.
+     */
     bool quarantined;
     bool dirty; /* there are writes for which no sync has been requested */
     uint64_t max_token;
@@ -212,8 +221,8 @@ static enum err fill_transaction(struct database_txn *txn, void *arg)
 }
 
 /*
- * Appends the batches' journal entries. A failure is an error only if a checkpoint is among them, because
- * candidates resend options and metadata.
+ * Appends the batches' entries to the journal. A failed append is reported as an error only if it included a
+ * checkpoint. Losing options or metadata is harmless, because candidates send them again.
  */
 static enum err write_journal(struct writer *writer, const struct write_batch *batches, struct error *error)
 {
@@ -254,9 +263,9 @@ static enum err ensure_file(struct writer *writer, struct error *error)
 }
 
 /*
- * Commits a transaction. One that changes the header is synced before this returns, in either durability
- * mode. The header's bounds on tokens (S4) and on terms must hold after a power failure, even if the leases
- * themselves are lost.
+ * Commits a transaction. If it changes the header, it is synced to disk before this returns, even with
+ * embedded.sync=process. The header holds upper bounds on fencing tokens (S4) and on terms, which must
+ * survive a power failure even if the leases do not.
  */
 static enum err commit(struct writer *writer, const struct writer_transaction *t, struct error *error)
 {
@@ -286,7 +295,7 @@ static enum err commit(struct writer *writer, const struct writer_transaction *t
     return err;
 }
 
-/* Returns the header as it was last written, including a ceiling that is not synced yet. */
+/* Returns the header as it was last written, even if its token ceiling has not been synced to disk yet. */
 static struct database_header current_header(const struct writer *writer)
 {
     struct database_header header = writer->header;
@@ -306,7 +315,10 @@ static struct writer_transaction transaction_of(struct writer *writer, const str
             t.with_header = true;
         }
     }
-    /* A token may be acknowledged only after a higher ceiling is on disk (S4). */
+    /*
+     * If a token in these batches exceeds the upper bound on disk, raise the bound in the same transaction.
+     * Otherwise the token could be issued again after a power failure (S4).
+     */
     if (writer->max_token > writer->header.ceiling) {
         uint64_t next = startup_ceiling(writer->max_token, clock_wall(writer->clock));
         if (next > t.header.ceiling) {
@@ -331,8 +343,8 @@ static void write_batches(struct writer *writer, struct write_batch *batches)
 }
 
 /*
- * Writes a higher token ceiling in advance. If there is a syncer, the ceiling takes effect only after the
- * syncer has synced it.
+ * Raises the ceiling, the stored upper bound on fencing tokens, before a grant needs it. If a background
+ * thread syncs the file, the new ceiling takes effect only after that sync.
  */
 static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 {
@@ -357,8 +369,9 @@ static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 }
 
 /*
- * Runs every few seconds to sync recent writes, and to raise the token ceiling before a grant has to wait for
- * it. Syncs are left to the syncer if there is one, because requests wait for this thread.
+ * Runs every few seconds. Syncs recent writes, and raises the stored upper bound on fencing tokens before a
+ * grant has to wait for that. Syncing is delegated to the background syncer if there is one, so that it does
+ * not delay the writes that requests wait for.
  */
 static void run_maintenance(struct writer *writer)
 {
@@ -381,8 +394,8 @@ static void run_maintenance(struct writer *writer)
 }
 
 /*
- * Returns the header for a file that is not in quarantine. Its boot ID and `power` flag let the next start
- * trust the file.
+ * Returns the current header with the boot ID and the `power` flag filled in. The next start uses them to
+ * determine that no writes were lost, so they must not be written while lost leases may still be active.
  */
 static struct database_header trusted_header(const struct writer *writer)
 {
@@ -452,7 +465,8 @@ static void write_clean_header(struct writer *writer)
         .header = writer->quarantined ? current_header(writer) : trusted_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     t.header.clean = !writer->quarantined;
-    t.header.ceiling = writer->max_token; /* the next run continues from the last token */
+    /* lower the bound to the last token issued, so that the next run continues from there */
+    t.header.ceiling = writer->max_token;
     enum err err = commit(writer, &t, &error);
     if (err == EA_OK) {
         err = commit(writer, &t, &error);

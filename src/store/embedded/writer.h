@@ -23,7 +23,7 @@ struct writer;
 
 struct write_batch {
     struct loop_message message;    /* returns the batch to its worker */
-    struct write_batch *next;       /* in the writer's queue */
+    struct write_batch *next;       /* the next batch in the writer's queue */
     struct embedded_worker *worker; /* the owner, which the writer never accesses */
     struct loop *loop;              /* the owner's event loop */
     uint64_t sequence;              /* increases by one with each batch of a worker */
@@ -51,8 +51,8 @@ void batch_delete_lease(struct write_batch *batch, struct str kind, struct str e
 void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
 
 /*
- * Lets the batch succeed even if its checkpoints cannot be written. Used after the requests that set them
- * have failed.
+ * Lets the batch succeed even if its checkpoints cannot be written. This is for retrying a failed batch, when
+ * the requests that set those checkpoints have already been rejected.
  */
 void batch_make_checkpoints_optional(struct write_batch *batch);
 
@@ -70,8 +70,8 @@ enum err writer_start(struct writer **out, struct startup *startup, struct error
 void writer_post(struct writer *writer, struct write_batch *batch);
 
 /*
- * Records in the header that the quarantine has ended, so that a restart does not repeat it. Any thread can
- * call this.
+ * Records in the database header that the wait after a host crash (the quarantine) is over, so that a restart
+ * does not repeat it. Any thread can call this.
  */
 void writer_end_quarantine(struct writer *writer);
 

@@ -30,7 +30,7 @@ struct cas_call {
     const char *key;
     const struct election_id *id;
     struct mono deadline;
-    bool urgent;         /* the call is for a renewal, so the back end should send it first */
+    bool urgent; /* true if the call is for a renewal, which the back end should send before other calls */
     bool changes_leader; /* the write starts or ends a lease, so other processes should learn of it quickly */
     void *state;         /* for the back end's own use */
 };
@@ -62,19 +62,20 @@ struct cas_candidate {
 struct cas_backend {
     const struct cas_format *format;
     /*
-     * A write that a read has returned cannot be lost. If false, only an acknowledged write confirms a lease
-     * (R4).
+     * True if any write that a read returns is already durable. If false, a visible write may still be lost
+     * in a failover, so a lease is confirmed only after the back end has acknowledged its write (R4).
      */
     bool reads_are_durable;
-    bool enforces_deadlines; /* The back end completes every call by its deadline. */
+    bool enforces_deadlines; /* True if the back end itself completes every call by its deadline. */
     const char *timeout_text;
     const char *contention_text;
     const char *full_text;
 
     void (*key)(struct str kind, struct str election, struct buf *out);
     /*
-     * The back end completes each of these calls with cas_call_done(), but never before the function returns.
-     * It must copy all arguments other than `call`.
+     * Start a read or a compare-and-swap write of a record. The back end reports the result with
+     * cas_call_done(), and must not do so before the hook has returned. It must copy all arguments other than
+     * `call`.
      */
     void (*read)(struct cas_store *store, struct cas_call *call);
     void (*write)(struct cas_store *store, struct cas_call *call, const struct cas_record *record);
@@ -90,18 +91,19 @@ struct cas_backend {
     /* Optional. Called when a read or write has failed. */
     void (*on_failure)(struct cas_store *store);
     /*
-     * Called when a read returns an older version than an earlier one did, as after a restore from backup.
-     * Required if versions are numeric.
+     * Called when a read returns an older version of a record than an earlier read did, for example after a
+     * restore from backup. Required if the back end's versions are numeric.
      */
     void (*on_rollback)(struct cas_store *store);
     /*
-     * Optional. Makes the candidate known to other processes, whose back ends pass it to cas_candidate_see().
-     * Delivery is best effort, and may be deferred until they call load_candidates.
+     * Optional. Reports a waiting candidate to other processes, whose back ends pass it to
+     * cas_candidate_see(). Delivery is best effort. Another process may not receive it until its
+     * load_candidates hook runs.
      */
     void (*share_candidate)(struct cas_store *store, const struct cas_candidate *candidate);
     /*
-     * Optional. Starts reading the election's candidates, and passes each to cas_candidate_see(). They must
-     * arrive before the result of any read that starts later.
+     * Optional. Starts reading the waiting candidates that other processes have reported for this election.
+     * The back end must pass each to cas_candidate_see() before it completes any read that starts later.
      */
     void (*load_candidates)(struct cas_store *store, struct str kind, struct str election);
 };
@@ -116,29 +118,32 @@ struct cas_store {
     /* The number of requests and messages in progress. cas_close() waits until it is 0. */
     _Atomic unsigned open;
     bool closing;
-    bool synced;  /* The initial load of all records has finished. */
-    bool current; /* Set by the back end while its change feed works. List requests fail while it is false. */
-    struct mono loading; /* When the load in progress began, or MONO_NEVER if there is none. */
+    bool synced; /* True once the initial load of all records has finished. */
+    /* Set by the back end while its change feed keeps the cache up to date. Otherwise list requests fail. */
+    bool current;
+    /* When the current load of all records began, or MONO_NEVER if no load is in progress. */
+    struct mono loading;
     struct cas_epoch epoch;
     /* The shortest term that was requested recently. The back end derives its timeouts from it. */
     int64_t term_ms;
-    /* Set by the back end to its response time while that is unusually long, and otherwise to 0. */
+    /* The back end's response time while it is unusually slow, and otherwise 0. The back end sets it. */
     int64_t slow_ms;
 
     /* --- Private to the engine --- */
-    struct mono term_until;   /* after this time, a longer term may replace term_ms */
-    struct mono leased_until; /* the latest expiry of any lease that this process has confirmed */
+    struct mono term_until; /* when term_ms stops counting as recent, so that a longer term may replace it */
+    struct mono leased_until; /* the latest expiry of any lease that this process has granted or renewed */
     uint64_t seed;
     struct map entries; /* all cached elections, by the hash of their key */
     struct buf key;
     struct list disposable; /* vacant entries that may be evicted, oldest first */
     size_t n_disposable;
-    size_t n_evicted; /* entries that are chosen for eviction but not yet deleted */
-    size_t n_stored;  /* entries whose record exists */
+    size_t n_evicted; /* the number of entries that are chosen for eviction but not yet deleted */
+    size_t n_stored;  /* the number of entries whose record exists in the back end */
     uint64_t order;
     uint64_t generation;
-    struct mono share_from;           /* a lost campaign does not call share_candidate() before this time */
-    _Atomic int64_t holdoff_until_us; /* the latest end of a hold-off that was reported to a request */
+    /* rate limit: the earliest time at which the next losing candidate is reported to other processes */
+    struct mono share_from;
+    _Atomic int64_t holdoff_until_us;      /* when the last hold-off that has blocked a request ends */
     char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged, kept to suppress repeats */
 
     uv_mutex_t lock; /* guards the fields below */
@@ -146,7 +151,10 @@ struct cas_store {
     struct store_status status;
 };
 
-/* Initializes a zeroed `store`. Its status has the reason `starting` until the first cas_set_status(). */
+/*
+ * Initializes a zeroed `store`. `starting` is the text that the store's status shows as its reason until the
+ * first cas_set_status().
+ */
 enum err cas_open(struct cas_store *store, const struct store_ops *ops, const struct cas_backend *backend,
                   const struct store_options *options, const char *starting,
                   struct error *error) EA_MUST_CHECK;
@@ -156,17 +164,20 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
  */
 void cas_close(struct cas_store *store);
 
-/* A back end can use these three directly as hooks in its struct store_ops. */
+/* The submit, status and count hooks, which a back end can use directly in its struct store_ops. */
 void cas_submit(struct store *base, unsigned worker, struct election_request *request);
 void cas_status(struct store *base, struct store_status *out);
 void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
-/* Returns true if a lease that this process has confirmed may still be active. */
+/* Returns true if a lease that this process has granted or renewed may still be active. */
 bool cas_holds_lease(const struct cas_store *store);
 
 void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign);
 
-/* Returns the seconds until every hold-off that has rejected a request ends. Any thread can call this. */
+/*
+ * Returns the seconds left in the longest hold-off that has blocked a request, or 0 if there is none. Any
+ * thread can call this.
+ */
 uint64_t cas_holdoff_seconds(struct cas_store *store);
 
 /* Replaces the status, except for the store ID, which only cas_set_id() changes. */
@@ -179,8 +190,8 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result);
 /* --- the change feed --- */
 
 /*
- * The back end calls these around a load, in which it reports every record. The engine then rereads any
- * cached record that the load omitted.
+ * The back end calls these before and after it reports all of its records to the cache. The engine then
+ * rereads any cached record that was not reported, because it may have been deleted.
  */
 void cas_cache_load_begin(struct cas_store *store);
 void cas_cache_load_end(struct cas_store *store);
@@ -194,8 +205,8 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
 void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid);
 
 /*
- * Reports that the database may have lost writes, and cancels all calls. The back end must begin a load
- * before the loop runs again.
+ * Reports that the database may have lost writes, for example in a failover, and cancels all calls. The back
+ * end must start reloading all records before the event loop runs again.
  */
 void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch);
 

@@ -79,7 +79,7 @@ void cas_cache_forget(struct cas_entry *entry)
 
 static struct cas_kind_count *kind_of(struct cas_store *store, struct str name)
 {
-    /* No lock is needed, because only this thread changes the list. */
+    /* Reading the list needs no lock, because only this thread changes it. */
     struct cas_kind_count *kind = store->kinds;
     while (kind != NULL && !str_eq(kind->name, name)) {
         kind = kind->next;
@@ -239,11 +239,14 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
     }
     entry->generation = store->generation;
     /*
-     * Refresh the cached time. The record may have been written after this iteration began, and its lease
-     * must not be counted from before that (R2).
+     * Refresh the loop's cached time. A lease is timed from when this process sees its record. The cached
+     * time may be earlier than the write, which would make the lease expire too soon (R2).
      */
     (void)loop_refresh(store->loop);
-    /* Event callbacks may submit requests for this election, which must only be queued for now. */
+    /*
+     * Updating the view runs event callbacks, which may submit requests for this election. The flag keeps
+     * those requests queued until the update is complete.
+     */
     entry->is_processing = true;
     if (!store->synced || store->loading.us == MONO_NEVER.us) {
         view_update(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
@@ -278,8 +281,8 @@ static void recheck_if_omitted(struct map_node *node, void *arg)
     if (entry->generation != entry->store->generation) {
         entry->needs_read = entry->needs_read || view_exists(&entry->view);
         /*
-         * Use the timer instead of calling entry_process(), whose callbacks could change the map during the
-         * scan.
+         * Process the entry later, from its timer. Calling entry_process() here would run callbacks that
+         * could change the hash map while it is being scanned.
          */
         loop_timer_start(entry->store->loop, &entry->timer, mono_add_ms(loop_now(entry->store->loop), -1));
     }

@@ -1,18 +1,21 @@
 /*
- * Shares waiting candidates between processes, and completes the result of OP_INFO. Both are for display
- * only, and no grant depends on them.
+ * Reports waiting candidates to other processes, and adds candidates and events to the result of OP_INFO.
+ * This information is for display only, and never affects who is elected.
  */
 #include "base/mem.h"
 #include "store/record/holdoff.h"
 #include "store/record/internal.h"
 
-/* Lost campaigns share at most 200 candidates per second, after an initial burst of 200. */
+/*
+ * The rate limit for reporting the candidates of lost campaigns to other processes: one per 5 ms (200 per
+ * second), with bursts of up to one second's worth.
+ */
 #define SHARE_COST_US  5000
 #define SHARE_BURST_MS 1000
 
 /*
- * Extra age for a candidate that another process reports. Reports are written with a delay, and must not
- * override what this process has seen itself.
+ * How much is added to the age of a candidate that another process reports. Such reports arrive late, and the
+ * extra age keeps them from overriding newer information in this process.
  */
 #define REPORT_DELAY_US 1000000
 
@@ -81,8 +84,8 @@ void cas_candidate_lost(struct cas_entry *entry, const struct election_request *
 }
 
 /*
- * Returns the entry of the candidate's election. If the election has no record, a timer drops the entry in
- * the next loop iteration unless a request needs it.
+ * Returns the cache entry of the candidate's election, creating it if necessary. If the election has no
+ * stored record, this starts a timer that frees the entry again unless a request is using it.
  */
 static struct cas_entry *entry_for(struct cas_store *store, const struct cas_candidate *candidate)
 {
@@ -152,8 +155,9 @@ static int32_t shortest_term_ms(const struct election_history *history, struct m
 }
 
 /*
- * Reports a hold-off or lock delay that keeps the election vacant. The length of a hold-off depends on the
- * requested term, so this reports its end for the candidate with the shortest term.
+ * If a hold-off or lock delay keeps the election vacant, reports that in the result. A hold-off lasts longer
+ * for candidates with longer terms. The reported end is the earliest one, which applies to the recent
+ * candidate with the shortest term.
  */
 static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
 {

@@ -12,7 +12,7 @@
 
 #define CLOSE_PAUSE_NS 200000
 
-#define ASSUMED_TERM_MS    30000 /* used until a request specifies a term */
+#define ASSUMED_TERM_MS    30000 /* the term from which timeouts are derived until a request specifies one */
 #define TERM_KEPT_MS       60000
 #define DEFAULT_TIMEOUT_MS 3000 /* the timeout of a request whose client has set no deadline */
 
@@ -30,7 +30,10 @@ static void deliver_result(struct loop *loop, struct loop_message *message)
     struct cas_store *store = job->store;
     mem_free(job);
     request->done(request);
-    /* This must be the last access to the store, because cas_close() may free it next. */
+    /*
+     * Decrementing the counter must be the last access to the store. Once it is 0, the closing thread may
+     * free the store.
+     */
     atomic_fetch_sub_explicit(&store->open, 1, memory_order_release);
 }
 
@@ -73,8 +76,9 @@ static void track_shortest_term(struct cas_store *store, const struct election_r
 }
 
 /*
- * While the back end is slow, extends the default deadline to four response times, up to a third of the term
- * (R8). A request may have to wait for a poll and a batch before its own round trip.
+ * Extends a request's deadline while the back end is slow, unless the client chose the deadline itself (R8).
+ * The new timeout is four times the back end's response time, but at most a third of the term. One response
+ * time is not enough, because the request may first wait for a poll and for the previous batch.
  */
 static void extend_deadline_if_slow(const struct cas_store *store, struct election_request *request)
 {
@@ -164,7 +168,8 @@ void cas_set_id(struct cas_store *store, const char id[STORE_ID_BYTES])
     uv_mutex_lock(&store->lock);
     bool changed = strcmp(store->status.id, id) != 0;
     memcpy(store->status.id, id, STORE_ID_BYTES);
-    bool is_up = store->status.state == STORE_UP; /* otherwise the next change of state reports the ID */
+    /* a store that is not up reports the new ID when its state next changes */
+    bool is_up = store->status.state == STORE_UP;
     uv_mutex_unlock(&store->lock);
     if (changed && is_up && store->options.on_status != NULL) {
         store->options.on_status(store->options.user);
@@ -187,7 +192,8 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     store->store.ops = ops;
     store->backend = backend;
     store->options = *options;
-    store->options.own = NULL; /* these two point to the caller's memory */
+    /* the driver options and the array of loops belong to the caller, so do not keep them */
+    store->options.own = NULL;
     store->options.workers = NULL;
     store->workers = mem_dup(options->workers, options->n_workers * sizeof(struct loop *));
     store->loop = store->workers[0];

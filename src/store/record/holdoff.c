@@ -1,10 +1,10 @@
 #include "store/record/holdoff.h"
 
 /*
- * Returns true if this process may restore the lease with this token after a loss of writes (H2). That
- * requires that it confirmed the lease itself, and that the confirmed deadline has not passed. No process can
- * have expired the lease before that deadline, so no lost write can have replaced it without the leader's
- * consent. The view must also not have seen the lease end, or a higher token.
+ * Returns true if this process may restore the lease with this token after the back end has lost writes (H2).
+ * This process must have granted or renewed the lease itself, and that term must still be running. No process
+ * can expire a lease during its term, so a lost write cannot have replaced the leader against its will. This
+ * process must also not have seen the lease end, or seen a higher token.
  */
 static bool can_restore(const struct cas_view *view, uint64_t token, struct mono now)
 {
@@ -32,7 +32,8 @@ static bool is_allowed(const struct cas_view *view, const struct election_reques
     case OP_RENEW:
         return request->token != 0 && (current || can_restore(view, request->token, now));
     default:
-        return current; /* a record from before the loss may be stale (H3) */
+        /* other requests need a record written after the loss, because an older one may be stale (H3) */
+        return current;
     }
 }
 
@@ -44,8 +45,8 @@ struct mono holdoff_until(const struct cas_view *view, const struct election_req
         return now;
     }
     /*
-     * A lease whose record was lost expires unnoticed during the hold-off, so a lock delay must follow the
-     * hold-off.
+     * Even if the record is vacant, a lost write may have granted a lease. That lease would expire unnoticed
+     * during the hold-off, so campaigns must also wait for the lock delay after the hold-off ends.
      */
     bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->named && view->record.inherited &&
                            !view->has_leader && view->expired_at.us == 0;

@@ -14,7 +14,8 @@ struct mono holdoff_until(const struct cas_view *view, const struct election_req
                           struct mono now);
 
 /*
- * Returns true if this process should rewrite a lease from before the loss of writes, so that every process
- * can renew it again (H4).
+ * Returns true if the record holds a lease from before the back end lost writes, and this process knows that
+ * the lease is still valid. It should then write the record again, which allows every process to renew the
+ * lease (H4).
  */
 bool holdoff_wants_write_back(const struct cas_view *view, struct mono now);

@@ -18,8 +18,9 @@ struct cas_job {
     struct cas_job *next;
     struct cas_job **link; /* the pointer that points to this job, or NULL if it is not queued */
     struct loop_timer deadline;
-    bool tried_side_write;  /* a PLAN_SIDE_WRITE was already attempted for this request */
-    uint64_t arrival_order; /* the value of store->order on arrival, for comparison with the start of calls */
+    bool tried_side_write; /* true once this lost campaign has tried to store its election options */
+    /* a sequence number from store->order, which tells whether a call began before or after this request */
+    uint64_t arrival_order;
 };
 
 struct cas_kind_count {
@@ -35,22 +36,24 @@ struct cas_entry {
     struct map_node node;
     struct cas_store *store;
     struct cas_view view;
-    struct cas_kind_count *kind; /* NULL until the election first has a leader */
-    bool counted;                /* the lease is included in kind->n_active */
-    /* entry_process() is running, or must be deferred because callbacks are in progress. */
+    /* the counter of active leases for this election's kind, or NULL until the election first has a leader */
+    struct cas_kind_count *kind;
+    bool counted; /* true if this election is included in kind->n_active */
+    /* While this is true, entry_process() returns immediately. It prevents reentry from callbacks. */
     bool is_processing;
-    /* The view may be stale, for example after a conflict or because a load omitted the record. */
+    /* True if the cached record may be stale and must be reread, for example after a write conflict. */
     bool needs_read;
-    bool expiry_pending;  /* the lease has expired, but the expiry has not been published yet */
+    bool expiry_pending;  /* the lease has expired, but its `expired` event has not been emitted yet */
     bool needs_undo;      /* a grant was applied after its request had failed, so it must be rolled back */
-    bool outcome_unknown; /* it is unknown whether the write of `plan` was applied */
+    bool outcome_unknown; /* the last write may or may not have been applied, so the record must be reread */
     struct cas_job *first;
     struct cas_job **end;
 
     enum entry_call call;
     struct cas_call io;
     const char *operation; /* the name of the call in progress, for metrics */
-    uint64_t call_order;   /* the value of store->order when that call began */
+    /* a sequence number from store->order, taken when the last call to the back end began */
+    uint64_t call_order;
     struct mono sent_at;
     uint64_t refreshed_order; /* the call_order of the last call that returned the record */
     struct mono refreshed_at;
@@ -62,11 +65,17 @@ struct cas_entry {
     struct mono background_after; /* Calls that no request waits for do not start before this time. */
     struct mono backoff_until;    /* After repeated conflicts, no call starts before this time. */
     unsigned conflicts;           /* the number of consecutive conflicts */
-    uint64_t generation;          /* the value of store->generation when the feed last reported this record */
+    /*
+     * the number (store->generation) of the full load during or after which the feed last reported this
+     * record
+     */
+    uint64_t generation;
 
-    struct list by_age; /* in store->disposable */
-    bool stored; /* these three flags are counted in the store's n_stored, n_disposable and n_evicted */
+    struct list by_age; /* the link in the store's list of entries that may be evicted */
+    bool stored;        /* the record exists in the back end */
+    /* The election is vacant and has no checkpoint, so its record may be deleted to make room. */
     bool disposable;
+    /* The record has been chosen for deletion, because the store has too many. */
     bool evicted;
     char key[];
 };
@@ -89,12 +98,15 @@ void entry_free(struct cas_entry *entry); /* The entry must have no queued reque
 void entry_enqueue(struct cas_entry *entry, struct cas_job *job);
 
 /*
- * Does whatever the entry's state requires next: decides requests, starts a call or sets the timer. May free
- * the entry.
+ * Advances the entry as far as possible: decides queued requests, starts a call to the back end or sets the
+ * timer. May free the entry.
  */
 void entry_process(struct cas_entry *entry);
 
-/* Abandons the current call and plan, because they predate a loss of writes. */
+/*
+ * Called after the back end may have lost writes. Cancels the call in progress and discards the planned
+ * write, which were based on the earlier state.
+ */
 void entry_begin_epoch(struct cas_entry *entry);
 
 /* Cancels the call in progress, and rejects all queued requests. */
@@ -125,8 +137,8 @@ void cas_info_complete(struct cas_entry *entry, struct election_request *request
 /* Returns when the entry's record should be deleted, or MONO_NEVER if it must be kept. */
 struct mono retention_due(const struct cas_entry *entry);
 /*
- * Updates the store's counts after a change of the entry, and evicts the oldest vacant records above the
- * limit.
+ * Updates the store's record counts after the entry has changed. If there are more than CAS_ELECTIONS_MAX
+ * records, schedules the oldest vacant ones for deletion.
  */
 void retention_update(struct cas_entry *entry);
 void retention_forget(struct cas_entry *entry);

@@ -40,31 +40,41 @@ struct cas_change {
 };
 
 /*
- * The strings are borrowed, except in a record filled by cas_record_copy(). A field that a back end's format
- * lacks is zero.
+ * One election's record. Its strings are borrowed, unless it was filled by cas_record_copy(). Fields that the
+ * back end cannot store are zero.
  */
 struct cas_record {
-    /* Empty if the record does not exist. In a write, the version that it must replace. */
+    /*
+     * The back end's version of the record, or empty if the record does not exist. A write succeeds only if
+     * the stored record still has this version.
+     */
     char version[CAS_VERSION_BYTES];
-    char uid[CAS_VERSION_BYTES];     /* differs after a record is deleted and created again */
+    char uid[CAS_VERSION_BYTES]; /* a unique ID, which changes if the record is deleted and created again */
     char holder[NAME_BYTES_MAX + 1]; /* the leader, or empty if the election is vacant */
     int64_t token;
     /*
-     * The lease's remaining time when it was written. If it is 0 and there is a holder, the lease lasts as
-     * long as the record exists.
+     * How long the lease had left to run when the record was written. If it is 0 and there is a holder, the
+     * lease lasts as long as the record exists.
      */
     int64_t duration_ms;
     int32_t term_ms;
-    int32_t terms_ms[CAS_TERMS_KEPT]; /* the longest term of each of the last leases, newest first */
+    /* for each of the most recent leases, the longest term that it used; newest first */
+    int32_t terms_ms[CAS_TERMS_KEPT];
     struct wall acquired;
     struct wall renewed;
-    /* How the lease with `token` began or ended. ACTION_COUNT if another program wrote the lease. */
+    /*
+     * The action that began the current lease, or that ended the last one if the election is vacant.
+     * ACTION_COUNT if another program wrote the record.
+     */
     enum election_action last;
     struct election_options options;
     struct str metadata;
     struct str checkpoint;
     uint32_t nonce; /* A random number that identifies the write, or 0 if the back end does not store one. */
-    /* A lease has been granted since the last loss of writes, so the election's hold-off is over. */
+    /*
+     * True if a lease has been granted since the back end last lost writes, which ends the election's
+     * hold-off.
+     */
     bool settled;
 
     int64_t changes;                            /* the total number of leader changes */
@@ -72,14 +82,18 @@ struct cas_record {
     size_t n_recent;
 
     /* --- Reported by the back end, but not stored --- */
-    bool inherited; /* The record predates a possible loss of writes, so it may be stale. */
+    /* True if the record was written before a failover or restore that may have lost later writes. */
+    bool inherited;
     int64_t age_us; /* The time since the write, by the server's clock, or 0 if unknown. */
     /*
      * NULL for a valid record. Otherwise static text that explains why requests for this election must fail.
      */
     const char *invalid;
 
-    /* Fields that other programs added, which a write preserves. An owned reference, or NULL. */
+    /*
+     * A JSON object with the fields that other programs added to the record, or NULL. Writes preserve these
+     * fields. The record owns one reference.
+     */
     json_t *extra;
     char *owned; /* the allocation that holds the strings of a copied record */
 };
@@ -93,5 +107,8 @@ int32_t cas_record_longest_ms(const struct cas_record *record);
 /* Returns the action with this name, or ACTION_COUNT if there is none. */
 enum election_action cas_action_parse(struct str word);
 
-/* Returns false unless both versions are numeric, because other versions have no order. */
+/*
+ * Returns true if `version` is older than `than`. Returns false if either is not a number, because such
+ * versions cannot be ordered.
+ */
 bool cas_version_is_older(const char *version, const char *than);

@@ -18,15 +18,15 @@
 #include "store/record/internal.h"
 
 /*
- * The timeout of a background call, and the pause after a failed call. The timeout is short because requests
- * queue behind the call.
+ * The timeout of a background call (one that no request waits for), and how long background calls pause after
+ * a failure. The timeout is short because new requests must wait for the call to finish.
  */
 #define BACKGROUND_TIMEOUT_MS 1000
 #define BACKGROUND_PAUSE_MS   1000
 
 /*
- * A few conflicts are normal and are retried immediately. Further retries back off exponentially, because the
- * competing writer may be retrying too.
+ * How many consecutive write conflicts are retried immediately. Further retries back off exponentially,
+ * because the competing writer may be retrying too.
  */
 #define CONFLICTS_BEFORE_BACKOFF 3
 #define CONFLICT_BACKOFF_US      INT64_C(20000)
@@ -141,7 +141,8 @@ static void write_plan(struct cas_entry *entry, struct cas_job *writer, struct m
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
     entry->writer = writer;
     entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
-    if (entry->plan.nonce == 0) { /* a write that is repeated after an unknown outcome keeps its nonce (R4) */
+    /* the nonce identifies the write, so a retry after an unknown outcome keeps it (R4) */
+    if (entry->plan.nonce == 0) {
         entry->plan.nonce = (uint32_t)rng_next(loop_rng(entry->store->loop)) | 1;
     }
     plan_build_record(&entry->plan, &entry->view, &record);
@@ -158,9 +159,9 @@ static void remove_record(struct cas_entry *entry, struct mono deadline)
 /* --- completing requests --- */
 
 /*
- * Returns true if the view is recent enough to complete the request without a write. The last successful call
- * must have begun after the request arrived. If the lease has expired, that call must also have begun after
- * the expiry (R2).
+ * Returns true if the cached record is recent enough to answer the request. The call that fetched it must
+ * have begun after the request arrived. If the lease has expired, the call must also have begun after the
+ * expiry, or it could have missed a renewal (R2).
  */
 static bool is_fresh(const struct cas_entry *entry, const struct cas_job *job)
 {
@@ -183,14 +184,17 @@ static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
     cas_complete(job);
 }
 
-/* Updates the view after the plan was written, and completes the request that waited for it. */
+/* Called after a successful write. Updates the view, and completes the request that waited for the write. */
 static void complete_write(struct cas_entry *entry)
 {
     struct cas_job *job = entry->writer;
     plan_apply(&entry->plan, &entry->view);
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
     if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
-        /* Either no request waits, or the write only stored options and its request is decided again. */
+        /*
+         * There is no request to complete. A side write only stores a lost campaign's options, so that
+         * campaign stays queued and is decided again.
+         */
         return;
     }
     if (job->request->op == OP_CAMPAIGN && plan_matches(&entry->plan, &entry->view.record)) {
@@ -243,8 +247,9 @@ static void resolve_unknown_write(struct cas_entry *entry, const struct cas_reco
     } else if (entry->writer == NULL) {
         plan_apply(plan, &entry->view);
         /*
-         * The request has already failed, so roll back a grant. A handover is kept, because its old leader
-         * may still be acting (E7).
+         * The write was applied, but its client has already received an error. If it granted a lease, roll
+         * that back. A handover is not rolled back, because the old leader may still be acting and a vacancy
+         * would let a third candidate win (E7).
          */
         entry->needs_undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
     } else if (entry->store->backend->reads_are_durable) {
@@ -279,7 +284,8 @@ static void on_read_done(struct cas_entry *entry, const struct cas_result *resul
         reject(entry->first, str_of(result->reason));
     }
     if (entry->outcome_unknown && !mono_before(now_of(entry), entry->plan.expires)) {
-        entry->outcome_unknown = false; /* any lease that the write granted has expired by now */
+        /* stop checking, because any lease that the write granted has expired by now */
+        entry->outcome_unknown = false;
     }
 }
 
@@ -325,8 +331,8 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
     enum entry_call type = entry->call;
     entry->call = CALL_NONE;
     /*
-     * Refresh the cached time. The record may have been written after this iteration began, and its lease
-     * must not be counted from before that (R2).
+     * Refresh the loop's cached time. A lease is timed from when this process sees its record. The cached
+     * time may be earlier than the write, which would make the lease expire too soon (R2).
      */
     (void)loop_refresh(store->loop);
     if (store->options.on_operation != NULL) {
@@ -334,7 +340,10 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
         store->options.on_operation(store->options.user, 0, store->store.ops->name, entry->operation,
                                     responded, mono_sub(now_of(entry), entry->sent_at));
     }
-    /* Callbacks may submit requests for this election, which must only be queued for now. */
+    /*
+     * Handling the result runs callbacks, which may submit requests for this election. The flag keeps those
+     * requests queued until the result has been applied.
+     */
     entry->is_processing = true;
     if (type == CALL_READ) {
         on_read_done(entry, result);
@@ -358,9 +367,9 @@ static bool is_expired(const struct cas_entry *entry)
 }
 
 /*
- * Handles an expired lease. If this engine's rules granted it, the expiry is written to the record, so that
- * all processes see it even after a restart. A record from another program is only reread, to confirm that it
- * was not renewed.
+ * Ends a lease whose time has run out. Normally the expiry is written to the record, so that all processes
+ * see it even after a restart. If another program manages the record, it is only reread, to confirm that the
+ * lease was not renewed.
  */
 static void end_expired_lease(struct cas_entry *entry)
 {
@@ -384,8 +393,9 @@ static bool is_full(const struct cas_entry *entry)
 }
 
 /*
- * Decides the request. Returns true if it has its result, or false if entry->plan must be written first. A
- * lost campaign may first write its options (PLAN_SIDE_WRITE), but only once.
+ * Decides the request. Returns true if the result is ready, or false if entry->plan must be written first. A
+ * lost campaign may need a write to store its election options (PLAN_SIDE_WRITE). That write is attempted
+ * only once, after which the result counts as ready.
  */
 static bool decide_without_write(struct cas_entry *entry, struct cas_job *job)
 {
@@ -468,8 +478,8 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Runs after processing. Updates the counts, sets the timer for the next step, and frees the entry if it is
- * no longer needed.
+ * Updates the store's counts after the entry was processed, and sets the timer for the entry's next step.
+ * Frees the entry if it is no longer needed.
  */
 static void schedule_next(struct cas_entry *entry)
 {
@@ -488,8 +498,8 @@ static void schedule_next(struct cas_entry *entry)
                          mono_max(mono_max(entry->background_after, entry->backoff_until), now_of(entry)));
     } else if (view->has_leader && !view->is_permanent && !expired) {
         /*
-         * The process that last renewed the lease gets the first chance to end it. Others wait a random time,
-         * which avoids conflicts.
+         * Set the timer for the lease's expiry. The process that last renewed the lease records the expiry
+         * immediately. Other processes add a random delay, so that their writes do not conflict.
          */
         int64_t grace_us = view->confirmed_here ? 0
                                                 : rng_range(loop_rng(loop), EXPIRY_GRACE_MS / 2 * US_PER_MS,

@@ -22,9 +22,12 @@ struct mono retention_due(const struct cas_entry *entry)
     if (entry->evicted && view->record.checkpoint.n == 0) {
         kept_ms = 0;
     } else if (view->record.checkpoint.n > 0 || election_options_are_set(&view->options)) {
-        kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the margin covers clock differences */
+        kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the extra day allows for clock differences */
     }
-    /* Keep the record during a lock delay or a hold-off, because both depend on it. */
+    /*
+     * Never delete the record before its lock delay and hold-off have ended, because it is needed to enforce
+     * them.
+     */
     return mono_max(mono_add_ms(view->written, kept_ms),
                     mono_max(view_lock_delay_end(view), view_holdoff_end(view, 0)));
 }

@@ -41,7 +41,8 @@ static bool is_held_by(const struct cas_decision *d, struct str name)
 /* --- plans --- */
 
 /*
- * The renewal time serves as the lease's version, because plan_duration() makes it differ in every renewal.
+ * Returns the version of a lease, which is its renewal time. plan_duration() ensures that this time changes
+ * with every renewal.
  */
 static struct lease_version version_of(struct wall renewed)
 {
@@ -61,8 +62,9 @@ static int64_t round_up_ms(const struct cas_view *view, int64_t us)
 }
 
 /*
- * Fills in the plan's holder, options and duration. The lease lasts at least until `not_before`, because a
- * leader may rely on that earlier expiry (L3, E7).
+ * Fills in the plan's holder, options and duration. `not_before` is the expiry of the lease that is being
+ * renewed or handed over. The new expiry is never earlier, because the leader may rely on the old one (L3,
+ * E7).
  */
 static void plan_duration(const struct cas_decision *d, struct mono not_before)
 {
@@ -75,8 +77,8 @@ static void plan_duration(const struct cas_decision *d, struct mono not_before)
     plan->expires = lease_expiry(d->now, plan->term_ms, not_before);
     plan->duration_ms = round_up_ms(d->view, mono_sub(plan->expires, d->now));
     /*
-     * Other processes detect a renewal by a change of this time, so it must change even if the wall clock has
-     * not.
+     * Other processes detect a renewal by a change of the `renewed` timestamp. Add 1 us if the wall clock
+     * still shows the stored value.
      */
     plan->renewed.us = d->wall.us + (d->wall.us == d->view->record.renewed.us ? 1 : 0);
     memcpy(plan->holder, d->request->candidate.p, d->request->candidate.n);
@@ -120,7 +122,10 @@ void plan_end(const struct cas_view *view, enum election_action action, struct w
     };
 }
 
-/* Plans a write that keeps the lease as the view shows it, even if the record was deleted or rolled back. */
+/*
+ * Plans a write that changes neither the leader nor the expiry. The lease is taken from the view, so it is
+ * preserved even if the stored record has been deleted or rolled back.
+ */
 static void plan_unchanged_lease(const struct cas_decision *d, enum plan_kind kind,
                                  struct election_options options)
 {
@@ -207,8 +212,8 @@ static bool decide_campaign(const struct cas_decision *d)
         return !plan_initial_options(d);
     }
     /*
-     * Resume the lease only if the candidate has not already resigned it (T4). A lease with token 0 is never
-     * resumed, because that is not a valid token (T5).
+     * If the candidate already leads, the campaign renews its lease. It gets a new lease instead if it has
+     * already resigned this one (T4), or if the stored token is 0, which is not a valid fencing token (T5).
      */
     if (d->has_leader && d->view->token > d->request->past) {
         return plan_renewal(d);
@@ -346,10 +351,13 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
         memmove(&record->terms_ms[1], &record->terms_ms[0],
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
         record->terms_ms[0] = 0;
-        /* After a handover, the duration includes the rest of the old lease. */
+        /*
+         * Use the duration instead of the term, because after a handover it also covers the rest of the old
+         * lease.
+         */
         ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
-        ms = view->longest_ms; /* the record was rolled back, and has lost a longer term that the view saw */
+        ms = view->longest_ms; /* restore a longer term that the record lost in a rollback */
     }
     if (ms > record->terms_ms[0]) {
         record->terms_ms[0] = (int32_t)ms;

@@ -1,6 +1,7 @@
 /*
- * Applies the election rules (core/DESIGN.md) to a record. Given a view and a request, they produce either a
- * result or a plan, which describes a write. The functions perform no I/O, and the caller owns all arguments.
+ * Applies the election rules (core/DESIGN.md) to a record. Given a request and a view (this process's cached
+ * state of the election), the rules produce either a result or a plan, which describes a write. The functions
+ * perform no I/O, and the caller owns all arguments.
  *
  * A plan is written only if the record still has the version in the view. After a conflict, the request is
  * decided again.
@@ -14,8 +15,8 @@ enum plan_kind {
     PLAN_RENEW, /* renews the current lease */
     PLAN_END,   /* ends the current lease */
     /*
-     * Keeps the lease, and does not complete a request. It stores the first options from a lost campaign, or
-     * rewrites a lease after a loss of writes (H4).
+     * A write that neither changes the leader nor completes a request. It stores the options of a lost
+     * campaign if the election has none, or rewrites a valid lease after the back end has lost writes (H4).
      */
     PLAN_SIDE_WRITE,
     PLAN_SET, /* keeps the lease, and stores options or a checkpoint */
@@ -26,25 +27,35 @@ struct cas_plan {
     enum election_action action; /* unused for PLAN_RENEW */
     char holder[NAME_BYTES_MAX + 1];
     int64_t token;
-    /* Identifies the write, because two processes can plan the same grant in the same microsecond. */
+    /*
+     * A random number that identifies the write. Without it, two processes that plan the same grant in the
+     * same microsecond could not tell whose write succeeded.
+     */
     uint32_t nonce;
     int64_t duration_ms;
     struct wall acquired;
     struct wall renewed;
     struct election_options options; /* the election's options after the write */
-    /* These two are borrowed from the request. If one is empty, the stored value is kept. */
+    /*
+     * The metadata and checkpoint to store, borrowed from the request. An empty string keeps the stored
+     * value.
+     */
     struct str metadata;
     struct str checkpoint;
     struct lease_version replaced; /* for PLAN_RENEW, the version that is replaced */
-    /* Local times and the term, which the record cannot represent exactly. */
+    /*
+     * The exact decision time, expiry and term. The times are on the local clock, so the record cannot hold
+     * them.
+     */
     struct mono decided;
     struct mono expires;
     int32_t term_ms;
 };
 
 /*
- * Decides a request from the view, without calling `done`. Returns true if the result is in the request, in
- * which case it is valid only if the view is current. Returns false if *plan must be written first.
+ * Decides a request from the cached state in `view`, without calling `done`. Returns false if *plan must be
+ * written first. Returns true if the request now holds its result, which the caller may deliver only if the
+ * view is up to date.
  */
 bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
                   struct wall wall, struct cas_plan *plan) __attribute__((warn_unused_result));
@@ -53,7 +64,10 @@ bool rules_decide(const struct cas_view *view, struct election_request *request,
 void plan_end(const struct cas_view *view, enum election_action action, struct wall wall,
               struct cas_plan *plan);
 
-/* Plans to rewrite a lease from before a loss of writes, so that it lasts until the hold-off ends (H4). */
+/*
+ * Plans to write a still valid lease again after the back end has lost writes. The rewritten lease lasts
+ * until the hold-off ends (H4).
+ */
 void plan_write_back(const struct cas_view *view, struct mono now, struct wall wall, struct cas_plan *plan);
 
 /* Builds the record that the plan should write. The caller must release it with cas_record_fini(). */

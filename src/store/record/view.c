@@ -92,8 +92,8 @@ struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms)
 }
 
 /*
- * Renewals of a record from an earlier epoch may have been lost, so its stored duration is unreliable. Its
- * lease expires with the hold-off instead.
+ * If the record predates a loss of writes, its lease may have been renewed in a lost write, so the stored
+ * duration is unreliable. Makes such a lease expire when the hold-off ends.
  */
 static void expire_with_holdoff(struct cas_view *view)
 {
@@ -118,8 +118,8 @@ static bool is_same_lease(const struct cas_view *view, const struct cas_record *
 }
 
 /*
- * Ends the view's current lease, if any, because the record shows a new one. A handover is a single event, so
- * in that case this emits nothing and returns true.
+ * Ends the view's current lease, if any, because the record shows a new one. Returns true, without doing
+ * anything, if the change was a handover. The caller then emits a single `handed_over` event for both leases.
  */
 static bool end_previous_lease(struct cas_view *view, const struct cas_record *record, struct mono now,
                                struct wall wall)
@@ -130,7 +130,10 @@ static bool end_previous_lease(struct cas_view *view, const struct cas_record *r
     if (record->last == ACTION_HANDED_OVER) {
         return true;
     }
-    /* The leader resigned and won again in one campaign (T4). */
+    /*
+     * If the new lease has the same leader, that leader resigned and was elected again in a single write
+     * (T4). Otherwise the old lease must have expired.
+     */
     bool same_leader = str_eq(view_leader(view), str_of(record->holder));
     end_lease(view, same_leader ? ACTION_RESIGNED : ACTION_EXPIRED, wall, now);
     return false;
@@ -186,9 +189,10 @@ static void apply_holder(struct cas_view *view, const struct cas_record *record,
 }
 
 /*
- * Applies a record that has no leader. A lock delay starts when the lease expired. This process may have
- * missed the last renewals, so it also considers the expiry time in the record. That time is from the
- * writer's clock, and is capped at the present.
+ * Updates the view from a record that has no leader. If the last lease expired, this also determines when,
+ * because the lock delay starts at that time. This process may have missed the last renewals, so it uses the
+ * later of its own estimate and the expiry time in the record. The record's time comes from another clock,
+ * and is capped at `now`.
  */
 static void apply_vacancy(struct cas_view *view, const struct cas_record *record, struct mono now,
                           struct wall wall)
@@ -212,8 +216,8 @@ static bool is_outdated(const struct cas_view *view, const struct cas_record *re
 }
 
 /*
- * Returns true if the write changed only options, a checkpoint or labels. A renewal would have changed
- * `renewed`.
+ * Returns true if `record` has the same lease as the cached record and was not renewed. The write then
+ * changed only other data, such as options, a checkpoint or Kubernetes labels.
  */
 static bool is_lease_unchanged(const struct cas_view *view, const struct cas_record *record)
 {
@@ -225,8 +229,8 @@ static bool is_lease_unchanged(const struct cas_view *view, const struct cas_rec
 }
 
 /*
- * Returns true if the record shows that the view's lease did not expire, however late this process learns of
- * it.
+ * Returns true if the record proves that the cached lease did not expire, because it was renewed, handed over
+ * or released. That holds even if the record arrives after the local expiry time.
  */
 static bool disproves_expiry(const struct cas_view *view, const struct cas_record *record)
 {
@@ -249,8 +253,9 @@ static void apply(struct cas_view *view, const struct cas_record *record, bool i
 }
 
 /*
- * Emits the events of the changes that the feed skipped (R1). The last of the `unseen` changes is the record
- * itself, which the caller applies.
+ * Emits events for the leader changes that the change feed skipped, using the record's list of recent changes
+ * (R1). `unseen` is the number of changes that this process has not seen. The newest one is left to the
+ * caller, which applies the record itself.
  */
 static void replay(struct cas_view *view, const struct cas_record *record, int64_t unseen, struct mono now,
                    struct wall wall)
@@ -292,8 +297,8 @@ static void load_history(struct cas_view *view, const struct cas_record *record)
 }
 
 /*
- * Returns true if the record predates a loss of writes, and the view has already seen its state or a later
- * one.
+ * Returns true if a loss of writes has reverted the record to a state that this process has already seen or
+ * moved past.
  */
 static bool is_rolled_back(const struct cas_view *view, const struct cas_record *record)
 {
@@ -303,8 +308,8 @@ static bool is_rolled_back(const struct cas_view *view, const struct cas_record 
 }
 
 /*
- * Adopts a rolled-back record so that the next write has the right version. The view keeps its lease and
- * metadata, which a renewal writes back.
+ * Caches a record that the back end has reverted to an older state, so that the next compare-and-swap uses
+ * its version. The view keeps its newer lease and metadata, and the next renewal stores them again.
  */
 static void adopt_rolled_back(struct cas_view *view, const struct cas_record *record)
 {
@@ -323,8 +328,9 @@ static bool revives_lease(const struct cas_view *view, const struct cas_record *
         return !view_has_active_lease(view, now);
     }
     /*
-     * A view is dropped when a failover loses its record. A new view therefore cannot know whether a restored
-     * lease was reported as ended, and assumes that it was.
+     * If this view has never had a leader, it may have replaced a view that was freed when a failover lost
+     * the record. The old view may have reported the lease as ended, so assume that it did if the lease was
+     * restored after the failover.
      */
     bool restored = view->epoch.follows_loss && !record->settled;
     return record->holder[0] != '\0' &&
@@ -343,7 +349,7 @@ static void adopt_record(struct cas_view *view, const struct cas_record *record,
         view->token_max = record->token;
     }
     if (lease_unchanged) {
-        return; /* such a write neither extends nor revives the lease */
+        return; /* only other fields changed, so the lease keeps its expiry */
     }
     if (is_initial_load) {
         load_history(view, record);
@@ -367,11 +373,15 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
     }
     view->confirmed_here = false;
     /*
-     * Use the record's age only in the initial load. Later, it would expose this process to steps of the
-     * server's clock (R3).
+     * Count the lease from now. Only the initial load subtracts the record's age, because the age comes from
+     * the server's clock, and a jump of that clock could expire a lease early (R3).
      */
     view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now;
-    /* Only a grant in the current epoch proves that the longer leases seen earlier have ended. */
+    /*
+     * Track the longest recent term, which determines the length of a hold-off. It may decrease only if a
+     * lease has been granted since the last loss of writes, which proves that the earlier, longer leases have
+     * ended.
+     */
     int32_t longest_ms = cas_record_longest_ms(record);
     if (longest_ms > view->longest_ms || (record->settled && !record->inherited)) {
         view->longest_ms = longest_ms;
@@ -393,7 +403,7 @@ bool view_update_from_response(struct cas_view *view, const struct cas_record *r
         return false;
     }
     view->deleted_uid[0] = '\0';
-    view->record.version[0] = '\0'; /* accept any version from now on */
+    view->record.version[0] = '\0'; /* forget the newer version, so that the older record is accepted */
     if (view_has_active_lease(view, now) && !view->is_permanent) {
         adopt_rolled_back(view, record);
         view->updated = now;
@@ -411,7 +421,10 @@ void view_record_deleted(struct cas_view *view, const char *uid, struct mono now
     view->updated = now;
     memcpy(view->deleted_uid, view->record.uid, sizeof view->deleted_uid);
     view->record.uid[0] = view->record.version[0] = '\0';
-    /* The deleted object's owners and finalizers must not be copied to a new one. */
+    /*
+     * Discard the fields that other programs added, such as Kubernetes owner references and finalizers. They
+     * must not be copied to a new record.
+     */
     json_decref(view->record.extra);
     view->record.extra = NULL;
     view->record.invalid = NULL;

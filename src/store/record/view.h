@@ -14,7 +14,10 @@
 
 /* An epoch is a period in which the back end has lost no write. */
 struct cas_epoch {
-    /* Writes may have been lost before this epoch. False for a new store or a back end without epochs. */
+    /*
+     * True if the back end may have lost writes just before this epoch began, as in a failover. False for a
+     * new store, and for a back end that does not track epochs.
+     */
     bool follows_loss;
     struct mono began;
     int64_t holdoff_ms; /* the minimum length of the hold-off */
@@ -25,11 +28,15 @@ struct cas_view {
     const struct cas_format *format;
     struct cas_epoch epoch;
     struct cas_record record;
-    /* The uid of the last deleted record, so that late updates of it are ignored. */
+    /* The uid of the most recently deleted record. Updates with this uid arrived late and are ignored. */
     char deleted_uid[CAS_VERSION_BYTES];
-    struct mono written; /* the record was not written later than this */
-    int32_t longest_ms;  /* the longest term of the last leases, including any that a failover has lost */
-    /* The token of the last grant or renewal that was acknowledged to this process. */
+    struct mono written; /* an upper bound on when the record was written, on the local clock */
+    /* the longest term of the recent leases, including those whose writes were lost in a failover */
+    int32_t longest_ms;
+    /*
+     * The fencing token of the last lease that this process itself granted or renewed, and when that term
+     * ends.
+     */
     uint64_t confirmed_token;
     struct mono confirmed_until;
     struct mono updated; /* when the back end last reported the record or its absence */
@@ -37,11 +44,11 @@ struct cas_view {
 
     bool has_leader;
     /*
-     * The lease lasts as long as its record exists, as with the elector's --strategy=owner. The engine never
-     * modifies such a lease.
+     * True if the lease has no expiry and lasts as long as its record exists, as with the elector's
+     * --strategy=owner. Requests never renew, resign or hand over such a lease.
      */
     bool is_permanent;
-    bool is_managed; /* the lease was granted by this engine, in any process, and not by another program */
+    bool is_managed;     /* true if Election Agent granted the lease, and false if another program wrote it */
     bool confirmed_here; /* the record's last write was a grant or renewal by this process */
     char leader[NAME_BYTES_MAX];
     size_t leader_bytes;
@@ -54,14 +61,15 @@ struct cas_view {
     int32_t priority;
     struct election_options options;
     /*
-     * In a vacant election, when the last lease expired, which starts the lock delay. 0 if that lease ended
-     * in another way.
+     * When the last lease expired, which is the start of the lock delay. 0 if the election has a leader, or
+     * if the last lease ended without expiring.
      */
     struct mono expired_at;
 
     struct election_history history;
     void (*on_event)(void *arg, const struct election_event *event);
-    void (*on_lagged)(void *arg, const struct cas_view *view); /* see store_options.on_lagged */
+    /* called when observers have missed events and must read the election again */
+    void (*on_lagged)(void *arg, const struct cas_view *view);
     void *arg;
 };
 
@@ -109,9 +117,10 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
                  struct mono now, struct wall wall);
 
 /*
- * Like view_update(), for the response to a call that began at `sent`. If the view has received nothing since
- * then, the record is current even if its version is older. That means the back end was restored from a
- * backup, and the function returns true. An active lease survives such a restore.
+ * Like view_update(), for a record returned by a call that began at `sent`. Returns true if the back end was
+ * rolled back, for example restored from a backup. That is the case if the record is older than the cached
+ * one, even though the cached one was received before the call began. The view then accepts the older record,
+ * but keeps an active lease.
  */
 bool view_update_from_response(struct cas_view *view, const struct cas_record *record, struct mono sent,
                                struct mono now, struct wall wall);
@@ -120,8 +129,8 @@ bool view_update_from_response(struct cas_view *view, const struct cas_record *r
 void view_record_deleted(struct cas_view *view, const char *uid, struct mono now, struct wall wall);
 
 /*
- * Starts a new epoch. The current record then counts as inherited from the old one, and its lease expires
- * when the hold-off ends.
+ * Tells the view that the back end may have lost writes. The cached record is marked as possibly stale
+ * (`inherited`), and its lease now expires when the hold-off ends.
  */
 void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 
@@ -132,8 +141,8 @@ void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms);
 
 /*
- * Ends the lease and emits `expired`, if its time has passed. The caller must have confirmed that the record
- * has not changed.
+ * Ends the lease and emits `expired`, if the lease's expiry has passed. The caller must have checked with the
+ * back end that the lease was not renewed.
  */
 void view_expire(struct cas_view *view, struct mono now, struct wall wall);
 

@@ -1,7 +1,7 @@
 /*
- * An entry's extras, and the history that they contain. The `elected` event of the current lease is not stored
- * until another event follows it, because it can be derived from the lease. An election that only ever has one
- * candidate therefore needs no extras.
+ * Manages struct table_extras, the optional part of an election's entry, which holds its history. The
+ * `elected` event of the current lease can be derived from the lease, so it is not stored until another event
+ * follows it. An election that only ever has one candidate therefore needs no extras.
  */
 #include "store/embedded/table/internal.h"
 

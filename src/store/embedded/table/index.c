@@ -201,8 +201,8 @@ void index_deactivate(struct lease_table *table, struct table_entry *lease)
 /* --- vacant elections --- */
 
 /*
- * Returns the memory used by a vacant entry. It must not change while the entry is on the vacant list,
- * because it is subtracted on removal.
+ * Returns the memory used by a vacant entry. The result is added to the table's total when the entry joins
+ * the vacant list and subtracted when it leaves, so the entry's size must not change in between.
  */
 static size_t vacant_bytes(const struct table_entry *lease)
 {
@@ -249,7 +249,7 @@ void index_add_vacant(struct lease_table *table, struct table_entry *lease)
     table->vacant_newest = lease;
     table->n_vacant++;
     table->vacant_bytes += vacant_bytes(lease);
-    /* Evict the oldest, so that clients cannot make the table grow without bound (V3). */
+    /* Evict the oldest vacant elections, so that clients cannot make the table grow without bound (V3). */
     while (has_too_many_vacant(table)) {
         struct table_entry *oldest = table->vacant_oldest;
         index_remove_vacant(table, oldest);

@@ -37,8 +37,9 @@ struct table_kind {
     struct map_node node;     /* in table->kinds */
     struct table_entry *root; /* the tree of active leases, ordered by election name */
     uint64_t n_active;
-    uint64_t n_elections; /* Counts active and vacant elections. The kind is freed with its last one. */
-    void *slot;           /* belongs to the caller; see lease_table_hooks.count_changed */
+    /* The number of active and vacant elections. The kind is freed when this reaches 0. */
+    uint64_t n_elections;
+    void *slot; /* a pointer that the table's owner keeps for this kind; passed to the count_changed hook */
     uint8_t name_bytes;
     char name[];
 };
@@ -47,19 +48,22 @@ struct table_kind {
 struct table_extras {
     struct election_history history;
     struct election_options options;
-    struct buf metadata; /* the current leader's */
+    struct buf metadata; /* the current leader's metadata */
     /* The end of the lock delay. Until then, only the last leader can be elected. */
     struct mono locked_until;
 };
 
 struct table_entry {
     struct map_node node; /* in table->leases */
-    /* Fires at or before `expires`. A renewal does not move it, which keeps renewals cheap. */
+    /*
+     * The expiry timer. Renewals do not reschedule it, to keep them cheap, so it may fire before `expires`.
+     */
     struct wheel_entry timer;
     struct table_kind *kind;
     struct table_extras *extras; /* NULL until it is first needed */
-    uint64_t token;              /* in a vacant entry, the token of the last lease */
-    uint64_t write_sequence;     /* belongs to the caller; see struct lease_table_outcome */
+    uint64_t token; /* the fencing token of the current lease, or of the last one if the election is vacant */
+    /* the number of the write batch with this lease's last change; maintained by the table's owner */
+    uint64_t write_sequence;
     struct mono expires;
     struct mono renewed; /* when the lease was last granted or renewed */
     struct wall renewed_at;
@@ -72,14 +76,18 @@ struct table_entry {
         struct table_entry *right;
         struct table_entry *older;
     };
-    int32_t term_ms;     /* the term of the last campaign or renewal */
-    int32_t recorded_ms; /* the longest term of this lease, which is the one that is persisted */
-    int32_t priority;    /* the leader's priority */
+    int32_t term_ms; /* the term of the last campaign or renewal */
+    /* the longest term that this lease has had, which is the term that is stored on disk */
+    int32_t recorded_ms;
+    int32_t priority; /* the leader's priority */
     uint8_t election_bytes;
     uint8_t leader_bytes;
     uint8_t leader_cap;
     bool active : 1;
-    /* The lease's `elected` event is not in the history yet, and is derived from this entry when needed. */
+    /*
+     * True if the lease's `elected` event is not stored in the history yet, and must be derived from this
+     * entry.
+     */
     bool grant_is_implicit : 1;
     /* Counts renewals modulo 64, so that renewals within one microsecond get different versions. */
     uint8_t renewals : 6;
@@ -96,10 +104,11 @@ struct lease_table {
     size_t n_vacant;
     size_t vacant_kept;
     size_t vacant_bytes;     /* the memory used by the entries on the vacant list */
-    size_t vacant_bytes_max; /* SIZE_MAX if there is no limit */
+    size_t vacant_bytes_max; /* the limit on vacant_bytes, or SIZE_MAX if there is none */
     struct table_entry *vacant_newest;
     struct table_entry *vacant_oldest;
-    const char *frozen_reason; /* NULL unless lease_table_freeze() is in effect */
+    /* the error message for requests that need a write while the store cannot write, otherwise NULL */
+    const char *frozen_reason;
     struct checkpoints checkpoints;
     struct lease_table_hooks hooks;
 };
@@ -159,19 +168,22 @@ enum err attachments_set_checkpoint(struct lease_table *table, struct election_r
 /* Returns the election's entry, whether active or vacant, or NULL if there is none. */
 struct table_entry *index_find(const struct lease_table *table, struct str kind, struct str election);
 
-/* Adds a detached entry for a new election, with `leader` as its leader's name. */
+/*
+ * Adds an entry for a new election, with `leader` as its leader's name. The entry is detached: the caller
+ * must either activate it or put it on the vacant list.
+ */
 struct table_entry *index_add(struct lease_table *table, struct str kind, struct str election,
                               struct str leader);
 
 /*
- * Changes the leader's name in a detached entry. The entry may be reallocated, so the caller must use the
- * returned pointer.
+ * Changes the leader's name in an entry that is detached (neither active nor on the vacant list). The entry
+ * may be reallocated, so the caller must use the returned pointer.
  */
 struct table_entry *index_set_leader(struct lease_table *table, struct table_entry *lease, struct str leader);
 
 /*
- * index_activate() adds a detached entry to its kind's tree and starts its expiry timer. index_deactivate()
- * reverses that.
+ * index_activate() marks an entry as having a leader, adds it to its kind's tree and starts its expiry timer.
+ * The entry must not be on the vacant list. index_deactivate() reverses these steps.
  */
 void index_activate(struct lease_table *table, struct table_entry *lease);
 void index_deactivate(struct lease_table *table, struct table_entry *lease);
@@ -180,13 +192,14 @@ void index_deactivate(struct lease_table *table, struct table_entry *lease);
 void index_report_count(struct lease_table *table, struct table_kind *kind);
 
 /*
- * index_add_vacant() puts a detached entry on the vacant list, and then evicts the oldest entries above the
- * limits. That may free `lease` itself. index_remove_vacant() detaches an entry from the list.
+ * index_add_vacant() puts an inactive entry on the list of vacant elections. If the list then exceeds its
+ * limits, the oldest entries are freed, possibly including `lease` itself. index_remove_vacant() takes an
+ * entry off the list without freeing it.
  */
 void index_add_vacant(struct lease_table *table, struct table_entry *lease);
 void index_remove_vacant(struct lease_table *table, struct table_entry *lease);
 
-/* Frees a detached entry. */
+/* Removes an entry from the table and frees it. It must be neither active nor on the vacant list. */
 void index_remove(struct lease_table *table, struct table_entry *lease);
 
 struct table_kind *index_find_kind(const struct lease_table *table, struct str kind);
@@ -201,10 +214,16 @@ struct table_extras *extras_get(struct table_entry *lease);
 void extras_free(struct table_extras *extras);
 size_t extras_bytes(const struct table_extras *extras); /* Returns the memory used, or 0 for NULL. */
 
-/* Adds the lease's implicit `elected` event to the history. Call it before any later event is added. */
+/*
+ * Adds the current lease's `elected` event to the history, if it is not stored there yet. Call this before
+ * adding any later event.
+ */
 void extras_store_grant(struct table_entry *lease);
 
-/* Like election_history_take(), but does not allocate extras. */
+/*
+ * Removes a candidate from the election's history and returns its priority, or PRIORITY_DEFAULT if it is
+ * unknown.
+ */
 int32_t extras_take_candidate(struct table_entry *lease, struct str name, struct mono now);
 
 /* Fills in the candidates and events of an OP_INFO result. */

@@ -171,8 +171,8 @@ static void record_former_leader(struct table_entry *lease, struct mono now)
 }
 
 /*
- * Ends a lease and emits its event. Apart from a handover, the callers of this function are the only ways for
- * a lease to end (E2). The entry is left detached, and the caller must activate it again or make it vacant.
+ * Ends a lease and emits its event. Every lease ends here, except in a handover (E2). The caller must then
+ * either start a new lease in the entry or put the entry on the vacant list.
  */
 static void end_lease(struct lease_table *table, struct table_entry *lease, struct mono now, struct wall at,
                       enum election_action action)
@@ -250,7 +250,10 @@ static uint64_t next_token(const struct table_decision *d)
     return token;
 }
 
-/* Starts a lease for the request's candidate. d->lease must be NULL or detached. */
+/*
+ * Starts a lease for the request's candidate. If the election has an entry (d->lease), it must be neither
+ * active nor on the vacant list.
+ */
 static struct table_entry *begin_lease(struct table_decision *d, uint64_t token, struct mono expires,
                                        int32_t recorded_ms)
 {
@@ -297,7 +300,10 @@ static void clear_lock_delay(struct lease_table *table, struct table_entry *leas
     }
 }
 
-/* Grants a new lease and emits `elected`. d->lease must be NULL or detached. */
+/*
+ * Grants a new lease and emits `elected`. If the election has an entry (d->lease), it must be neither active
+ * nor on the vacant list.
+ */
 static void grant(struct table_decision *d, uint64_t token, int32_t priority)
 {
     const struct election_request *request = d->request;
@@ -351,12 +357,14 @@ static bool renew(struct table_decision *d)
     }
     struct lease_version replaced = version_of(lease);
     lease->term_ms = term_ms;
-    lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires); /* never shortens it (L3) */
+    /* a renewal never shortens the lease (L3) */
+    lease->expires = lease_expiry(d->now.mono, term_ms, lease->expires);
     lease->renewals = (lease->renewals + 1) & 0x3f;
     lease->renewed = d->now.mono;
     lease->renewed_at = d->now.wall;
     if (term_ms > lease->recorded_ms) {
-        lease->recorded_ms = term_ms; /* a restart must restore the longer term (S3) */
+        /* persist the longer term, because a restart restores the lease for that long (S3) */
+        lease->recorded_ms = term_ms;
         d->outcome->changed = true;
         report_put(d->table, lease);
     }
@@ -417,8 +425,9 @@ static void decide_campaign(struct table_decision *d)
         return;
     }
     /*
-     * The candidate has already resigned this lease, and that resignation may still be in flight. Replace the
-     * lease, so that the resignation cannot end the one that this campaign returns (T4).
+     * The candidate still holds the lease, but has sent a resignation that may not have arrived yet. Grant it
+     * a new lease with a new token, so that the late resignation cannot end the lease that this campaign
+     * returns (T4).
      */
     uint64_t token = next_token(d);
     if (token == 0) {
@@ -583,8 +592,9 @@ static void decide_set_options(struct table_decision *d)
     if (!d->lease->active) {
         index_add_vacant(d->table, d->lease);
     }
-    d->lease =
-        NULL; /* Leave the lease out of the outcome, so that its renewals do not wait for this write. */
+    /* Hide the lease from the caller, which would otherwise record this write as a change of the lease and
+     * make its renewals wait for the disk. */
+    d->lease = NULL;
 }
 
 static void decide_set_checkpoint(struct table_decision *d)
@@ -593,8 +603,9 @@ static void decide_set_checkpoint(struct table_decision *d)
         d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
-    d->lease =
-        NULL; /* Leave the lease out of the outcome, so that its renewals do not wait for this write. */
+    /* Hide the lease from the caller, which would otherwise record this write as a change of the lease and
+     * make its renewals wait for the disk. */
+    d->lease = NULL;
 }
 
 static void decide_get_checkpoint(struct table_decision *d)
@@ -630,7 +641,8 @@ void lease_table_decide(struct lease_table *table, struct mono now, struct wall 
         .lease = index_find(table, request->kind, request->election),
     };
     if (is_active(d.lease) && !mono_before(now, d.lease->expires)) {
-        d.lease = expire_lease(table, d.lease, d.now); /* do not wait for the timer (L5) */
+        /* the lease has expired, but its timer has not fired yet (L5) */
+        d.lease = expire_lease(table, d.lease, d.now);
     }
     operations[request->op](&d);
     outcome->write_sequence = is_active(d.lease) ? &d.lease->write_sequence : NULL;
@@ -710,8 +722,8 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
         extras_get(lease)->options = stored->options;
     } else if (lease == NULL) {
         /*
-         * The stored leader is reliable only during a lock delay. Otherwise, later leaders may not have been
-         * recorded.
+         * Restore the last leader's name only if a lock delay was running. Options are not rewritten when the
+         * leader changes, so at other times the stored name may be outdated.
          */
         bool is_delayed = stored->locked_until.us != 0;
         lease = add_leaderless(table, stored->kind, stored->election, is_delayed ? stored->leader : STR(""));

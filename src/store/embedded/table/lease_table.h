@@ -49,18 +49,22 @@ struct stored_attachment {
     struct str kind;
     struct str election;
     /*
-     * For metadata, the fencing token of its lease. For a checkpoint, when it was written, in microseconds.
+     * For metadata, the fencing token of its lease. For a checkpoint, the time of the write in microseconds
+     * since 1970.
      */
     uint64_t stamp;
     struct str text; /* Empty if the attachment was deleted. */
 };
 
 struct lease_table_hooks {
-    /* A lease began, was replaced, or got a longer term. The caller should persist `record`. */
+    /*
+     * Called when a lease begins, is replaced, or gets a longer term. The table's owner should persist
+     * `record`.
+     */
     void (*put_lease)(void *arg, const struct stored_lease *record);
     /*
-     * A lease ended without a successor. `awaited` is true if a request waits for the deletion to be
-     * persisted, and false for an expiry or a rollback.
+     * Called when a lease ends without a successor. `awaited` is true for a resignation, whose response waits
+     * until the deletion is persisted, and false for an expiry or a rollback.
      */
     void (*delete_lease)(void *arg, struct str kind, struct str election, bool awaited);
     /*
@@ -69,12 +73,13 @@ struct lease_table_hooks {
      */
     void (*put_options)(void *arg, const struct stored_election_options *stored);
     void (*delete_options)(void *arg, struct str kind, struct str election);
-    /* Metadata or a checkpoint changed. */
+    /* Called when leader metadata or a checkpoint changes. */
     void (*put_attachment)(void *arg, const struct stored_attachment *attachment);
     void (*event)(void *arg, const struct election_event *event);
     /*
-     * The number of active leases of a kind changed. The caller can keep one pointer per kind in *slot, which
-     * starts as NULL. When `active` is 0, the caller must clear *slot, because the kind may be freed next.
+     * Called when the number of active leases of a kind changes. The hook can keep one pointer per kind in
+     * *slot, which starts as NULL. When `active` is 0, the hook must clear *slot, because the kind may be
+     * freed next.
      */
     void (*count_changed)(void *arg, void **slot, struct str kind, uint64_t active);
     void *arg;
@@ -93,7 +98,10 @@ struct lease_table_options {
     struct lease_table_hooks hooks; /* Each hook is optional. */
 };
 
-/* The options are copied. lease_table_free() calls no hook, so the leases remain persisted. */
+/*
+ * Create and free a lease table. The options are copied. Freeing calls no hook, so it does not delete the
+ * persisted leases.
+ */
 struct lease_table *lease_table_new(const struct lease_table_options *options);
 void lease_table_free(struct lease_table *table);
 
@@ -102,11 +110,12 @@ void lease_table_free(struct lease_table *table);
 
 /* Tells the caller which writes must be durable before it sends the response. */
 struct lease_table_outcome {
-    bool changed; /* A hook reported a change that must be durable first. */
+    /* True if the request changed persistent state, which must be written before the response is sent. */
+    bool changed;
     /*
-     * Points to a number that the caller can store with the lease, to remember the lease's last write. It is
-     * 0 for a new lease. The pointer is NULL if there is no lease, and is valid until the next call on the
-     * table.
+     * Points to a per-lease field in which the caller records the sequence number of the lease's last write.
+     * The field is 0 for a new lease. The pointer is NULL if there is no lease, and is valid until the next
+     * call on the table.
      */
     uint64_t *write_sequence;
 };
@@ -150,10 +159,12 @@ struct mono lease_table_next_expiry(const struct lease_table *table);
  */
 bool lease_table_restore(struct lease_table *table, struct mono now, const struct stored_lease *record);
 
-/* Restores what the put_options hook reported. Call it after the leases are restored. */
+/*
+ * Restores an election's persisted options and lock delay at startup. Call it after the leases are restored.
+ */
 void lease_table_restore_options(struct lease_table *table, const struct stored_election_options *stored);
 
-/* Restores what the put_attachment hook reported. Call it after the leases are restored. */
+/* Restores persisted leader metadata or a checkpoint at startup. Call it after the leases are restored. */
 void lease_table_restore_attachment(struct lease_table *table, const struct stored_attachment *attachment);
 
 /* Returns the greatest fencing token issued so far. */
