@@ -32,8 +32,8 @@ static void check_lease(struct map_node *node, void *arg)
     if (lease->active) {
         check->active++;
         assert(lease->timer.at.us <= lease->expires.us);
-        assert(lease->term_ms > 0 && lease->term_ms <= lease->recorded_ms);
-        assert(mono_sub(lease->expires, lease->renewed) <= (int64_t)lease->recorded_ms * 1000); /* L4 */
+        assert(lease->term_ms > 0 && lease->term_ms <= lease->persisted_term_ms);
+        assert(mono_sub(lease->expires, lease->renewed) <= (int64_t)lease->persisted_term_ms * 1000); /* L4 */
     } else {
         check->vacant++;
         assert(!lease->grant_is_implicit);

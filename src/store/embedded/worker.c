@@ -342,7 +342,7 @@ void embedded_worker_queue_flush(struct embedded_worker *worker)
 
 /* --- deciding --- */
 
-static bool changes_or_confirms(enum election_op op)
+static bool may_confirm_lease(enum election_op op)
 {
     return op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER;
 }
@@ -361,7 +361,7 @@ static bool admit(struct embedded_worker *worker, struct election_request *reque
         embedded_reject(request, STR("the request reached the store after its deadline"));
         return false;
     }
-    if (changes_or_confirms(request->op) && mono_before(now, worker->store->quarantine_until)) {
+    if (may_confirm_lease(request->op) && mono_before(now, worker->store->quarantine_until)) {
         embedded_reject(request,
                         STR("the host restarted and may have lost recent writes; campaigns and renewals "
                             "are rejected until earlier leases expire"));

@@ -176,7 +176,7 @@ struct writer {
     uint64_t ceiling_ticket; /* the number of the background sync that makes `ceiling` durable */
     struct syncer *syncer;   /* the background sync thread; NULL with embedded.sync=power */
     char boot_id[BOOT_ID_BYTES];
-    bool power;
+    bool sync_power;
     /*
      * True while leases that were lost in a host crash may still be active. During that time, the header is
      * written so that the next start also assumes lost writes.
@@ -256,7 +256,7 @@ static enum err ensure_file(struct writer *writer, struct error *error)
     }
     writer->db = writer->startup->db;
     writer->startup->db = NULL;
-    if (!writer->power && syncer_start(&writer->syncer, writer->startup->path, NULL) != EA_OK) {
+    if (!writer->sync_power && syncer_start(&writer->syncer, writer->startup->path, NULL) != EA_OK) {
         writer->syncer = NULL; /* without a syncer, this thread syncs the file itself */
     }
     return EA_OK;
@@ -283,8 +283,8 @@ static enum err commit(struct writer *writer, const struct writer_transaction *t
     if (err != EA_OK) {
         return err;
     }
-    writer->dirty = !writer->power;
-    if (t->with_header && !writer->power) {
+    writer->dirty = !writer->sync_power;
+    if (t->with_header && !writer->sync_power) {
         err = database_sync(writer->db, error);
         writer->dirty = err != EA_OK;
     }
@@ -401,7 +401,7 @@ static struct database_header trusted_header(const struct writer *writer)
 {
     struct database_header header = current_header(writer);
     memcpy(header.boot_id, writer->boot_id, BOOT_ID_BYTES);
-    header.power = writer->power;
+    header.power = writer->sync_power;
     return header;
 }
 
@@ -484,7 +484,7 @@ enum err writer_start(struct writer **out, struct startup *startup, struct error
     writer->max_token = startup->first_token;
     writer->header = startup->header;
     writer->ceiling = startup->header.ceiling;
-    writer->power = startup->sync_power;
+    writer->sync_power = startup->sync_power;
     writer->quarantined = startup->quarantine_ms > 0;
     memcpy(writer->boot_id, startup->boot_id, BOOT_ID_BYTES);
     int failed = uv_mutex_init(&writer->lock);
@@ -497,7 +497,7 @@ enum err writer_start(struct writer **out, struct startup *startup, struct error
     }
     writer->db = startup->db;
     writer->clock = startup->clock;
-    if (!writer->power && writer->db != NULL) {
+    if (!writer->sync_power && writer->db != NULL) {
         enum err err = syncer_start(&writer->syncer, startup->path, error);
         if (err != EA_OK) {
             uv_cond_destroy(&writer->wake);

@@ -130,19 +130,20 @@ struct cas_store {
     int64_t slow_ms;
 
     /* --- Private to the engine --- */
-    struct mono term_until; /* when term_ms stops counting as recent, so that a longer term may replace it */
+    struct mono
+        term_stale_at; /* when term_ms stops counting as recent, so that a longer term may replace it */
     struct mono leased_until; /* the latest expiry of any lease that this process has granted or renewed */
     uint64_t seed;
     struct map entries; /* all cached elections, by the hash of their key */
     struct buf key;
-    struct list disposable; /* vacant entries that may be evicted, oldest first */
-    size_t n_disposable;
-    size_t n_evicted; /* the number of entries that are chosen for eviction but not yet deleted */
-    size_t n_stored;  /* the number of entries whose record exists in the back end */
+    struct list evictable; /* vacant entries that may be evicted, oldest first */
+    size_t n_evictable;
+    size_t n_evicting; /* the number of entries that are chosen for eviction but not yet deleted */
+    size_t n_stored;   /* the number of entries whose record exists in the back end */
     uint64_t order;
     uint64_t generation;
     /* rate limit: the earliest time at which the next losing candidate is reported to other processes */
-    struct mono share_from;
+    struct mono next_share_at;
     _Atomic int64_t holdoff_until_us;      /* when the last hold-off that has blocked a request ends */
     char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged, kept to suppress repeats */
 

@@ -97,14 +97,14 @@ static struct cas_kind_count *kind_of(struct cas_store *store, struct str name)
 
 void cas_cache_count_lease(struct cas_entry *entry, bool has_leader)
 {
-    if (entry->counted != has_leader) {
+    if (entry->is_counted != has_leader) {
         if (entry->kind == NULL) {
             entry->kind = kind_of(entry->store, view_kind(&entry->view));
         }
         uv_mutex_lock(&entry->store->lock);
         entry->kind->n_active += has_leader ? 1 : UINT64_MAX; /* adding UINT64_MAX subtracts one */
         uv_mutex_unlock(&entry->store->lock);
-        entry->counted = has_leader;
+        entry->is_counted = has_leader;
     }
 }
 

@@ -77,9 +77,9 @@ void cas_candidate_lost(struct cas_entry *entry, const struct election_request *
     struct mono now = loop_now(store->loop);
     struct cas_candidate candidate = candidate_of(campaign);
     record_candidate(entry, &candidate);
-    if (!mono_before(now, store->share_from) && share_if_due(entry, &candidate)) {
-        store->share_from =
-            mono_add_us(mono_max(store->share_from, mono_add_ms(now, -SHARE_BURST_MS)), SHARE_COST_US);
+    if (!mono_before(now, store->next_share_at) && share_if_due(entry, &candidate)) {
+        store->next_share_at =
+            mono_add_us(mono_max(store->next_share_at, mono_add_ms(now, -SHARE_BURST_MS)), SHARE_COST_US);
     }
 }
 

@@ -68,9 +68,9 @@ static void track_shortest_term(struct cas_store *store, const struct election_r
 {
     struct mono now = loop_now(store->loop);
     bool has_term = request->op == OP_CAMPAIGN || request->op == OP_RENEW;
-    if (has_term && (request->term_ms <= store->term_ms || !mono_before(now, store->term_until))) {
+    if (has_term && (request->term_ms <= store->term_ms || !mono_before(now, store->term_stale_at))) {
         store->term_ms = request->term_ms;
-        store->term_until =
+        store->term_stale_at =
             mono_add_ms(now, request->term_ms > TERM_KEPT_MS ? request->term_ms : TERM_KEPT_MS);
     }
 }
@@ -203,7 +203,7 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     store->status.state = STORE_STARTING;
     (void)snprintf(store->status.reason, sizeof store->status.reason, "%s", starting);
     map_init(&store->entries);
-    list_init(&store->disposable);
+    list_init(&store->evictable);
     return EA_OK;
 }
 

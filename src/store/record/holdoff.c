@@ -21,8 +21,8 @@ bool holdoff_wants_write_back(const struct cas_view *view, struct mono now)
 
 static bool is_allowed(const struct cas_view *view, const struct election_request *request, struct mono now)
 {
-    bool current = view_exists(view) && !view->record.inherited;
-    if (current && view->record.settled) {
+    bool is_record_current = view_exists(view) && !view->record.inherited;
+    if (is_record_current && view->record.settled) {
         return true;
     }
     switch (request->op) {
@@ -30,10 +30,10 @@ static bool is_allowed(const struct cas_view *view, const struct election_reques
     case OP_HANDOVER:
         return false; /* a lost write may have elected another leader (H1) */
     case OP_RENEW:
-        return request->token != 0 && (current || can_restore(view, request->token, now));
+        return request->token != 0 && (is_record_current || can_restore(view, request->token, now));
     default:
         /* other requests need a record written after the loss, because an older one may be stale (H3) */
-        return current;
+        return is_record_current;
     }
 }
 

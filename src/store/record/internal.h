@@ -38,7 +38,7 @@ struct cas_entry {
     struct cas_view view;
     /* the counter of active leases for this election's kind, or NULL until the election first has a leader */
     struct cas_kind_count *kind;
-    bool counted; /* true if this election is included in kind->n_active */
+    bool is_counted; /* true if this election is included in kind->n_active */
     /* While this is true, entry_process() returns immediately. It prevents reentry from callbacks. */
     bool is_processing;
     /* True if the cached record may be stale and must be reread, for example after a write conflict. */
@@ -58,7 +58,7 @@ struct cas_entry {
     uint64_t refreshed_order; /* the call_order of the last call that returned the record */
     struct mono refreshed_at;
     struct cas_plan plan;
-    struct cas_job *writer; /* the request that waits for the write of `plan`, or NULL if none does */
+    struct cas_job *write_waiter; /* the request that waits for the write of `plan`, or NULL if none does */
 
     /* Fires when the lease expires, a pause ends or the record is due for deletion. */
     struct loop_timer timer;
@@ -72,11 +72,11 @@ struct cas_entry {
     uint64_t generation;
 
     struct list by_age; /* the link in the store's list of entries that may be evicted */
-    bool stored;        /* the record exists in the back end */
+    bool is_stored;     /* the record exists in the back end */
     /* The election is vacant and has no checkpoint, so its record may be deleted to make room. */
-    bool disposable;
+    bool evictable;
     /* The record has been chosen for deletion, because the store has too many. */
-    bool evicted;
+    bool is_evicting;
     char key[];
 };
 

@@ -58,8 +58,8 @@ static void dequeue(struct cas_job *job)
         entry->end = job->link;
     }
     job->link = NULL;
-    if (entry->writer == job) {
-        entry->writer = NULL;
+    if (entry->write_waiter == job) {
+        entry->write_waiter = NULL;
     }
 }
 
@@ -82,7 +82,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     struct cas_job *job = CONTAINER_OF(timer, struct cas_job, deadline);
     struct cas_entry *entry = job->entry;
     const struct cas_backend *backend = entry->store->backend;
-    if (entry->call == CALL_WRITE && entry->writer == job) {
+    if (entry->call == CALL_WRITE && entry->write_waiter == job) {
         if (backend->enforces_deadlines) {
             return; /* the back end will fail the call at the same deadline, with a more specific error */
         }
@@ -135,11 +135,11 @@ static void read_record(struct cas_entry *entry, struct mono deadline)
     entry->store->backend->read(entry->store, &entry->io);
 }
 
-static void write_plan(struct cas_entry *entry, struct cas_job *writer, struct mono deadline)
+static void write_plan(struct cas_entry *entry, struct cas_job *write_waiter, struct mono deadline)
 {
     struct cas_record record;
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
-    entry->writer = writer;
+    entry->write_waiter = write_waiter;
     entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
     /* the nonce identifies the write, so a retry after an unknown outcome keeps it (R4) */
     if (entry->plan.nonce == 0) {
@@ -163,7 +163,7 @@ static void remove_record(struct cas_entry *entry, struct mono deadline)
  * have begun after the request arrived. If the lease has expired, the call must also have begun after the
  * expiry, or it could have missed a renewal (R2).
  */
-static bool is_fresh(const struct cas_entry *entry, const struct cas_job *job)
+static bool view_is_fresh_for(const struct cas_entry *entry, const struct cas_job *job)
 {
     bool expired = entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
     return entry->refreshed_order > job->arrival_order &&
@@ -187,7 +187,7 @@ static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
 /* Called after a successful write. Updates the view, and completes the request that waited for the write. */
 static void complete_write(struct cas_entry *entry)
 {
-    struct cas_job *job = entry->writer;
+    struct cas_job *job = entry->write_waiter;
     plan_apply(&entry->plan, &entry->view);
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
     if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
@@ -243,8 +243,8 @@ static void resolve_unknown_write(struct cas_entry *entry, const struct cas_reco
     entry->outcome_unknown = false;
     if (record == NULL || plan->kind == PLAN_SET || plan->kind == PLAN_SIDE_WRITE ||
         !plan_matches(plan, record)) {
-        entry->writer = NULL; /* the request will be decided again */
-    } else if (entry->writer == NULL) {
+        entry->write_waiter = NULL; /* the request will be decided again */
+    } else if (entry->write_waiter == NULL) {
         plan_apply(plan, &entry->view);
         /*
          * The write was applied, but its client has already received an error. If it granted a lease, roll
@@ -256,7 +256,7 @@ static void resolve_unknown_write(struct cas_entry *entry, const struct cas_reco
         complete_write(entry);
     } else {
         /* The write is visible but may not be replicated yet. Repeat it to get an acknowledgment (R4). */
-        write_plan(entry, entry->writer, entry->writer->request->deadline);
+        write_plan(entry, entry->write_waiter, entry->write_waiter->request->deadline);
     }
 }
 
@@ -299,7 +299,7 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
     } else if (result->outcome == CAS_UNKNOWN) {
         entry->outcome_unknown = true;
     } else if (result->outcome == CAS_CONFLICT) {
-        entry->writer = NULL;
+        entry->write_waiter = NULL;
         entry->needs_read = true; /* another process wrote the record first */
         entry->needs_undo = false;
         if (++entry->conflicts > CONFLICTS_BEFORE_BACKOFF) {
@@ -315,12 +315,12 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
         entry->needs_undo = false;
         pause_background_work(entry, result);
         report_failure(entry, result->reason);
-        if (entry->writer != NULL) {
-            reject(entry->writer, str_of(result->reason));
+        if (entry->write_waiter != NULL) {
+            reject(entry->write_waiter, str_of(result->reason));
         }
     }
     if (!entry->outcome_unknown) {
-        entry->writer = NULL;
+        entry->write_waiter = NULL;
     }
 }
 
@@ -423,7 +423,7 @@ static void decide_first(struct cas_entry *entry)
         } else {
             write_plan(entry, job, request->deadline);
         }
-    } else if (!is_fresh(entry, job)) {
+    } else if (!view_is_fresh_for(entry, job)) {
         read_record(entry, request->deadline);
     } else {
         complete_without_write(entry, job);
@@ -558,7 +558,7 @@ void entry_free(struct cas_entry *entry)
 void entry_begin_epoch(struct cas_entry *entry)
 {
     cancel_call(entry);
-    entry->writer = NULL;
+    entry->write_waiter = NULL;
     entry->outcome_unknown = false;
     entry->needs_undo = false;
     entry->refreshed_order = 0;

@@ -19,7 +19,7 @@ struct mono retention_due(const struct cas_entry *entry)
         return MONO_NEVER;
     }
     int64_t kept_ms = VACANT_KEPT_MS;
-    if (entry->evicted && view->record.checkpoint.n == 0) {
+    if (entry->is_evicting && view->record.checkpoint.n == 0) {
         kept_ms = 0;
     } else if (view->record.checkpoint.n > 0 || election_options_are_set(&view->options)) {
         kept_ms = CHECKPOINT_KEPT_MS + DAY_MS; /* the extra day allows for clock differences */
@@ -38,37 +38,38 @@ static void set_counted(bool *flag, size_t *count, bool value)
     *flag = value;
 }
 
-static void account(struct cas_entry *entry, bool stored, bool disposable)
+static void update_counts(struct cas_entry *entry, bool stored, bool evictable)
 {
     struct cas_store *store = entry->store;
-    if (!disposable) {
+    if (!evictable) {
         list_remove(&entry->by_age);
-        set_counted(&entry->evicted, &store->n_evicted, false);
-    } else if (!entry->disposable) {
-        list_insert(&store->disposable, &entry->by_age);
+        set_counted(&entry->is_evicting, &store->n_evicting, false);
+    } else if (!entry->evictable) {
+        list_insert(&store->evictable, &entry->by_age);
     }
-    set_counted(&entry->disposable, &store->n_disposable, disposable);
-    set_counted(&entry->stored, &store->n_stored, stored);
+    set_counted(&entry->evictable, &store->n_evictable, evictable);
+    set_counted(&entry->is_stored, &store->n_stored, stored);
 }
 
 void retention_update(struct cas_entry *entry)
 {
     struct cas_store *store = entry->store;
-    account(entry, view_exists(&entry->view), is_deletable(entry) && entry->view.record.checkpoint.n == 0);
-    while (store->n_stored - store->n_evicted > CAS_ELECTIONS_MAX && !list_is_empty(&store->disposable)) {
-        struct cas_entry *oldest = CONTAINER_OF(store->disposable.next, struct cas_entry, by_age);
+    update_counts(entry, view_exists(&entry->view),
+                  is_deletable(entry) && entry->view.record.checkpoint.n == 0);
+    while (store->n_stored - store->n_evicting > CAS_ELECTIONS_MAX && !list_is_empty(&store->evictable)) {
+        struct cas_entry *oldest = CONTAINER_OF(store->evictable.next, struct cas_entry, by_age);
         list_remove(&oldest->by_age);
-        set_counted(&oldest->evicted, &store->n_evicted, true);
+        set_counted(&oldest->is_evicting, &store->n_evicting, true);
         loop_timer_start(store->loop, &oldest->timer, loop_now(store->loop));
     }
 }
 
 void retention_forget(struct cas_entry *entry)
 {
-    account(entry, false, false);
+    update_counts(entry, false, false);
 }
 
 bool retention_is_full(const struct cas_store *store)
 {
-    return store->entries.nodes - store->n_disposable > CAS_ELECTIONS_MAX;
+    return store->entries.nodes - store->n_evictable > CAS_ELECTIONS_MAX;
 }

@@ -125,7 +125,7 @@ static void queue_read(struct cas_store *cas, struct cas_call *call)
 static void queue_write(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
 {
     struct message *message = &process_of(cas)->queued;
-    const struct cas_job *writer = CONTAINER_OF(call, struct cas_entry, io)->writer;
+    const struct cas_job *writer = CONTAINER_OF(call, struct cas_entry, io)->write_waiter;
     *message = (struct message){.active = true,
                                 .write = true,
                                 .call = call,

@@ -78,7 +78,7 @@ struct table_entry {
     };
     int32_t term_ms; /* the term of the last campaign or renewal */
     /* the longest term that this lease has had, which is the term that is stored on disk */
-    int32_t recorded_ms;
+    int32_t persisted_term_ms;
     int32_t priority; /* the leader's priority */
     uint8_t election_bytes;
     uint8_t leader_bytes;
@@ -146,7 +146,7 @@ static inline struct stored_lease lease_to_stored(const struct table_entry *leas
         .election = lease_election(lease),
         .leader = lease_leader(lease),
         .token = lease->token,
-        .term_ms = lease->recorded_ms,
+        .term_ms = lease->persisted_term_ms,
         .elected_at = lease->elected_at,
     };
 }

@@ -255,7 +255,7 @@ static uint64_t next_token(const struct table_decision *d)
  * active nor on the vacant list.
  */
 static struct table_entry *begin_lease(struct table_decision *d, uint64_t token, struct mono expires,
-                                       int32_t recorded_ms)
+                                       int32_t persisted_term_ms)
 {
     const struct election_request *request = d->request;
     struct lease_table *table = d->table;
@@ -268,7 +268,7 @@ static struct table_entry *begin_lease(struct table_decision *d, uint64_t token,
     lease->renewals = 0;
     lease->expires = expires;
     lease->term_ms = request->term_ms;
-    lease->recorded_ms = recorded_ms;
+    lease->persisted_term_ms = persisted_term_ms;
     lease->renewed = d->now.mono;
     lease->renewed_at = d->now.wall;
     lease->elected_at = d->now.wall;
@@ -352,7 +352,7 @@ static bool renew(struct table_decision *d)
 {
     struct table_entry *lease = d->lease;
     int32_t term_ms = d->request->term_ms;
-    if (term_ms > lease->recorded_ms && !require_writable(d)) {
+    if (term_ms > lease->persisted_term_ms && !require_writable(d)) {
         return false;
     }
     struct lease_version replaced = version_of(lease);
@@ -362,9 +362,9 @@ static bool renew(struct table_decision *d)
     lease->renewals = (lease->renewals + 1) & 0x3f;
     lease->renewed = d->now.mono;
     lease->renewed_at = d->now.wall;
-    if (term_ms > lease->recorded_ms) {
+    if (term_ms > lease->persisted_term_ms) {
         /* persist the longer term, because a restart restores the lease for that long (S3) */
-        lease->recorded_ms = term_ms;
+        lease->persisted_term_ms = term_ms;
         d->outcome->changed = true;
         report_put(d->table, lease);
     }
@@ -488,7 +488,7 @@ static void transfer_lease(struct table_decision *d, uint64_t token)
     struct lease_table *table = d->table;
     struct table_entry *lease = d->lease;
     int64_t left_ms = (mono_sub(lease->expires, d->now.mono) + US_PER_MS - 1) / US_PER_MS;
-    int32_t recorded_ms = left_ms > request->term_ms ? (int32_t)left_ms : request->term_ms;
+    int32_t persisted_term_ms = left_ms > request->term_ms ? (int32_t)left_ms : request->term_ms;
     struct mono expires = lease_expiry(d->now.mono, request->term_ms, lease->expires);
     char name[UINT8_MAX];
     struct str previous = {name, lease->leader_bytes};
@@ -500,7 +500,7 @@ static void transfer_lease(struct table_decision *d, uint64_t token)
         lease->priority = extras_take_candidate(lease, request->candidate, d->now.mono);
     }
     index_deactivate(table, lease);
-    lease = begin_lease(d, token, expires, recorded_ms);
+    lease = begin_lease(d, token, expires, persisted_term_ms);
     struct election_event event = {.at = d->now.wall,
                                    .action = ACTION_HANDED_OVER,
                                    .leader = lease_leader(lease),
@@ -704,7 +704,7 @@ bool lease_table_restore(struct lease_table *table, struct mono now, const struc
     /* Renewals are not persisted, so the lease gets its full term again (S3). */
     lease->expires = lease_expiry(now, record->term_ms, now);
     lease->term_ms = record->term_ms;
-    lease->recorded_ms = record->term_ms;
+    lease->persisted_term_ms = record->term_ms;
     lease->priority = PRIORITY_DEFAULT;
     lease->renewed = now;
     lease->renewed_at = record->elected_at;
