@@ -83,12 +83,12 @@ static const struct load_request *next(void *user, unsigned client)
     return request;
 }
 
-static void answered(void *user, unsigned client, const struct load_answer *answer)
+static void answered(void *user, unsigned client, const struct load_response *answer)
 {
     struct plan *plan = user;
     if (plan->measuring) {
-        plan->failed += !answer->good;
-        plan->elected += answer->yes;
+        plan->failed += !answer->is_ok;
+        plan->elected += answer->is_elected;
         histogram_add(&plan->delays, answer->delay_ns / 1000);
     }
 }
@@ -99,7 +99,7 @@ static void say(const char *word)
     (void)fflush(stdout);
 }
 
-static void measure(struct plan *plan, struct load *load)
+static void measure(struct plan *plan, struct load_generator *load)
 {
     struct error error = ERROR_NONE;
     if (load_run(load, load_now() + plan->warm_up_ms * 1000000, &error) != EA_OK) {
@@ -128,7 +128,7 @@ static void measure(struct plan *plan, struct load *load)
 }
 
 /* The server's pings are answered meanwhile. */
-static void hold(struct load *load)
+static void hold(struct load_generator *load)
 {
     struct error error = ERROR_NONE;
     struct pollfd input = {.fd = STDIN_FILENO, .events = POLLIN};
@@ -216,7 +216,7 @@ int main(int argc, char **argv)
 {
     static struct plan plan = {.connections = 100, .seconds = 4, .warm_up_ms = 1000, .term = 30000};
     struct error error = ERROR_NONE;
-    struct load *load;
+    struct load_generator *load;
     parse(&plan, argc, argv);
     plan.requests = calloc(plan.connections, sizeof *plan.requests);
     struct load_options options = {.grpc = true,
@@ -225,7 +225,7 @@ int main(int argc, char **argv)
                                    .clients = plan.connections,
                                    .rate = plan.rate,
                                    .next = next,
-                                   .answered = answered,
+                                   .on_response = answered,
                                    .user = &plan};
     if (plan.requests == NULL || load_open(&load, &options, &error) != EA_OK) {
         die(&error);

@@ -29,7 +29,7 @@ PAGES = {
 
 # Generated clients depend on these names, which do not follow from the proto file.
 OPERATION_IDS = {"observe": "observeElection", "observeDefault": "observeElections", "hold": "holdElection"}
-RESPONSE_SCHEMAS = {"LEADER": "CurrentLeader", "TENURE": "Tenure"}
+RESPONSE_SCHEMAS = {"LEADER": "CurrentLeader", "LEASE": "Tenure"}
 
 COMMON_ERRORS = ["INVALID", "UNAUTHENTICATED", "DENIED", "UNAVAILABLE", "EXHAUSTED", "LEAVING"]
 SCALARS: dict[str, Node] = {
@@ -158,7 +158,7 @@ def parameter(field: Field, in_path: bool) -> Node:
 
 def success_response(api: Api, method: Method, schemas: Node) -> Node:
     message = api.messages[method.response]
-    value = {"LEADER": "leader", "TENURE": ""}.get(method.answer, "value")
+    value = {"LEADER": "leader", "LEASE": ""}.get(method.answer, "value")
     fields = [dataclasses.replace(f, name=value) if f.name == "value" else f for f in message.fields]
     schema: Node = {"type": "object"}
     if method.answer != "NOTHING":

@@ -21,8 +21,8 @@ struct http_limits agent_limits(const struct config *config)
 {
     struct http_limits limits = http_limits_default;
     limits.idle_us = config->grpc_max_connection_idle_us;
-    if (limits.idle_us > limits.idle1_us) {
-        limits.idle1_us = limits.idle_us;
+    if (limits.idle_us > limits.h1_idle_us) {
+        limits.h1_idle_us = limits.idle_us;
     }
     limits.age_us = config->grpc_max_connection_age_us;
     limits.age_grace_us = config->grpc_max_connection_age_grace_us;
@@ -93,7 +93,7 @@ static void on_message(void *user, struct str text)
 {
     struct agent *agent = user;
     if (agent->api != NULL) {
-        api_said(agent->api, text);
+        api_peer_message(agent->api, text);
     }
 }
 
@@ -247,7 +247,7 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
         .on_message = on_message,
         .on_status = on_status,
         .user = agent,
-        .own = settings,
+        .driver_options = settings,
         .on_operation = on_operation,
     };
     enum err err = check ? store_check(&options, error) : store_open(&agent->store, &options, error);
@@ -420,7 +420,7 @@ enum err agent_check(struct config *config, struct error *error)
     if (err == EA_OK) {
         err = agent_open_tls(&agent, error);
         if (err == EA_OK && agent.tls != NULL) {
-            err = identity_check_expiry(agent.tls, error);
+            err = tls_identity_check_expiry(agent.tls, error);
         }
         agent_close_tls(&agent);
     }
@@ -564,7 +564,7 @@ void agent_shutdown(struct agent *agent)
     }
     agent->draining = true;
     loop_timer_stop(agent->workers[0].loop, &agent->ready_timer);
-    (void)notify_send("STOPPING=1", NOTIFY_PATIENCE_MS);
+    (void)notify_send("STOPPING=1", NOTIFY_TIMEOUT_MS);
     agent->drain_deadline = mono_add_us(now, agent->config->shutdown_timeout_us);
     atomic_store(&agent->undrained, agent->n_workers);
     api_set_draining(agent->api);
@@ -608,7 +608,7 @@ static void reload(struct agent *agent)
     }
     struct reload_counts reload = {0, 0};
     config_diff(agent->config, fresh, log_difference, &reload);
-    config_take(agent->config, fresh);
+    config_apply_reload(agent->config, fresh);
     config_free(fresh);
     log_set_level(agent->config->log_level);
     store_reload(agent->store);
@@ -629,5 +629,5 @@ void agent_reload(struct agent *agent)
 {
     agent_notify_reloading();
     reload(agent);
-    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS); /* systemd waits for READY even if the reload failed. */
+    (void)notify_send("READY=1", NOTIFY_TIMEOUT_MS); /* systemd waits for READY even if the reload failed. */
 }

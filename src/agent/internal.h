@@ -44,7 +44,7 @@ struct agent_worker {
     size_t n_listeners;
     /* The client that admit() has just let in. accept_client() runs next and reads it. */
     struct http_caller admitted_caller;
-    struct loop_late late;
+    struct loop_pause_watcher late;
     struct loop_message drain_message;
     struct loop_message alive_message; /* Posted by the watchdog to check that this loop runs. */
     struct loop_message accept_message;
@@ -74,9 +74,9 @@ struct agent {
     struct kube *kube; /* NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache;
     struct api *api;
-    struct identity *tls; /* The certificate for the client ports. NULL without TLS. */
+    struct tls_identity *tls; /* The certificate for the client ports. NULL without TLS. */
     /* The certificate for the admin port, on which clients need not present one. */
-    struct identity *admin_tls;
+    struct tls_identity *admin_tls;
     struct auth *auth; /* The access rules loaded at startup. After a reload, the API owns the new rules. */
     struct stamp auth_stamp;  /* The metadata of auth.tokens_file when it was last loaded. */
     struct stamp auth_polled; /* The metadata of auth.tokens_file at the last poll. */

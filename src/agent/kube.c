@@ -41,7 +41,7 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
 void agent_close_kube(struct agent *agent)
 {
     if (agent->api != NULL) {
-        api_end_pods(agent->api);
+        api_cancel_pod_calls(agent->api);
     }
     if (agent->kube_cache != NULL) {
         kube_cache_free(agent->kube_cache);

@@ -118,7 +118,7 @@ static void poll_readiness(struct loop *loop, struct loop_timer *timer)
     for (unsigned i = 0; i < agent->n_workers && agent->n_passed > 0; i++) {
         worker_start_accepting(&agent->workers[i]);
     }
-    (void)notify_send("READY=1", NOTIFY_PATIENCE_MS);
+    (void)notify_send("READY=1", NOTIFY_TIMEOUT_MS);
 }
 
 void agent_accept_when_ready(struct agent *agent)
@@ -138,7 +138,7 @@ void agent_notify_reloading(void)
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
     (void)snprintf(message, sizeof message, "RELOADING=1\nMONOTONIC_USEC=%lld",
                    (long long)now.tv_sec * 1000000 + now.tv_nsec / 1000);
-    (void)notify_send(message, NOTIFY_PATIENCE_MS);
+    (void)notify_send(message, NOTIFY_TIMEOUT_MS);
 }
 
 /* --- the watchdog --- */

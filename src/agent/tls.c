@@ -5,7 +5,7 @@
 
 #include "base/log.h"
 
-static enum err open_identity(struct identity **out, const struct config *config, bool is_admin,
+static enum err open_identity(struct tls_identity **out, const struct config *config, bool is_admin,
                               struct error *error)
 {
     const struct tls_options options = {
@@ -16,9 +16,9 @@ static enum err open_identity(struct identity **out, const struct config *config
         /* The admin port does not require a client certificate, because a kubelet's probe has none. */
         .ca_optional = is_admin || config->tls_client_optional,
         .alpn = {"h2", "http/1.1"},
-        .plain = http_answer_plain,
+        .plaintext_response = http_tls_required_response,
     };
-    return identity_new(out, &options, "tls", error);
+    return tls_identity_new(out, &options, "tls", error);
 }
 
 enum err agent_open_tls(struct agent *agent, struct error *error)
@@ -37,8 +37,8 @@ enum err agent_open_tls(struct agent *agent, struct error *error)
 
 void agent_close_tls(struct agent *agent)
 {
-    identity_free(agent->tls);
-    identity_free(agent->admin_tls);
+    tls_identity_free(agent->tls);
+    tls_identity_free(agent->admin_tls);
     agent->tls = NULL;
     agent->admin_tls = NULL;
 }
@@ -46,10 +46,10 @@ void agent_close_tls(struct agent *agent)
 void agent_reload_tls(struct agent *agent)
 {
     if (agent->tls != NULL) {
-        identity_reload(agent->tls);
+        tls_identity_reload(agent->tls);
     }
     if (agent->admin_tls != NULL) {
-        identity_reload(agent->admin_tls);
+        tls_identity_reload(agent->admin_tls);
     }
 }
 
@@ -58,7 +58,7 @@ uint64_t agent_tls_expiry(const struct agent *agent)
     if (agent->tls == NULL) {
         return 0;
     }
-    struct tls_context *context = identity_now(agent->tls);
+    struct tls_context *context = tls_identity_acquire(agent->tls);
     int64_t expiry = tls_context_expiry(context);
     tls_context_release(context);
     return expiry > 0 ? (uint64_t)expiry : 0;
@@ -112,7 +112,7 @@ void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port
         }
     }
     /* An expired certificate is not fatal, because the agent picks up a renewed one without a restart. */
-    if (agent->tls != NULL && identity_check_expiry(agent->tls, &error) != EA_OK) {
+    if (agent->tls != NULL && tls_identity_check_expiry(agent->tls, &error) != EA_OK) {
         log_warning("tls", "TLS certificate has expired; clients will reject it",
                     LOG_TEXT("why", error.text));
     }

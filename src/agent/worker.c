@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 
-static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
+static void on_late(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us)
 {
     log_warning("loop",
                 "event loop stalled: the process was paused or starved of CPU; leases may have expired",
@@ -24,7 +24,7 @@ enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned 
     enum err err = loop_new(&worker->loop, &(struct loop_options){.index = index}, error);
     if (err == EA_OK) {
         worker->late.late = on_late;
-        loop_on_late(worker->loop, &worker->late);
+        loop_watch_pauses(worker->loop, &worker->late);
     }
     return err;
 }
@@ -34,14 +34,14 @@ enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned 
 static bool admit(void *user, const struct stream *stream)
 {
     struct agent_worker *worker = user;
-    return api_enter(api_worker(worker->agent->api, worker->index), http_peer(stream),
-                     &worker->admitted_caller);
+    return api_accept_connection(api_worker(worker->agent->api, worker->index), http_peer(stream),
+                                 &worker->admitted_caller);
 }
 
 static void accept_client(struct stream *stream, void *user)
 {
     struct agent_worker *worker = user;
-    http_server_accept_guest(worker->server, stream, &worker->admitted_caller);
+    http_server_accept_caller(worker->server, stream, &worker->admitted_caller);
 }
 
 static void accept_admin(struct stream *stream, void *user)
@@ -64,7 +64,7 @@ static enum err add_listener(struct agent_worker *worker, int *port, int passed,
         .admit = is_admin ? NULL : admit,
         .on_accept = is_admin ? accept_admin : accept_client,
         .user = worker,
-        .passed = worker->index == 0 ? passed : 0,
+        .inherited_fd = worker->index == 0 ? passed : 0,
         .tls = is_admin ? worker->agent->admin_tls : worker->agent->tls,
     };
     enum err err = listener_open(listener, worker->loop, &options, error);
@@ -95,7 +95,7 @@ static struct http_server *make_server(struct agent_worker *worker, const struct
         .limits = agent_limits(worker->agent->config),
         .handler = handler,
         .user = api_worker(worker->agent->api, worker->index),
-        .on_leave = api_leave,
+        .on_leave = api_release_connection,
     });
 }
 
@@ -142,7 +142,7 @@ static void start_accepting(struct loop *loop, struct loop_message *message)
 {
     struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, accept_message);
     for (size_t i = 0; i < worker->n_listeners; i++) {
-        listener_begin(worker->listeners[i]);
+        listener_start(worker->listeners[i]);
     }
 }
 
@@ -179,7 +179,7 @@ static void drain(struct loop *loop, struct loop_message *message)
     struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, drain_message);
     struct mono deadline = worker->agent->drain_deadline;
     for (size_t i = 0; i < worker->n_listeners; i++) {
-        listener_take_last(worker->listeners[i]);
+        listener_accept_queued(worker->listeners[i]);
         listener_close(worker->listeners[i]);
     }
     worker->n_listeners = 0;

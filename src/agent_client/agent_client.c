@@ -76,8 +76,8 @@ static void reopen_watch_after(struct agent_watch *watch, int64_t after_us)
 {
     struct loop *loop = watch->client->options.http.loop;
     http_cancel(&watch->http);
-    if (watch->deaf != NULL) {
-        watch->deaf(watch);
+    if (watch->disconnected != NULL) {
+        watch->disconnected(watch);
     }
     loop_timer_start(loop, &watch->reopen_timer, mono_add_us(loop_refresh(loop), after_us));
 }
@@ -284,7 +284,8 @@ static void on_response(struct http_request *http)
     enum err err = read_response(call, &response);
     bool campaign = request->op == OP_CAMPAIGN;
     bool decided = err == EA_OK || err == EA_NOT_FOUND || err == EA_HELD;
-    call->unsure = http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
+    call->outcome_unknown =
+        http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
     if (decided) {
         set_state(call->client, AGENT_CLIENT_HEALTHY, EA_OK, "");
     } else if (retry_or_report(call, err, response.message)) {
@@ -313,13 +314,13 @@ void agent_client_send(struct agent_client *client, struct agent_call *call)
 {
     call->client = client;
     call->tries = 0;
-    call->unsure = false;
+    call->outcome_unknown = false;
     send_request(call);
 }
 
 void agent_call_cancel(struct agent_call *call)
 {
-    call->unsure = call->http.transfer != NULL && call->http.sent;
+    call->outcome_unknown = call->http.transfer != NULL && call->http.sent;
     http_cancel(&call->http);
 }
 
@@ -367,14 +368,14 @@ void agent_client_heartbeat(struct agent_client *client, const struct election_h
     buf_add_str(&path, STR("/candidates"));
     buf_add_str(&json, STR("{\"candidate\":"));
     buf_add_json(&json, heartbeat->candidate);
-    int64_t live_ms = heartbeat->live_us / 1000;
+    int64_t live_ms = heartbeat->max_age_us / 1000;
     if (live_ms < 1) {
         live_ms = 1;
     } else if (live_ms > LIVE_MAX_MS) {
         live_ms = LIVE_MAX_MS;
     }
     buf_format(&json, ",\"priority\":%d,\"absent\":%s,\"live\":%lld}", (int)heartbeat->priority,
-               heartbeat->stands ? "false" : "true", (long long)live_ms);
+               heartbeat->is_candidate ? "false" : "true", (long long)live_ms);
     client->heartbeat_request = (struct http_request){
         .method = "POST",
         .path = buf_str(&path),

@@ -74,7 +74,7 @@ struct agent_call {
     void (*done)(struct agent_call *call);
     void *user;
 
-    bool unsure;           /* The agent may have executed the request even though the call failed. */
+    bool outcome_unknown;  /* The agent may have executed the request even though the call failed. */
     const char *successor; /* The successor named by a renewal response, or empty. Valid during `done`. */
 
     /* --- private --- */
@@ -125,7 +125,7 @@ struct agent_watch {
      * Optional. Called when the event stream is lost. Leader changes go unreported until the next `state`
      * call.
      */
-    void (*deaf)(struct agent_watch *watch);
+    void (*disconnected)(struct agent_watch *watch);
     /*
      * Optional. If set, it receives each event as JSON, and `state` and `event` are not called. In this mode,
      * a reconnect resumes after the last event received, and `election` may be empty to watch all elections

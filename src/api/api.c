@@ -51,12 +51,12 @@ bool api_ready(const struct api *api, char reason[API_REASON_BYTES])
     return readiness_check(api, reason) == EA_OK;
 }
 
-bool api_enter(struct api_worker *worker, uint64_t address_key, struct http_caller *connection)
+bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection)
 {
     return connection_limit_acquire(worker, address_key, connection);
 }
 
-void api_leave(void *user, const struct http_caller *connection)
+void api_release_connection(void *user, const struct http_caller *connection)
 {
     connection_limit_release(user, connection);
 }
@@ -74,7 +74,7 @@ void api_lagged(struct api *api, struct str kind, struct str election)
     groups_notify(api->groups, kind, election);
 }
 
-void api_said(struct api *api, struct str text)
+void api_peer_message(struct api *api, struct str text)
 {
     scheduler_message(api->scheduler, text);
 }
@@ -109,7 +109,7 @@ void api_set_auth(struct api *api, struct auth *auth, bool bind)
 {
     for (unsigned i = 0; i < api->options.n_workers; i++) {
         struct auth_message *self = mem_zalloc(sizeof *self);
-        auth_hold(auth);
+        auth_retain(auth);
         *self = (struct auth_message){
             .message.deliver = on_auth_message, .worker = &api->workers[i], .auth = auth, .bind = bind};
         loop_post(api->workers[i].loop, &self->message);
@@ -139,7 +139,7 @@ static void worker_init(struct api *api, unsigned index)
     worker->bind = api->options.bind;
     worker->auth = api->options.auth;
     if (worker->auth != NULL) {
-        auth_hold(worker->auth);
+        auth_retain(worker->auth);
     }
     list_init(&worker->calls);
     list_init(&worker->waiting);
@@ -187,7 +187,7 @@ struct api *api_new(const struct api_options *options)
     return api;
 }
 
-void api_end_pods(struct api *api)
+void api_cancel_pod_calls(struct api *api)
 {
     pods_cancel_all(api);
 }
@@ -236,7 +236,7 @@ struct api_worker *api_worker(struct api *api, unsigned worker)
 static enum http_intake on_head(struct exchange *ex, void *user)
 {
     struct api_worker *worker = user;
-    if (!grpc_is(ex)) {
+    if (!grpc_is_request(ex)) {
         return HTTP_BUFFER;
     }
     bool is_probe = str_starts(ex->path, STR("/grpc.health.v1.Health/"));

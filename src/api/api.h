@@ -26,7 +26,7 @@ struct api *api_new(const struct api_options *options);
  * Fails the GetPods calls that are still in progress. Call it on the main thread, after the loops have
  * stopped and before the Kubernetes client is closed.
  */
-void api_end_pods(struct api *api);
+void api_cancel_pod_calls(struct api *api);
 
 /* The loops must have stopped, and all HTTP requests must have ended. */
 void api_free(struct api *api);
@@ -68,7 +68,7 @@ void api_lagged(struct api *api, struct str kind, struct str election);
  * Passes a message from another process on the same store to the scheduler (store_options.on_message). Call
  * it on worker 0.
  */
-void api_said(struct api *api, struct str text);
+void api_peer_message(struct api *api, struct str text);
 
 /*
  * Replaces the authorization rules, and takes ownership of `auth`. Streams that the new rules do not allow
@@ -89,11 +89,11 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
 
 /*
  * Counts a new connection from the address with this key (http_peer()). Returns false if it is so far over a
- * limit that it must be closed without a response. Otherwise, call api_leave() when it closes
+ * limit that it must be closed without a response. Otherwise, call api_release_connection() when it closes
  * (http_server_options.on_leave).
  */
-bool api_enter(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
-void api_leave(void *user, const struct http_caller *connection);
+bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
+void api_release_connection(void *user, const struct http_caller *connection);
 
 /* Sets limits.rate after a reload. 0 means no limit. Thread-safe. */
 void api_set_rate(struct api *api, uint64_t rate);

@@ -50,7 +50,7 @@ static const char *const role_names[] = {
     [AUTH_ADMIN] = "admin",
 };
 
-const char *auth_role_word(enum auth_role role)
+const char *auth_role_name(enum auth_role role)
 {
     return role_names[role];
 }
@@ -329,7 +329,7 @@ void auth_lint(const struct auth *auth, bool bind,
     }
 }
 
-void auth_hold(struct auth *auth)
+void auth_retain(struct auth *auth)
 {
     (void)atomic_fetch_add_explicit(&auth->references, 1, memory_order_relaxed);
 }
@@ -365,7 +365,7 @@ static bool may_use_name(const struct auth_rule *rule, const struct auth_caller 
 /* A search for the rule that gives a caller the highest role for a request. */
 struct rule_search {
     const struct auth_caller *caller;
-    const struct auth_wish *action;
+    const struct auth_action *action;
     bool bind;
     bool known;         /* Some rule matches the caller's token or certificate. */
     bool token_known;   /* Some rule matches the caller's token. */
@@ -381,7 +381,7 @@ struct rule_search {
 
 static void consider(struct rule_search *search, const struct auth_rule *rule, struct str name)
 {
-    const struct auth_wish *action = search->action;
+    const struct auth_action *action = search->action;
     if (!search->known) {
         search->known = true;
         search->name = name;
@@ -423,7 +423,7 @@ static void search_key(const struct auth *auth, struct rule_search *search, uint
 }
 
 static struct rule_search search_rules(const struct auth *auth, const struct auth_caller *caller,
-                                       const struct auth_wish *action, bool bind)
+                                       const struct auth_action *action, bool bind)
 {
     struct rule_search search = {.caller = caller, .action = action, .bind = bind};
     if (caller->has_token) {
@@ -441,25 +441,25 @@ static struct rule_search search_rules(const struct auth *auth, const struct aut
 
 bool auth_identify(const struct auth *auth, struct auth_caller *caller)
 {
-    const struct auth_wish anything = {.role = AUTH_NOBODY};
+    const struct auth_action anything = {.role = AUTH_NOBODY};
     struct rule_search search = search_rules(auth, caller, &anything, false);
     caller->has_token = search.token_known;
     return search.known;
 }
 
-enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
-                             const struct auth_wish *action, bool bind, enum auth_role *role)
+enum auth_decision auth_authorize(const struct auth *auth, const struct auth_caller *caller,
+                                  const struct auth_action *action, bool bind, enum auth_role *role)
 {
     struct rule_search search = search_rules(auth, caller, action, bind);
     *role = search.role;
     if (search.role != AUTH_NOBODY) {
         return AUTH_ALLOWED;
     }
-    return search.name_mismatch ? AUTH_NOT_AS_THIS : AUTH_DENIED;
+    return search.name_mismatch ? AUTH_NAME_DENIED : AUTH_DENIED;
 }
 
-void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
-               char out[AUTH_SHOWN_BYTES])
+void auth_format_caller(const struct auth *auth, const struct auth_caller *caller,
+                        const struct auth_action *action, char out[AUTH_SHOWN_BYTES])
 {
     struct str names = caller->names;
     struct rule_search search = search_rules(auth, caller, action, false);

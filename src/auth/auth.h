@@ -20,7 +20,7 @@
 /* Each role includes the permissions of the roles before it. */
 enum auth_role { AUTH_NOBODY, AUTH_OBSERVER, AUTH_CANDIDATE, AUTH_ADMIN };
 
-const char *auth_role_word(enum auth_role role);
+const char *auth_role_name(enum auth_role role);
 
 #define AUTH_DIGEST_BYTES 32
 
@@ -35,7 +35,7 @@ struct auth_caller {
  * Reads the token from an Authorization header and stores its digest. Accepts "Bearer TOKEN" and, for
  * browsers, "Basic" with the token as the password. Returns false if the header has no token.
  */
-bool auth_take_token(struct auth_caller *caller, struct str authorization);
+bool auth_read_token(struct auth_caller *caller, struct str authorization);
 
 struct auth;
 
@@ -44,7 +44,7 @@ struct auth;
  * syntax, but never the line's text, because users may paste a token instead of its digest.
  */
 enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error) EA_MUST_CHECK;
-void auth_hold(struct auth *auth);
+void auth_retain(struct auth *auth);
 void auth_release(struct auth *auth); /* Accepts NULL. */
 
 /*
@@ -59,7 +59,7 @@ void auth_lint(const struct auth *auth, bool bind,
 bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 
 /* The action to authorize. */
-struct auth_wish {
+struct auth_action {
     enum auth_role role;
     struct str kind; /* kind.p is NULL if the action concerns no particular kind. */
     /*
@@ -70,10 +70,10 @@ struct auth_wish {
     struct str candidate; /* The candidate that the caller acts as. candidate.p is NULL if there is none. */
 };
 
-enum auth_verdict {
+enum auth_decision {
     AUTH_ALLOWED,
     AUTH_DENIED,     /* No rule grants the role for this kind and election. */
-    AUTH_NOT_AS_THIS /* A rule grants the role, but not for this candidate name. */
+    AUTH_NAME_DENIED /* A rule grants the role, but not for this candidate name. */
 };
 
 /*
@@ -84,17 +84,17 @@ enum auth_verdict {
  * pattern. If the rule has no such pattern, it must be a name in the caller's certificate. Admins can use any
  * name.
  */
-enum auth_verdict auth_judge(const struct auth *auth, const struct auth_caller *caller,
-                             const struct auth_wish *action, bool bind, enum auth_role *role);
+enum auth_decision auth_authorize(const struct auth *auth, const struct auth_caller *caller,
+                                  const struct auth_action *action, bool bind, enum auth_role *role);
 
 /*
- * auth_show() describes the caller for the log: by a name in its certificate, or as "token" and the first
+ * auth_format_caller() describes the caller for the log: by a name in its certificate, or as "token" and the first
  * bytes of the token's digest. It uses whichever gives the caller the highest role for the action. If the
  * matching rule has a label, the result is "LABEL (IDENTITY)".
  */
 #define AUTH_SHOWN_BYTES 160
-void auth_show(const struct auth *auth, const struct auth_caller *caller, const struct auth_wish *action,
-               char out[AUTH_SHOWN_BYTES]);
+void auth_format_caller(const struct auth *auth, const struct auth_caller *caller,
+                        const struct auth_action *action, char out[AUTH_SHOWN_BYTES]);
 
 /*
  * auth_make_token() generates a random bearer token. It also appends the corresponding line of the tokens

@@ -48,7 +48,7 @@ static bool read_basic_password(struct auth_caller *caller, struct str encoded)
     return taken;
 }
 
-bool auth_take_token(struct auth_caller *caller, struct str authorization)
+bool auth_read_token(struct auth_caller *caller, struct str authorization)
 {
     struct str value = str_trim(authorization);
     const char *space = value.n > 0 ? memchr(value.p, ' ', value.n) : NULL;

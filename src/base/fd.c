@@ -73,7 +73,7 @@ static ssize_t write_once(int fd, mode_t mode, const void *p, size_t n, int time
     return write(fd, p, n);
 }
 
-bool fd_offer(int fd, const void *p, size_t n, int timeout_ms)
+bool fd_write_timeout(int fd, const void *p, size_t n, int timeout_ms)
 {
     struct stat file;
     const char *at = p;

@@ -33,4 +33,4 @@ int fd_above_standard(int fd);
  * if not all bytes were written. A write of up to PIPE_BUF bytes to a pipe is atomic. The caller must handle
  * SIGPIPE.
  */
-bool fd_offer(int fd, const void *p, size_t n, int timeout_ms);
+bool fd_write_timeout(int fd, const void *p, size_t n, int timeout_ms);

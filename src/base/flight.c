@@ -122,14 +122,14 @@ void flight_dump_fd(int fd)
     uint64_t end = atomic_load_explicit(&n_recorded, memory_order_acquire);
     for (uint64_t number = first_number(end); number < end; number++) {
         if (sizeof block - n < FLIGHT_LINE_BYTES) {
-            if (!fd_offer(fd, block, n, WRITE_TIMEOUT_MS)) {
+            if (!fd_write_timeout(fd, block, n, WRITE_TIMEOUT_MS)) {
                 return;
             }
             n = 0;
         }
         n += format_number(number, block + n);
     }
-    (void)fd_offer(fd, block, n, WRITE_TIMEOUT_MS);
+    (void)fd_write_timeout(fd, block, n, WRITE_TIMEOUT_MS);
 }
 
 static void restore_handler(int number)
@@ -159,7 +159,7 @@ static void on_fatal_signal(int number, siginfo_t *info, void *context)
         }
     }
     static const char head[] = "flight recorder events before the crash:\n";
-    (void)fd_offer(STDERR_FILENO, head, sizeof head - 1, WRITE_TIMEOUT_MS);
+    (void)fd_write_timeout(STDERR_FILENO, head, sizeof head - 1, WRITE_TIMEOUT_MS);
     flight_dump_fd(STDERR_FILENO);
     restore_handler(number);
     if (info->si_code <= 0) {

@@ -239,7 +239,7 @@ static bool write_line(enum log_level level, const struct log_line *line)
         sink.write(sink.arg, level, str_from(line->bytes, line->n));
         return true;
     }
-    return fd_offer(sink.fd, line->bytes, line->n, lost_lines > 0 ? 0 : WRITE_TIMEOUT_MS);
+    return fd_write_timeout(sink.fd, line->bytes, line->n, lost_lines > 0 ? 0 : WRITE_TIMEOUT_MS);
 }
 
 static void begin_line(struct log_line *line, enum log_level level, const char *part, const char *message)

@@ -10,7 +10,7 @@
 /*
  * How long to wait to send an essential message, one without which systemd would consider the process hung.
  */
-#define NOTIFY_PATIENCE_MS 200
+#define NOTIFY_TIMEOUT_MS 200
 
 /*
  * Sends newline-separated assignments such as "READY=1" and "STATUS=...". A busy service manager queues only

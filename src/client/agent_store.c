@@ -176,7 +176,7 @@ static void on_client_change(void *user)
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    const struct agent_store_options *agent = options->own;
+    const struct agent_store_options *agent = options->driver_options;
     struct agent_store *self = mem_zalloc(sizeof *self);
     self->store.ops = &agent_store_ops;
     self->options = *options;

@@ -10,7 +10,7 @@
 #include "store/driver.h"
 
 /*
- * The driver's options, passed as store_options.own. The struct is read only while the store is being opened.
+ * The driver's options, passed as store_options.driver_options. The struct is read only while the store is being opened.
  */
 struct agent_store_options {
     const char *servers; /* agent addresses, in the format of http_client_options */

@@ -234,7 +234,7 @@ enum err drivers_open(struct store **out, const struct election_settings *settin
                       struct store_options options, struct error *error)
 {
     char message[sizeof error->text];
-    options.own = settings->driver_options;
+    options.driver_options = settings->driver_options;
     enum err err = store_open_driver(out, settings->driver, &options, error);
     if (err == EA_OK) {
         return EA_OK;

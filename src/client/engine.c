@@ -306,8 +306,8 @@ static void send_heartbeat(struct election *e, bool is_candidate, int32_t priori
         .election = str_of(e->settings.project),
         .candidate = str_of(e->settings.node_id),
         .priority = priority,
-        .stands = is_candidate,
-        .live_us = failover_heartbeat_timeout_us(&e->failover),
+        .is_candidate = is_candidate,
+        .max_age_us = failover_heartbeat_timeout_us(&e->failover),
         .seen = on_heartbeat,
         .user = e,
     };

@@ -22,9 +22,10 @@ static void publish(struct election *e, struct peer_message message)
  */
 static void offer_lease(struct election *e, struct str successor)
 {
-    publish(
-        e, (struct peer_message){
-               .what = PEER_TAKE_OVER, .token = e->handed_over_token, .candidate = successor, .named = true});
+    publish(e, (struct peer_message){.type = PEER_TAKE_OVER,
+                                     .token = e->handed_over_token,
+                                     .candidate = successor,
+                                     .by_handover = true});
 }
 
 void peers_receive(void *election, struct str text)
@@ -36,11 +37,11 @@ void peers_receive(void *election, struct str text)
         !str_eq(message.election, str_of(e->settings.project))) {
         return;
     }
-    if (message.what == PEER_LEADER_PRIORITY) {
+    if (message.type == PEER_LEADER_PRIORITY) {
         e->next_yield_request_at = loop_now(e->loop);
         return;
     }
-    if (message.what == PEER_STEP_DOWN && !message.named && message.token == e->handed_over_token &&
+    if (message.type == PEER_STEP_DOWN && !message.by_handover && message.token == e->handed_over_token &&
         str_eq(message.candidate, str_of(e->handover_to))) {
         /*
          * The successor of this node's handover has not claimed the lease, so it must have missed the
@@ -73,7 +74,7 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
  * node has a better priority. The message is also sent if the lease already has this node's name. The
  * previous leader then repeats its handover notification, so that this node can claim the lease.
  */
-static void ask_leader_to_yield(struct election *e, const struct failover_response *response)
+static void request_step_down(struct election *e, const struct failover_response *response)
 {
     const struct failover *f = &e->failover;
     struct mono now = loop_now(e->loop);
@@ -81,11 +82,11 @@ static void ask_leader_to_yield(struct election *e, const struct failover_respon
     bool needed = failover_state(f) == ELECTION_FOLLOWING && failover_is_candidate(f, now) &&
                   (f->is_held_by_same_name ||
                    (f->settings.strategy == ELECTION_PRIORITY && !sends_heartbeats(f, response->leader)));
-    struct peer_message message = {.what = PEER_STEP_DOWN,
+    struct peer_message message = {.type = PEER_STEP_DOWN,
                                    .token = response->token,
                                    .candidate = str_of(e->settings.node_id),
                                    .priority = failover_priority(f, now),
-                                   .alive_ms = failover_waited_ms(f, now)};
+                                   .waited_ms = failover_waited_ms(f, now)};
     (void)pthread_mutex_unlock(&e->lock);
     if (needed &&
         (response->token != e->yield_request_token || !mono_before(now, e->next_yield_request_at))) {
@@ -104,14 +105,14 @@ void peers_report(struct election *e, enum failover_op op, const struct failover
         e->handed_over_token = response->token;
         offer_lease(e, str_of(e->handover_to));
     } else if ((op == FAILOVER_CAMPAIGN || op == FAILOVER_READ) && response->token != 0) {
-        ask_leader_to_yield(e, response);
+        request_step_down(e, response);
     }
 }
 
 void peers_withdraw(struct election *e)
 {
     if (e->yield_request_token != 0) {
-        publish(e, (struct peer_message){.what = PEER_WITHDRAWN,
+        publish(e, (struct peer_message){.type = PEER_WITHDRAWN,
                                          .token = e->yield_request_token,
                                          .candidate = str_of(e->settings.node_id)});
         e->yield_request_token = 0;

@@ -119,4 +119,4 @@ void config_diff(const struct config *running, const struct config *fresh,
                  void (*row)(void *arg, const char *key, bool reloadable), void *arg);
 
 /* Applies a reload by swapping the reloadable settings of `running` and `fresh`. */
-void config_take(struct config *running, struct config *fresh);
+void config_apply_reload(struct config *running, struct config *fresh);

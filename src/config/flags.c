@@ -31,9 +31,9 @@ static enum err fail_unknown(struct str name, struct error *error)
 {
     char shown[SHOWN_BYTES];
     option_format_argument(name, shown, sizeof shown);
-    const char *near = config_suggest_key(name);
-    if (near != NULL) {
-        return error_set(error, EA_CONFIG, "unknown flag --%s; did you mean --%s?", shown, near);
+    const char *suggestion = config_suggest_key(name);
+    if (suggestion != NULL) {
+        return error_set(error, EA_CONFIG, "unknown flag --%s; did you mean --%s?", shown, suggestion);
     }
     return error_set(error, EA_CONFIG, "unknown flag --%s; see --help", shown);
 }

@@ -195,13 +195,13 @@ static void warn_unknown(struct config_loader *loader, struct str name, struct s
      * An unknown variable is not an error, because Kubernetes adds variables for each Service to every
      * container, and their names can begin with EA_.
      */
-    const char *near = config_suggest_variable(name);
-    if (near == NULL) {
+    const char *suggestion = config_suggest_variable(name);
+    if (suggestion == NULL) {
         warn(loader, "unknown variable %s", origin);
         return;
     }
-    warn(loader, "unknown variable %s; did you mean %s?", origin, near);
-    if (selects_store(config_row_by_variable(str_of(near)))) {
+    warn(loader, "unknown variable %s; did you mean %s?", origin, suggestion);
+    if (selects_store(config_row_by_variable(str_of(suggestion)))) {
         snprintf(loader->store_hint, sizeof loader->store_hint, "%s is not a known setting", origin);
     }
 }
@@ -352,9 +352,9 @@ static enum err read_environment(struct config_loader *loader)
 
 static enum err fail_unknown_key(const char *origin, struct str key, struct error *error)
 {
-    const char *near = config_suggest_key(key);
-    if (near != NULL) {
-        return error_set(error, EA_CONFIG, "%s: unknown key; did you mean %s?", origin, near);
+    const char *suggestion = config_suggest_key(key);
+    if (suggestion != NULL) {
+        return error_set(error, EA_CONFIG, "%s: unknown key; did you mean %s?", origin, suggestion);
     }
     return error_set(error, EA_CONFIG, "%s: unknown key; see --help", origin);
 }

@@ -87,17 +87,18 @@ static enum err fail_unknown(struct option_target *const *targets, size_t n, str
                              struct error *error)
 {
     char shown[SHOWN_BYTES];
-    struct near near = {.wanted = name};
+    struct suggestion suggestion = {.wanted = name};
     str_escape(name, shown, sizeof shown);
     for (size_t i = 0; i < n; i++) {
         for (const struct option *o = targets[i]->table; o->value.key != NULL; o++) {
-            near_try(&near, o->value.key);
+            suggestion_consider(&suggestion, o->value.key);
         }
     }
     const char *dashes = name.n > 1 ? "--" : "-";
-    return near.word != NULL ? error_set(error, EA_CONFIG, "%s%s: no such option; did you mean --%s?", dashes,
-                                         shown, near.word)
-                             : error_set(error, EA_CONFIG, "%s%s: no such option; see --help", dashes, shown);
+    return suggestion.name != NULL
+               ? error_set(error, EA_CONFIG, "%s%s: no such option; did you mean --%s?", dashes, shown,
+                           suggestion.name)
+               : error_set(error, EA_CONFIG, "%s%s: no such option; see --help", dashes, shown);
 }
 
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,

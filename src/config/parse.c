@@ -296,20 +296,20 @@ static enum err parse_duration(const struct config_row *row, struct str text, in
 
 static enum err parse_choice(const struct config_row *row, struct str text, int *member, struct error *error)
 {
-    struct near near = {.wanted = text};
-    for (const struct config_word *w = row->words; w->word != NULL; w++) {
-        if (str_eq_nocase(text, str_of(w->word))) {
+    struct suggestion suggestion = {.wanted = text};
+    for (const struct config_choice *w = row->choices; w->name != NULL; w++) {
+        if (str_eq_nocase(text, str_of(w->name))) {
             *member = w->value;
             return EA_OK;
         }
         if (!w->alias) {
-            near_try(&near, w->word);
+            suggestion_consider(&suggestion, w->name);
         }
     }
     enum err e = fail_expected(row, error);
-    if (near.word != NULL && error != NULL) {
+    if (suggestion.name != NULL && error != NULL) {
         struct error first = *error;
-        return error_set(error, e, "%s (did you mean %s?)", first.text, near.word);
+        return error_set(error, e, "%s (did you mean %s?)", first.text, suggestion.name);
     }
     return e;
 }

@@ -5,7 +5,7 @@
 #include "base/mem.h"
 #include "config/suggest.h"
 
-const struct config_word config_choices_env[] = {
+const struct config_choice config_choices_env[] = {
     {"production", CONFIG_PRODUCTION, false},
     {"development", CONFIG_DEVELOPMENT, false},
     {"test", CONFIG_TEST, false},
@@ -13,38 +13,38 @@ const struct config_word config_choices_env[] = {
     {"benchmark", CONFIG_PRODUCTION, true},
     {NULL, 0, false},
 };
-static const struct config_word config_choices_log_level[] = {
+static const struct config_choice config_choices_log_level[] = {
     {"debug", LOG_DEBUG, false},     {"info", LOG_INFO, false},
     {"warning", LOG_WARNING, false}, {"error", LOG_ERROR, false},
     {"panic", LOG_PANIC, false},     {"fatal", LOG_FATAL, false},
     {"trace", LOG_DEBUG, true},      {"warn", LOG_WARNING, true},
     {"dpanic", LOG_PANIC, true},     {NULL, 0, false},
 };
-static const struct config_word config_choices_log_format[] = {
+static const struct config_choice config_choices_log_format[] = {
     {"json", LOG_FORMAT_JSON, false},
     {"text", LOG_FORMAT_TEXT, false},
     {NULL, 0, false},
 };
-static const struct config_word config_choices_sync[] = {
+static const struct config_choice config_choices_sync[] = {
     {"process", CONFIG_SYNC_PROCESS, false},
     {"power", CONFIG_SYNC_POWER, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_choices_redis_mode[] = {
+static const struct config_choice config_choices_redis_mode[] = {
     {"single", CONFIG_REDIS_SINGLE, false},
     {"sharding", CONFIG_REDIS_SHARDING, false},
     {"cluster", CONFIG_REDIS_CLUSTER, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_choices_state[] = {
+static const struct config_choice config_choices_state[] = {
     {"active", CONFIG_ACTIVE, false},
     {"standby", CONFIG_STANDBY, false},
     {NULL, 0, false},
 };
 
-static const struct config_word config_choices_redis_layout[] = {
+static const struct config_choice config_choices_redis_layout[] = {
     {"auto", CONFIG_REDIS_AUTO},
     {"flat", CONFIG_REDIS_FLAT, false},
     {"kind", CONFIG_REDIS_KIND, false},
@@ -170,19 +170,19 @@ bool config_key_is_group(struct str prefix)
 
 const char *config_suggest_key(struct str key)
 {
-    struct near near = {.wanted = key};
-    near_try(&near, "store");
+    struct suggestion suggestion = {.wanted = key};
+    suggestion_consider(&suggestion, "store");
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
-        near_try(&near, config_rows[i].key);
+        suggestion_consider(&suggestion, config_rows[i].key);
     }
-    return near.word;
+    return suggestion.name;
 }
 
 const char *config_suggest_variable(struct str variable)
 {
-    struct near near = {.wanted = variable};
+    struct suggestion suggestion = {.wanted = variable};
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
-        near_try(&near, config_rows[i].variable);
+        suggestion_consider(&suggestion, config_rows[i].variable);
     }
-    return near.word;
+    return suggestion.name;
 }

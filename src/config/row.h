@@ -34,14 +34,14 @@ enum {
     CONFIG_UNQUOTED = 32,
 };
 
-struct config_word {
-    const char *word;
+struct config_choice {
+    const char *name;
     int value;
     bool alias; /* an alternative spelling that is accepted but never printed or suggested */
 };
 
 /* The choices of the setting `env`, indexed by enum config_env. The array ends with a NULL name. */
-extern const struct config_word config_choices_env[];
+extern const struct config_choice config_choices_env[];
 
 struct config_row {
     int line; /* line in config.def, used to find the GROUP above the row */
@@ -62,7 +62,7 @@ struct config_row {
      */
     int64_t low;
     int64_t high;
-    const struct config_word *words;
+    const struct config_choice *choices;
 };
 
 struct config_group {

@@ -17,7 +17,7 @@ void config_format_default(const struct config_row *row, struct buf *out)
     buf_add_str(out, str_of(row->fallback));
     for (size_t env = 0; env < CONFIG_ENV_COUNT; env++) {
         if (row->by_env[env] != NULL) {
-            buf_format(out, "; %s in %s", row->by_env[env], config_choices_env[env].word);
+            buf_format(out, "; %s in %s", row->by_env[env], config_choices_env[env].name);
         }
     }
 }
@@ -239,8 +239,8 @@ static void help_placeholder(const struct config_row *row, struct buf *out)
     if (row->type == CONFIG_TYPE_BOOL) {
         buf_add_str(out, STR("true|false"));
     } else if (row->type == CONFIG_TYPE_CHOICE) {
-        for (const struct config_word *w = row->words; w->word != NULL && !w->alias; w++) {
-            buf_format(out, "%s%s", w == row->words ? "" : "|", w->word);
+        for (const struct config_choice *w = row->choices; w->name != NULL && !w->alias; w++) {
+            buf_format(out, "%s%s", w == row->choices ? "" : "|", w->name);
         }
     } else {
         buf_format(out, "<%s>", config_type_name(row->type));
@@ -327,7 +327,7 @@ void config_diff(const struct config *running, const struct config *fresh,
     }
 }
 
-void config_take(struct config *running, struct config *fresh)
+void config_apply_reload(struct config *running, struct config *fresh)
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         const struct config_row *r = &config_rows[i];

@@ -58,22 +58,22 @@ static bool is_first_part(struct str part, const char *word)
            edit_distance(part, (struct str){whole.p, part.n}, 0) == 0;
 }
 
-void near_try(struct near *near, const char *word)
+void suggestion_consider(struct suggestion *suggestion, const char *word)
 {
     /* Allow one typo per three letters, and at most three. A higher limit would suggest unrelated names. */
-    unsigned limit = near->wanted.n >= 9 ? 3 : (unsigned)near->wanted.n / 3;
-    if (near->word != NULL) {
-        if (near->distance == 0) {
+    unsigned limit = suggestion->wanted.n >= 9 ? 3 : (unsigned)suggestion->wanted.n / 3;
+    if (suggestion->name != NULL) {
+        if (suggestion->distance == 0) {
             return;
         }
-        limit = near->distance - 1;
+        limit = suggestion->distance - 1;
     }
-    unsigned distance = edit_distance(near->wanted, str_of(word), limit);
+    unsigned distance = edit_distance(suggestion->wanted, str_of(word), limit);
     if (distance <= limit) {
-        near->word = word;
-        near->distance = distance;
-    } else if (near->word == NULL && is_first_part(near->wanted, word)) {
-        near->word = word;
-        near->distance = limit + 1; /* A prefix match ranks below any match within the typo limit. */
+        suggestion->name = word;
+        suggestion->distance = distance;
+    } else if (suggestion->name == NULL && is_first_part(suggestion->wanted, word)) {
+        suggestion->name = word;
+        suggestion->distance = limit + 1; /* A prefix match ranks below any match within the typo limit. */
     }
 }

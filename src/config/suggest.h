@@ -6,9 +6,9 @@
 #include "base/str.h"
 
 /* The best match found so far. To initialize it, set `wanted` and zero the other members. */
-struct near {
+struct suggestion {
     struct str wanted;
-    const char *word; /* NULL if no name is similar enough */
+    const char *name; /* NULL if no name is similar enough */
     unsigned distance;
 };
 
@@ -17,7 +17,7 @@ struct near {
  * with `wanted`, such as "config_file" for "config", ranks below any name that differs by a typo. The string
  * must outlive the struct.
  */
-void near_try(struct near *near, const char *word);
+void suggestion_consider(struct suggestion *suggestion, const char *word);
 
 /*
  * Returns the number of insertions, deletions, replacements and swaps of adjacent characters between two

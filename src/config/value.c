@@ -107,9 +107,9 @@ void config_value_print(const struct config_row *row, const void *member, struct
         break;
     }
     case CONFIG_TYPE_CHOICE:
-        for (const struct config_word *w = row->words; w->word != NULL; w++) {
+        for (const struct config_choice *w = row->choices; w->name != NULL; w++) {
             if (w->value == *(const int *)member) {
-                buf_add_str(out, str_of(w->word));
+                buf_add_str(out, str_of(w->name));
                 break;
             }
         }
@@ -129,13 +129,13 @@ const char *config_type_name(enum config_type type)
 }
 
 /* Appends the choices as "a, b or c". Aliases come last in the list, and are omitted. */
-static void describe_choices(const struct config_word *names, struct buf *out)
+static void describe_choices(const struct config_choice *names, struct buf *out)
 {
-    for (const struct config_word *w = names; w->word != NULL && !w->alias; w++) {
+    for (const struct config_choice *w = names; w->name != NULL && !w->alias; w++) {
         if (w != names) {
-            buf_add_str(out, w[1].word != NULL && !w[1].alias ? STR(", ") : STR(" or "));
+            buf_add_str(out, w[1].name != NULL && !w[1].alias ? STR(", ") : STR(" or "));
         }
-        buf_add_str(out, str_of(w->word));
+        buf_add_str(out, str_of(w->name));
     }
 }
 
@@ -181,7 +181,7 @@ void config_value_expected(const struct config_row *row, struct buf *out)
                    config_duration_text(row->high, high));
         break;
     case CONFIG_TYPE_CHOICE:
-        describe_choices(row->words, out);
+        describe_choices(row->choices, out);
         break;
     }
 }

@@ -80,20 +80,20 @@ void heartbeats_record(struct heartbeats *heartbeats, const struct election_hear
 {
     struct heartbeat_election *election =
         election_map_find(&heartbeats->elections, heartbeat->kind, heartbeat->election);
-    if (election == NULL && heartbeat->stands) {
+    if (election == NULL && heartbeat->is_candidate) {
         election =
             election_map_add(&heartbeats->elections, sizeof *election, heartbeat->kind, heartbeat->election);
         list_init(&election->by_age);
     }
     if (election != NULL) {
         drop_stale_candidates(election, heartbeat->candidate, now);
-        if (heartbeat->stands) {
+        if (heartbeat->is_candidate) {
             add_candidate(election, heartbeat, now);
         }
         for (size_t i = 0; i < election->n; i++) {
             const struct heartbeat_candidate *candidate = &election->candidates[i];
             int64_t age_us = mono_sub(now, candidate->seen);
-            if (age_us <= heartbeat->live_us) {
+            if (age_us <= heartbeat->max_age_us) {
                 heartbeat->seen(heartbeat->user, str_of(candidate->name), candidate->priority, age_us);
             }
         }

@@ -22,10 +22,11 @@ static const char *const type_names[] = {
 
 void peer_message_format(const struct peer_message *message, struct buf *out)
 {
-    buf_format(
-        out, MESSAGE_PREFIX "\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
-        type_names[message->what], message->token, STR_ARG(message->kind), STR_ARG(message->election),
-        STR_ARG(message->candidate), message->priority, message->named, message->alive_ms, message->drain_ms);
+    buf_format(out,
+               MESSAGE_PREFIX "\t%s\t%" PRIu64 "\t%.*s\t%.*s\t%.*s\t%" PRId32 "\t%d\t%" PRId32 "\t%" PRId32,
+               type_names[message->type], message->token, STR_ARG(message->kind), STR_ARG(message->election),
+               STR_ARG(message->candidate), message->priority, message->by_handover, message->waited_ms,
+               message->drain_ms);
     /*
      * The lease version is appended as two extra fields. An older agent that cannot check versions rejects
      * the longer message, instead of taking over the lease unconditionally.
@@ -79,18 +80,18 @@ bool peer_message_parse(struct str text, struct peer_message *out)
         }
     }
     if (!parse_version(text, &out->version) || !str_eq(fields[0], STR(MESSAGE_PREFIX)) ||
-        !parse_type(fields[1], &out->what) || !str_to_u64(fields[2], &out->token) || out->token == 0 ||
+        !parse_type(fields[1], &out->type) || !str_to_u64(fields[2], &out->token) || out->token == 0 ||
         out->token >= HLC_LIMIT || !parse_number(fields[6], &out->priority) ||
         !parse_number(fields[7], &by_handover) || by_handover > 1 ||
-        !parse_number(fields[8], &out->alive_ms) || !parse_number(fields[9], &out->drain_ms)) {
+        !parse_number(fields[8], &out->waited_ms) || !parse_number(fields[9], &out->drain_ms)) {
         return false;
     }
     out->kind = fields[3];
     out->election = fields[4];
     out->candidate = fields[5];
-    out->named = by_handover == 1;
+    out->by_handover = by_handover == 1;
     return name_check_kind(out->kind, &ignored) == EA_OK &&
            name_check("election", out->election, &ignored) == EA_OK &&
-           (out->what == PEER_LEADER_PRIORITY ? out->candidate.n == 0
+           (out->type == PEER_LEADER_PRIORITY ? out->candidate.n == 0
                                               : name_check("candidate", out->candidate, &ignored) == EA_OK);
 }

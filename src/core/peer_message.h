@@ -40,14 +40,14 @@ enum peer_message_type {
 };
 
 struct peer_message {
-    enum peer_message_type what;
+    enum peer_message_type type;
     struct str kind;
     struct str election;
     uint64_t token;       /* The fencing token of the current lease. */
     struct str candidate; /* Empty for PEER_LEADER_PRIORITY. */
     int32_t priority;     /* For PEER_STREAM_MOVED, this carries the stream's number instead of a priority. */
-    bool named;           /* The candidate is the target of a handover, so priorities do not apply. */
-    int32_t alive_ms;     /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
+    bool by_handover;     /* The candidate is the target of a handover, so priorities do not apply. */
+    int32_t waited_ms;    /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
     int32_t drain_ms;     /* For PEER_STEP_DOWN, how long the leader may take to stop. */
     /*
      * For PEER_TAKE_OVER and PEER_TRANSFER: the handover must fail if the lease was renewed after this

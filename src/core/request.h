@@ -81,7 +81,7 @@ struct lease_version {
     uint64_t by;
 };
 
-static inline bool lease_version_is(struct lease_version a, struct lease_version b)
+static inline bool lease_version_equal(struct lease_version a, struct lease_version b)
 {
     return a.at == b.at && a.by == b.by;
 }
@@ -124,8 +124,8 @@ struct election_heartbeat {
     struct str election;
     struct str candidate;
     int32_t priority;
-    bool stands;     /* If false, the sender is not recorded as a candidate and only reads the list. */
-    int64_t live_us; /* Candidates whose last heartbeat is older than this are omitted. */
+    bool is_candidate;  /* If false, the sender is not recorded as a candidate and only reads the list. */
+    int64_t max_age_us; /* Candidates whose last heartbeat is older than this are omitted. */
     /*
      * Called for each live candidate. `age_us` is the age of its last heartbeat, measured by the server that
      * reports it.
@@ -186,7 +186,7 @@ struct election_request {
     int32_t term_ms;
     int32_t priority; /* Used by a campaign. A lower number is preferred. */
     /* True if the candidate is the target of a handover, which exempts its campaign from lock_delay (E10). */
-    bool named;
+    bool by_handover;
     /* A campaign sets these options if the election has none yet. OP_SET_OPTIONS always sets them. */
     struct election_options options;
     /*

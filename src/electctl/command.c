@@ -10,21 +10,21 @@
 
 #define SHOWN_BYTES 80
 
-static const struct config_word output_choices[] = {{"text", OUTPUT_TEXT, false},
-                                                    {"json", OUTPUT_JSON, false},
-                                                    {"table", OUTPUT_TEXT, true},
-                                                    {NULL, 0, false}};
+static const struct config_choice output_choices[] = {{"text", OUTPUT_TEXT, false},
+                                                      {"json", OUTPUT_JSON, false},
+                                                      {"table", OUTPUT_TEXT, true},
+                                                      {NULL, 0, false}};
 
 const struct option options_none[] = {OPTION_END(struct global_options)};
 
-const struct option options_shared[] = {
+const struct option options_global[] = {
     OPTION(TEXT, struct global_options, host, 'h', "host", "HOST:PORT", "localhost:8080",
            "Agent addresses, separated by commas. Use https://HOST:PORT for TLS",
            .variable = "ELECTCTL_HOST"),
     OPTION(TEXT, struct global_options, kind, 'k', "kind", "KIND", "default",
            "Kind (namespace) of the election"),
     OPTION(ENUM(output), struct global_options, output, 'o', "output", "FORMAT", "text", "Output format",
-           .words = output_choices),
+           .choices = output_choices),
     OPTION(PATH, struct global_options, tls_ca, 0, "tls-ca", "FILE", NULL,
            "CA certificates for https:// and rediss://, instead of the system's",
            .variable = "ELECTCTL_TLS_CA"),
@@ -113,21 +113,21 @@ enum err command_unknown(char *const *args, struct error *error)
     struct buf subcommands = BUF_EMPTY;
     list_subcommands(args[0], &subcommands);
     buf_format(&typed, args[1] != NULL ? "%s %s" : "%s", args[0], args[1]);
-    struct near one = {.wanted = str_of(args[0])};
-    struct near both = {.wanted = buf_str(&typed)};
+    struct suggestion one = {.wanted = str_of(args[0])};
+    struct suggestion both = {.wanted = buf_str(&typed)};
     const char *full_name = NULL; /* suggests "elect leader" if the user typed "leader" */
     for (const struct command *command = commands; command->name != NULL; command++) {
         const char *space = strchr(command->name, ' ');
-        near_try(space == NULL ? &one : &both, command->name);
+        suggestion_consider(space == NULL ? &one : &both, command->name);
         if (full_name == NULL && space != NULL && strcmp(space + 1, args[0]) == 0) {
             full_name = command->name;
         }
     }
-    const char *near = full_name != NULL ? full_name : one.word != NULL ? one.word : both.word;
+    const char *closest = full_name != NULL ? full_name : one.name != NULL ? one.name : both.name;
     str_escape(subcommands.n > 0 ? buf_str(&typed) : str_of(args[0]), shown, sizeof shown);
     enum err err;
-    if (near != NULL) {
-        err = error_set(error, EA_CONFIG, "%s: no such command; did you mean electctl %s?", shown, near);
+    if (closest != NULL) {
+        err = error_set(error, EA_CONFIG, "%s: no such command; did you mean electctl %s?", shown, closest);
     } else if (subcommands.n > 0) {
         err = error_set(error, EA_CONFIG, "%s: no such command; %s must be followed by one of %.*s", shown,
                         args[0], STR_ARG(buf_str(&subcommands)));
@@ -287,7 +287,7 @@ static int run(struct invocation *invocation, char **argv, char **env)
 int command_main(int argc, char **argv, char **env)
 {
     struct invocation invocation = {
-        .options = {option_new(options_none), option_new(options_shared), option_new(options_store)},
+        .options = {option_new(options_none), option_new(options_global), option_new(options_store)},
         .args = mem_zalloc(((size_t)argc + 1) * sizeof(char *))};
     int code = run(&invocation, argv, env);
     for (unsigned i = 0; i < OPTIONS_COUNT; i++) {

@@ -62,7 +62,7 @@ struct command {
 };
 
 extern const struct command commands[]; /* ends with an entry whose name is NULL */
-extern const struct option options_shared[];
+extern const struct option options_global[];
 extern const struct option options_store[];
 
 /* Whether the command has a two-word name that starts with `group`, such as "elect". */

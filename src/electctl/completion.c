@@ -43,7 +43,7 @@ static const struct option *option_of(const struct completion_state *state, cons
     if (option == NULL) {
         option = find_option(options_store, word);
     }
-    return option != NULL ? option : find_option(options_shared, word);
+    return option != NULL ? option : find_option(options_global, word);
 }
 
 static bool is_group(const char *word)
@@ -144,10 +144,10 @@ static void complete(char *const *args, struct buf *out)
     }
     state.prefix = args[0] != NULL ? args[0] : "";
     if (state.pending_option != NULL) {
-        for (const struct config_word *w = state.pending_option->value.words; w != NULL && w->word != NULL;
-             w++) {
+        for (const struct config_choice *w = state.pending_option->value.choices;
+             w != NULL && w->name != NULL; w++) {
             if (!w->alias) {
-                add_match(out, &state, w->word, strlen(w->word), "");
+                add_match(out, &state, w->name, strlen(w->name), "");
             }
         }
     } else if (state.options_ended) {
@@ -159,7 +159,7 @@ static void complete(char *const *args, struct buf *out)
         if (state.command != NULL && state.command->store) {
             complete_option(out, &state, options_store);
         }
-        complete_option(out, &state, options_shared);
+        complete_option(out, &state, options_global);
     } else if (state.command == NULL) {
         complete_command(out, &state);
     } else if (!state.is_help) {

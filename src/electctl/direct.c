@@ -216,12 +216,12 @@ static void publish(struct direct *direct, const struct election_request *handov
                     enum peer_message_type type, uint64_t token, int64_t drain_ms)
 {
     struct buf text = BUF_EMPTY;
-    peer_message_format(&(struct peer_message){.what = type,
+    peer_message_format(&(struct peer_message){.type = type,
                                                .kind = handover->kind,
                                                .election = handover->election,
                                                .token = token,
                                                .candidate = handover->candidate,
-                                               .named = true,
+                                               .by_handover = true,
                                                .drain_ms = (int32_t)drain_ms},
                         &text);
     store_publish(direct->store, 0, handover->kind, handover->election, buf_str(&text));
@@ -247,7 +247,7 @@ static void drain(struct direct *direct, const struct election_request *handover
                                               .candidate = handover->candidate,
                                               .term_ms = handover->term_ms,
                                               .priority = PRIORITY_DEFAULT,
-                                              .named = true};
+                                              .by_handover = true};
     bool conditional = handover->from.n > 0 || handover->token != 0;
     enum err err = submit(direct, &campaign, OP_INFO);
     if (err != EA_OK && err != EA_NOT_FOUND) {

@@ -41,7 +41,7 @@ static void write_options(const char *title, const struct option *table, const c
             buf_format(out, "  ($%s)", row->variable);
         }
         buf_add_str(&text, str_of(row->help));
-        if (row->words != NULL) {
+        if (row->choices != NULL) {
             buf_add_str(&text, STR(": "));
             config_value_expected(row, &text);
         }
@@ -109,7 +109,7 @@ void help_write(const struct command *command, struct buf *out)
         write_options("Options", command->options, "", out);
         write_options("Store options", command->store ? options_store : options_none, "", out);
     }
-    write_options("Global options", options_shared, is_run ? "output" : "", out);
+    write_options("Global options", options_global, is_run ? "output" : "", out);
     buf_format(out, "  --help, --version\n%s", is_run ? run_statuses : statuses);
 }
 

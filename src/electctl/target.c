@@ -14,14 +14,14 @@ struct target_options {
     bool allow_eviction;
 };
 
-static const struct config_word mode_choices[] = {{"single", ELECTION_REDIS_SINGLE, false},
-                                                  {"sharding", ELECTION_REDIS_SHARDING, false},
-                                                  {"cluster", ELECTION_REDIS_CLUSTER, false},
-                                                  {NULL, 0, false}};
-static const struct config_word layout_choices[] = {{"auto", ELECTION_REDIS_AUTO, false},
-                                                    {"flat", ELECTION_REDIS_FLAT, false},
-                                                    {"kind", ELECTION_REDIS_KIND, false},
+static const struct config_choice mode_choices[] = {{"single", ELECTION_REDIS_SINGLE, false},
+                                                    {"sharding", ELECTION_REDIS_SHARDING, false},
+                                                    {"cluster", ELECTION_REDIS_CLUSTER, false},
                                                     {NULL, 0, false}};
+static const struct config_choice layout_choices[] = {{"auto", ELECTION_REDIS_AUTO, false},
+                                                      {"flat", ELECTION_REDIS_FLAT, false},
+                                                      {"kind", ELECTION_REDIS_KIND, false},
+                                                      {NULL, 0, false}};
 
 const struct option options_store[] = {
     OPTION(TEXT, struct target_options, store, 0, "store", "URL,...", NULL,
@@ -35,11 +35,11 @@ const struct option options_store[] = {
     OPTION(DURATION, struct target_options, holdoff_us, 0, "store-holdoff", "TIME", "0",
            "Minimum wait for lost leases to expire after a store failover", .high = CONFIG_HOUR_US),
     OPTION(ENUM(mode), struct target_options, mode, 0, "redis-mode", "MODE", "single",
-           "Topology behind each Redis URL", .words = mode_choices, .variable = "ELECTCTL_REDIS_MODE"),
+           "Topology behind each Redis URL", .choices = mode_choices, .variable = "ELECTCTL_REDIS_MODE"),
     OPTION(TEXT, struct target_options, redis_prefix, 0, "redis-prefix", "TEXT", NULL,
            "Alias for --key-prefix"),
     OPTION(ENUM(layout), struct target_options, layout, 0, "redis-layout", "LAYOUT", "auto", "Key layout",
-           .words = layout_choices),
+           .choices = layout_choices),
     OPTION(TEXT, struct target_options, server_name, 0, "redis-server-name", "NAME", NULL,
            "Name to verify in Redis TLS certificates (default: the URL's host)"),
     OPTION(BOOL, struct target_options, allow_eviction, 0, "redis-allow-eviction", NULL, NULL,

@@ -77,7 +77,7 @@ static enum candidacy_outcome outcome_of(const struct agent_call *call)
     case EA_NOT_FOUND:
         return CANDIDACY_LOST;
     default:
-        return call->unsure ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED;
+        return call->outcome_unknown ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED;
     }
 }
 
@@ -144,10 +144,10 @@ static void advance(void *backend)
     struct candidacy *c = &self->candidacy;
     if (candidacy_should_cancel(c)) {
         agent_call_cancel(&self->call);
-        candidacy_complete(
-            c,
-            &(struct candidacy_result){.outcome = self->call.unsure ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED},
-            now_of(self));
+        candidacy_complete(c,
+                           &(struct candidacy_result){
+                               .outcome = self->call.outcome_unknown ? CANDIDACY_UNKNOWN : CANDIDACY_FAILED},
+                           now_of(self));
     }
     enum candidacy_action action = candidacy_next_action(c, now_of(self));
     if (action != CANDIDACY_NOTHING) {
@@ -235,7 +235,7 @@ static enum err open_agent(void **out, const struct backend_options *host, struc
         .election = str_of(o->election),
         .state = on_state,
         .event = on_event,
-        .deaf = on_disconnected,
+        .disconnected = on_disconnected,
         .user = self,
     };
     enum err err = open_client(self, o, error);

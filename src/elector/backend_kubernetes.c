@@ -177,7 +177,7 @@ static void on_pod_response(struct kube_pod_call *call)
 {
     struct kubernetes_backend *self = call->user;
     enum lease_election_outcome outcome = outcome_of(self, call->err, false);
-    bool required = self->options->strategy == CONTEST_OWNER;
+    bool required = self->options->strategy == LEASE_ELECTION_OWNER;
     self->pending = LEASE_ELECTION_NOTHING;
     if (outcome != LEASE_ELECTION_FAILED) {
         log_recovery(self);
@@ -230,7 +230,7 @@ static void on_holder_response(struct kube_pod_call *call)
 static void apply_write(struct kubernetes_backend *self, struct kube_lease *lease,
                         const struct lease_write *write)
 {
-    bool renew = self->options->strategy == CONTEST_RENEW;
+    bool renew = self->options->strategy == LEASE_ELECTION_RENEW;
     snprintf(lease->holder, sizeof lease->holder, "%s", write->holder);
     lease->acquired = write->acquired;
     lease->renewed = write->renewed;
@@ -244,7 +244,7 @@ static void create_lease(struct kubernetes_backend *self, const struct lease_wri
     snprintf(lease.ns, sizeof lease.ns, "%s", self->options->election_namespace);
     snprintf(lease.name, sizeof lease.name, "%s", self->options->election);
     apply_write(self, &lease, write);
-    if (self->options->strategy == CONTEST_OWNER) {
+    if (self->options->strategy == LEASE_ELECTION_OWNER) {
         kube_lease_set_owner(&lease, self->options->pod_name, self->election.pod);
     }
     kube_lease_create(self->kube, &self->call, &lease);
@@ -257,7 +257,7 @@ static void update_lease(struct kubernetes_backend *self, const struct lease_wri
     struct kube_lease lease = {.meta = NULL};
     kube_lease_copy(&lease, &self->lease);
     apply_write(self, &lease, write);
-    bool owner = self->options->strategy == CONTEST_OWNER && write->holder[0] != '\0';
+    bool owner = self->options->strategy == LEASE_ELECTION_OWNER && write->holder[0] != '\0';
     kube_lease_set_owner(&lease, owner ? self->options->pod_name : NULL, owner ? self->election.pod : NULL);
     kube_lease_update(self->kube, &self->call, &lease);
     kube_lease_fini(&lease);
@@ -441,7 +441,7 @@ static enum err open_backend(void **out, const struct backend_options *host, str
      * With --strategy=renew, the Lease can be in a different namespace from the pod and its service account.
      */
     bool use_pod_namespace =
-        o->strategy == CONTEST_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;
+        o->strategy == LEASE_ELECTION_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;
     self->pod_namespace = use_pod_namespace ? kube_namespace(self->kube) : o->election_namespace;
     application_init(&self->application, &(struct application_options){.loop = self->loop,
                                                                        .kube = self->kube,

@@ -27,7 +27,7 @@ const struct sm_state candidacy_states[CANDIDACY_STATES] = {
 static void generate_name(struct candidacy *c)
 {
     size_t n = strlen(c->pod);
-    assert(n + CANDIDACY_ENDING < sizeof c->name);
+    assert(n + CANDIDACY_SUFFIX_BYTES < sizeof c->name);
     memcpy(c->name, c->pod, n);
     (void)snprintf(c->name + n, sizeof c->name - n, ".%016llx", (unsigned long long)rng_next(&c->rng));
 }
@@ -35,15 +35,15 @@ static void generate_name(struct candidacy *c)
 /* Removes the random suffix that generate_name() adds, if the name has one. */
 static struct str strip_suffix(struct str name)
 {
-    if (name.n <= CANDIDACY_ENDING || name.p[name.n - CANDIDACY_ENDING] != '.') {
+    if (name.n <= CANDIDACY_SUFFIX_BYTES || name.p[name.n - CANDIDACY_SUFFIX_BYTES] != '.') {
         return name;
     }
-    for (size_t i = name.n - CANDIDACY_ENDING + 1; i < name.n; i++) {
+    for (size_t i = name.n - CANDIDACY_SUFFIX_BYTES + 1; i < name.n; i++) {
         if (strchr("0123456789abcdef", name.p[i]) == NULL || name.p[i] == '\0') {
             return name;
         }
     }
-    return str_from(name.p, name.n - CANDIDACY_ENDING);
+    return str_from(name.p, name.n - CANDIDACY_SUFFIX_BYTES);
 }
 
 /*
@@ -383,7 +383,7 @@ struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now)
 
 void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint64_t seed)
 {
-    assert(strlen(pod) + CANDIDACY_ENDING < sizeof c->name);
+    assert(strlen(pod) + CANDIDACY_SUFFIX_BYTES < sizeof c->name);
     *c = (struct candidacy){
         .term_us = term_us,
         .valid_until = {INT64_MIN},

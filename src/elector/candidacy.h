@@ -24,8 +24,8 @@
 #include "base/sm.h"
 #include "base/str.h"
 
-#define CANDIDACY_NAME_BYTES 254 /* The agent's limit on names, plus a NUL. */
-#define CANDIDACY_ENDING     17  /* The length of the suffix ".0123456789abcdef". */
+#define CANDIDACY_NAME_BYTES   254 /* The agent's limit on names, plus a NUL. */
+#define CANDIDACY_SUFFIX_BYTES 17  /* The length of the suffix ".0123456789abcdef". */
 
 #define CANDIDACY_WAIT_US INT64_C(10000000)
 
@@ -102,7 +102,7 @@ struct candidacy {
     uint64_t lost;
 };
 
-/* Copies `pod`, which must be shorter than CANDIDACY_NAME_BYTES - CANDIDACY_ENDING. */
+/* Copies `pod`, which must be shorter than CANDIDACY_NAME_BYTES - CANDIDACY_SUFFIX_BYTES. */
 void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint64_t seed);
 
 /* --- events --- */

@@ -47,7 +47,7 @@ static void copy_text(char *to, size_t cap, const char *from)
 
 static bool is_renew(const struct lease_election *c)
 {
-    return c->settings.strategy == CONTEST_RENEW;
+    return c->settings.strategy == LEASE_ELECTION_RENEW;
 }
 
 static bool lease_exists(const struct lease_election *c)

@@ -31,7 +31,7 @@
 #define LEASE_ELECTION_NAME_BYTES 254
 #define LEASE_ELECTION_UID_BYTES  64
 
-enum contest_strategy { CONTEST_OWNER, CONTEST_RENEW };
+enum lease_election_strategy { LEASE_ELECTION_OWNER, LEASE_ELECTION_RENEW };
 
 /* The fields of a Lease that the election uses. */
 struct lease_snapshot {
@@ -68,7 +68,7 @@ enum lease_election_state {
 extern const struct sm_state lease_election_states[LEASE_ELECTION_STATES];
 
 struct lease_election_settings {
-    enum contest_strategy strategy;
+    enum lease_election_strategy strategy;
     const char *candidate; /* The pod's name. Must outlive the election. */
     int64_t duration_us;   /* For --strategy=renew: the Lease's duration, a whole number of seconds. */
     int64_t interval_us;   /* For --strategy=renew: the time between renewals. */
@@ -242,5 +242,5 @@ bool lease_election_is_finished(const struct lease_election *election);
 /* Returns true if this pod's UID is known. Always true for --strategy=renew, which does not need it. */
 static inline bool lease_election_knows_pod(const struct lease_election *election)
 {
-    return election->settings.strategy == CONTEST_RENEW || election->pod[0] != '\0';
+    return election->settings.strategy == LEASE_ELECTION_RENEW || election->pod[0] != '\0';
 }

@@ -20,7 +20,7 @@ struct elector {
     const struct backend_ops *ops;
     void *backend;
     struct loop_timer publish_timer; /* Publishes a change that get_view() noticed during an HTTP request. */
-    struct loop_late late;
+    struct loop_pause_watcher late;
     struct http_api *api;
     struct health_monitor *health; /* NULL without --health-url and --health-file. */
     uv_signal_t signals[SIGNALS];
@@ -124,7 +124,7 @@ static void close_all(void *user)
  * Called when the loop detects that the process was paused, before it reads any input. Updates the election's
  * state, so that a lease that expired during the pause is not reported as valid.
  */
-static void on_late(struct loop *loop, struct loop_late *self, int64_t late_us)
+static void on_late(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us)
 {
     log_warning("election", "process was paused; the lease may have expired",
                 LOG_INT("late_ms", late_us / 1000));
@@ -235,7 +235,7 @@ enum err elector_new(struct elector **out, const struct options *options, struct
         elector_free(e);
         return err;
     }
-    loop_on_late(e->loop, &e->late);
+    loop_watch_pauses(e->loop, &e->late);
     *out = e;
     return EA_OK;
 }

@@ -154,7 +154,7 @@ static void subscribe(struct http_api *api, struct exchange *ex)
     if (view.known && !seen) {
         send_state(s, &view);
     } else {
-        sse_keep_awake(ex); /* Send a keepalive, so that the client sees the response begin. */
+        sse_send_keepalive(ex); /* Send a keepalive, so that the client sees the response begin. */
     }
 }
 
@@ -173,7 +173,7 @@ static void send_keepalives(struct loop *loop, struct loop_timer *timer)
     for (struct list *at = api->subscribers.next; at != &api->subscribers; at = at->next) {
         struct sse_subscriber *s = CONTAINER_OF(at, struct sse_subscriber, link);
         if (!s->is_congested) {
-            s->is_congested = sse_keep_awake(s->ex) > EXCHANGE_HIGH_BYTES;
+            s->is_congested = sse_send_keepalive(s->ex) > EXCHANGE_HIGH_BYTES;
         }
     }
     loop_timer_start(loop, timer, mono_add_us(loop_now(loop), KEEPALIVE_US));

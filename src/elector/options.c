@@ -85,7 +85,7 @@ static void warn_unknown(struct options *options, struct str name)
                                                "ELECTOR_PATH"};
     char variables[ARRAY_LENGTH(rows)][VARIABLE_BYTES];
     char shown[SHOWN_BYTES];
-    struct near near = {.wanted = name};
+    struct suggestion suggestion = {.wanted = name};
     for (size_t i = 0; i < ARRAY_LENGTH(applications); i++) {
         if (str_eq(name, str_of(applications[i]))) {
             return;
@@ -96,11 +96,11 @@ static void warn_unknown(struct options *options, struct str name)
         if (str_eq(name, str_of(variables[i]))) {
             return;
         }
-        near_try(&near, variables[i]);
+        suggestion_consider(&suggestion, variables[i]);
     }
     str_escape(name, shown, sizeof shown);
-    warn(options, "unknown variable %s%s%s%s", shown, near.word != NULL ? "; did you mean " : "",
-         near.word != NULL ? near.word : "", near.word != NULL ? "?" : "");
+    warn(options, "unknown variable %s%s%s%s", shown, suggestion.name != NULL ? "; did you mean " : "",
+         suggestion.name != NULL ? suggestion.name : "", suggestion.name != NULL ? "?" : "");
 }
 
 static void check_variables(struct options *options, char *const *env)
@@ -265,7 +265,7 @@ static enum err read_value(struct options *options, const struct flag_row *row,
         return read_seconds(member, source, error);
     case STRATEGY:
         err = read_choice(&choice, "owner", "renew", source, error);
-        *(enum contest_strategy *)member = choice ? CONTEST_RENEW : CONTEST_OWNER;
+        *(enum lease_election_strategy *)member = choice ? LEASE_ELECTION_RENEW : LEASE_ELECTION_OWNER;
         return err;
     case BACKEND:
         err = read_choice(&choice, "kubernetes", "agent", source, error);
@@ -301,12 +301,12 @@ static enum err unknown_flag(struct error *error, struct str name)
 {
     char shown[SHOWN_BYTES];
     str_escape(name, shown, sizeof shown);
-    struct near near = {.wanted = name};
+    struct suggestion suggestion = {.wanted = name};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        near_try(&near, rows[i].flag);
+        suggestion_consider(&suggestion, rows[i].flag);
     }
-    return near.word != NULL
-               ? error_set(error, EA_CONFIG, "--%s: unknown flag; did you mean --%s?", shown, near.word)
+    return suggestion.name != NULL
+               ? error_set(error, EA_CONFIG, "--%s: unknown flag; did you mean --%s?", shown, suggestion.name)
                : error_set(error, EA_CONFIG, "--%s: unknown flag; see --help", shown);
 }
 
@@ -392,7 +392,7 @@ static enum err default_pod_name(struct options *options, char *const *env, stru
 static enum err check_health(const struct options *options, struct error *error)
 {
     bool health = options->health_url[0] != '\0' || options->health_file[0] != '\0';
-    if (health && options->strategy == CONTEST_OWNER) {
+    if (health && options->strategy == LEASE_ELECTION_OWNER) {
         return error_set(error, EA_CONFIG, "--health-url and --health-file require --strategy=renew");
     }
     if (options->health_url[0] != '\0' && !str_starts(str_of(options->health_url), STR("http://"))) {
@@ -434,7 +434,7 @@ static enum err check_agent(struct options *options, struct error *error)
     if (options->election[0] == '\0') {
         return error_set(error, EA_CONFIG, "--election=NAME (or its variable) is required; see --help");
     }
-    if (options->strategy == CONTEST_OWNER) {
+    if (options->strategy == LEASE_ELECTION_OWNER) {
         return error_set(error, EA_CONFIG,
                          "--strategy=owner requires --backend=kubernetes; use --strategy=renew with agents");
     }
@@ -544,9 +544,9 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
         err = default_pod_name(options, env, error);
     }
     if (err == EA_OK && options->backend == BACKEND_AGENT &&
-        strlen(options->pod_name) + CANDIDACY_ENDING >= CANDIDACY_NAME_BYTES) {
+        strlen(options->pod_name) + CANDIDACY_SUFFIX_BYTES >= CANDIDACY_NAME_BYTES) {
         err = error_set(error, EA_CONFIG, "--pod-name: must be at most %d bytes with --backend=agent",
-                        CANDIDACY_NAME_BYTES - CANDIDACY_ENDING - 1);
+                        CANDIDACY_NAME_BYTES - CANDIDACY_SUFFIX_BYTES - 1);
     }
     return err;
 }

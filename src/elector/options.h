@@ -31,7 +31,7 @@ enum backend { BACKEND_KUBERNETES, BACKEND_AGENT };
 #define OPTIONS_C_NAME(member)       char member[OPTIONS_NAME_BYTES]
 #define OPTIONS_C_ADDRESS(member)    struct address member
 #define OPTIONS_C_SECONDS(member)    int64_t member /* in microseconds */
-#define OPTIONS_C_STRATEGY(member)   enum contest_strategy member
+#define OPTIONS_C_STRATEGY(member)   enum lease_election_strategy member
 #define OPTIONS_C_BACKEND(member)    enum backend member
 #define OPTIONS_C_LOG_FORMAT(member) enum log_format member
 #define OPTIONS_C_LOG_LEVEL(member)  enum log_level member

@@ -38,7 +38,7 @@ enum http_header http_header_find(struct str name)
         ;
 #undef H
     if (name.n > 31 || (lengths >> name.n & 1) == 0) {
-        return HTTP_HEADERS;
+        return HTTP_HEADER_COUNT;
     }
 #define H(id, text)                                                                  \
     if (name.n == sizeof(text) - 1 && memcmp(name.p, text, sizeof(text) - 1) == 0) { \
@@ -46,7 +46,7 @@ enum http_header http_header_find(struct str name)
     }
 #include "http/headers.def"
 #undef H
-    return HTTP_HEADERS;
+    return HTTP_HEADER_COUNT;
 }
 
 /* Returns true if no more output can be sent, because the response is complete or the client is gone. */
@@ -76,7 +76,7 @@ void exchange_respond(struct exchange *ex, int status, const struct http_field *
     check_fields(fields, n);
     ex->started = true;
     ex->finished = true;
-    ex->ops->answer(ex, status, fields, n, body);
+    ex->ops->respond(ex, status, fields, n, body);
 }
 
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n)
@@ -111,19 +111,19 @@ void exchange_finish(struct exchange *ex, const struct http_field *trailers, siz
 
 void exchange_set_ack_timeout(struct exchange *ex, int64_t ms)
 {
-    if (!is_done(ex) && ex->ops->patience != NULL) {
-        ex->ops->patience(ex, ms);
+    if (!is_done(ex) && ex->ops->set_ack_timeout != NULL) {
+        ex->ops->set_ack_timeout(ex, ms);
     }
 }
 
 void exchange_discard_request(struct exchange *ex)
 {
     assert(!ex->started);
-    if (ex->ops->forget == NULL) {
+    if (ex->ops->discard_request == NULL) {
         return;
     }
     char *caller = ex->caller.n > 0 ? mem_dup(ex->caller.p, ex->caller.n) : NULL;
-    ex->ops->forget(ex);
+    ex->ops->discard_request(ex);
     if (caller != NULL) {
         ex->caller = arena_str(&ex->arena, str_from(caller, ex->caller.n));
         mem_free(caller);
@@ -197,14 +197,14 @@ void exchange_keep(struct exchange *ex)
         return;
     }
     size_t n = ex->path.n + ex->query.n + ex->host.n + ex->body.n;
-    for (int i = 0; i < HTTP_HEADERS; i++) {
+    for (int i = 0; i < HTTP_HEADER_COUNT; i++) {
         n += ex->header[i].n;
     }
     char *to = arena_alloc(&ex->arena, n);
     to = relocate(&ex->path, to);
     to = relocate(&ex->query, to);
     to = relocate(&ex->host, to);
-    for (int i = 0; i < HTTP_HEADERS; i++) {
+    for (int i = 0; i < HTTP_HEADER_COUNT; i++) {
         to = relocate(&ex->header[i], to);
     }
     relocate(&ex->body, to);

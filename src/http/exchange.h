@@ -48,10 +48,10 @@ enum http_header {
 #define H(id, name) HTTP_##id,
 #include "http/headers.def"
 #undef H
-    HTTP_HEADERS
+    HTTP_HEADER_COUNT
 };
 
-/* Looks up a lowercase header name. Returns HTTP_HEADERS if it is not in headers.def. */
+/* Looks up a lowercase header name. Returns HTTP_HEADER_COUNT if it is not in headers.def. */
 enum http_header http_header_find(struct str name);
 
 /* A response header. The name must be a lowercase string literal. The value is copied. */
@@ -68,14 +68,14 @@ struct http_field {
  */
 struct exchange_ops {
     void (*start)(struct exchange *ex, int status, const struct http_field *fields, size_t n);
-    void (*answer)(struct exchange *ex, int status, const struct http_field *fields, size_t n,
-                   struct str body);
+    void (*respond)(struct exchange *ex, int status, const struct http_field *fields, size_t n,
+                    struct str body);
     size_t (*write)(struct exchange *ex, struct str bytes);
     void (*finish)(struct exchange *ex, const struct http_field *trailers, size_t n);
-    void (*consumed)(struct exchange *ex, size_t n);   /* Needed only if request bodies can be streamed. */
-    void (*patience)(struct exchange *ex, int64_t ms); /* Optional. */
+    void (*consumed)(struct exchange *ex, size_t n); /* Needed only if request bodies can be streamed. */
+    void (*set_ack_timeout)(struct exchange *ex, int64_t ms); /* Optional. */
     /* Optional. Frees the request's memory for exchange_discard_request(). */
-    void (*forget)(struct exchange *ex);
+    void (*discard_request)(struct exchange *ex);
     /*
      * Called when exchange_release() drops the last reference to an exchange whose response is complete or
      * whose client is gone. Frees the exchange, unless the connection still needs it to read the rest of the
@@ -89,13 +89,14 @@ struct exchange_ops {
  * in, and may update it when a request is authenticated.
  */
 struct http_caller {
-    uint64_t who; /* A hash of the client's IP address, or of its identity once that is known. */
+    uint64_t key; /* A hash of the client's IP address, or of its identity once that is known. */
     /*
      * The name of the connection limit that this connection exceeds, or NULL. If set, the connection closes
      * after its first response.
      */
-    const char *over;
-    uint8_t counted; /* Which limits the connection is counted against. Only src/api interprets this value. */
+    const char *exceeded_limit;
+    uint8_t
+        accounting; /* Which limits the connection is counted against. Only src/api interprets this value. */
 };
 
 struct exchange {
@@ -126,7 +127,7 @@ struct exchange {
     struct mono arrived;
 
     /* The connection's client. Valid only in on_head and on_request. */
-    struct http_caller *guest;
+    struct http_caller *conn_caller;
     const struct stream *stream; /* Valid until the exchange is finished or gone. */
 
     /* --- set by the handler, in on_head or on_request --- */
@@ -138,7 +139,7 @@ struct exchange {
      * True if the response may stay open indefinitely, like an event stream. It is not aborted when the
      * connection reaches its maximum age. If the client closes its sending side, that counts as a disconnect.
      */
-    bool lasts;
+    bool long_lived;
     /*
      * Receives the body in pieces if on_head returned HTTP_STREAM. `last` marks the final piece, which may be
      * empty. The handler must acknowledge every byte with exchange_consumed(), which drives flow control.
@@ -165,7 +166,7 @@ struct exchange {
     /* The client can no longer receive the response. */
     bool gone;
     /* True if `gone` was set because the client closed the request, and not by a timeout or an error. */
-    bool left;
+    bool closed_by_client;
 };
 
 enum http_intake {

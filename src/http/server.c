@@ -53,7 +53,7 @@ const struct http_limits http_limits_default = {
     .header_us = 2 * SECOND_US,
     .body_us = 10 * SECOND_US,
     .idle_us = 30 * SECOND_US,
-    .idle1_us = 75 * SECOND_US,
+    .h1_idle_us = 75 * SECOND_US,
     .age_us = 300 * SECOND_US,
     .age_grace_us = 30 * SECOND_US,
     .ping_idle_us = 10 * SECOND_US,
@@ -135,7 +135,7 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
 {
     (void)loop;
     struct http_conn *conn = CONTAINER_OF(timer, struct http_conn, age_timer);
-    if (conn->on_probation && conn->caller.over == NULL) {
+    if (conn->on_probation && conn->caller.exceeded_limit == NULL) {
         /* The connection no longer exceeds a connection limit, so it may live to the normal maximum age. */
         conn->on_probation = false;
         age_start(conn);
@@ -290,7 +290,7 @@ static struct http_conn *conn_new(struct http_server *server, const struct sniff
     conn->version = version;
     conn->peer = sniff->peer;
     conn->caller = sniff->caller;
-    conn->on_probation = sniff->caller.over != NULL;
+    conn->on_probation = sniff->caller.exceeded_limit != NULL;
     conn->timer.fire = conn_timeout;
     conn->age_timer.fire = age_fire;
     bool first = list_is_empty(&server->conns);
@@ -423,14 +423,14 @@ static void sniff_timeout(struct loop *loop, struct loop_timer *timer)
     stream_abort(sniff->stream);
 }
 
-void http_server_accept_guest(struct http_server *server, struct stream *stream,
-                              const struct http_caller *caller)
+void http_server_accept_caller(struct http_server *server, struct stream *stream,
+                               const struct http_caller *caller)
 {
     struct sniff *sniff = mem_zalloc(sizeof *sniff);
     sniff->server = server;
     sniff->stream = stream;
     sniff->caller = *caller;
-    sniff->peer = caller->who;
+    sniff->peer = caller->key;
     sniff->timer.fire = sniff_timeout;
     list_insert(&server->sniffs, &sniff->server_link);
     add_to_counter(&server->counts.undecided, 1);
@@ -438,7 +438,8 @@ void http_server_accept_guest(struct http_server *server, struct stream *stream,
      * Browsers and load balancers connect before they have a request, so allow the full idle timeout for the
      * first byte, unless the connection exceeds a limit. TLS has its own handshake timeout.
      */
-    sniff_set_timeout(sniff, caller->over != NULL ? PROBATION_FIRST_BYTE_US : server->limits.idle1_us);
+    sniff_set_timeout(sniff,
+                      caller->exceeded_limit != NULL ? PROBATION_FIRST_BYTE_US : server->limits.h1_idle_us);
     stream_start(stream, &sniff_handler, sniff);
     if (server->draining) {
         stream_abort(stream);
@@ -447,7 +448,7 @@ void http_server_accept_guest(struct http_server *server, struct stream *stream,
 
 void http_server_accept(struct http_server *server, struct stream *stream)
 {
-    http_server_accept_guest(server, stream, &(struct http_caller){.who = http_peer(stream)});
+    http_server_accept_caller(server, stream, &(struct http_caller){.key = http_peer(stream)});
 }
 
 /* --- graceful shutdown --- */

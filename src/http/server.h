@@ -30,7 +30,7 @@ struct http_limits {
      * How long an HTTP/1.1 connection may be idle before it is closed. It should exceed the typical 60 s of
      * load balancers, so that the balancer closes first.
      */
-    int64_t idle1_us;
+    int64_t h1_idle_us;
     /* The age, ± 10%, at which a connection starts to close gracefully (grpc.max_connection_age). */
     int64_t age_us;
     /*
@@ -81,8 +81,8 @@ void http_server_accept(struct http_server *server, struct stream *stream);
  * Like http_server_accept(), for a connection that counts toward connection limits. If it exceeds a limit, it
  * gets only a short time to send a request.
  */
-void http_server_accept_guest(struct http_server *server, struct stream *stream,
-                              const struct http_caller *caller);
+void http_server_accept_caller(struct http_server *server, struct stream *stream,
+                               const struct http_caller *caller);
 /* Returns a hash of the peer's IP address, without the port. */
 uint64_t http_peer(const struct stream *stream);
 
@@ -106,4 +106,4 @@ void http_server_free(struct http_server *server);
  * Writes an HTTP 400 response for a client that sends plaintext to a TLS port. Used as a callback in struct
  * tls_options.
  */
-size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap);
+size_t http_tls_required_response(const uint8_t *bytes, size_t n, char *out, size_t cap);

@@ -60,7 +60,7 @@ void sse_start(struct exchange *ex)
         {STR_INIT("cache-control"), STR_INIT("no-cache")},
         {STR_INIT("x-accel-buffering"), STR_INIT("no")}, /* Disables response buffering in nginx. */
     };
-    ex->lasts = true;
+    ex->long_lived = true;
     exchange_start(ex, 200, fields, sizeof fields / sizeof fields[0]);
 }
 
@@ -73,7 +73,7 @@ size_t sse_send(struct exchange *ex, const struct sse_event *event)
     return waiting;
 }
 
-size_t sse_keep_awake(struct exchange *ex)
+size_t sse_send_keepalive(struct exchange *ex)
 {
     /* No empty line follows the comment, because some clients would report it as an event without data. */
     return exchange_write(ex, STR(":\n"));

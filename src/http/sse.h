@@ -28,7 +28,7 @@ void sse_start(struct exchange *ex);
 /* Sends an event. Returns the output backlog in bytes. */
 size_t sse_send(struct exchange *ex, const struct sse_event *event);
 /* Sends a comment line, which clients ignore, so that proxies do not time out. Returns the output backlog. */
-size_t sse_keep_awake(struct exchange *ex);
+size_t sse_send_keepalive(struct exchange *ex);
 
 /* Returns the Last-Event-ID header that a reconnecting client sends, or an empty string. */
 struct str sse_last_id(const struct exchange *ex);

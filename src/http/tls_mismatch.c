@@ -35,7 +35,7 @@ bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n)
     return true;
 }
 
-size_t http_answer_plain(const uint8_t *bytes, size_t n, char *out, size_t cap)
+size_t http_tls_required_response(const uint8_t *bytes, size_t n, char *out, size_t cap)
 {
     static const char body[] =
         "{\"code\":\"INVALID\",\"message\":\"this port requires TLS; use https://\"}\n";

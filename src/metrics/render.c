@@ -471,7 +471,7 @@ static void samples_under_replicated(struct scrape *scrape)
 {
     if (scrape->gauges != NULL) {
         begin_sample(scrape, METRICS_ID_under_replicated, "");
-        end_sample(scrape, scrape->gauges->numbers[METRICS_ID_thin]);
+        end_sample(scrape, scrape->gauges->numbers[METRICS_ID_under_replicated_old_name]);
     }
 }
 

@@ -51,7 +51,7 @@ struct connect {
     int64_t connect_ms;
     struct sm sm;
 
-    struct lookup *lookup;     /* The DNS lookup in progress, or NULL. */
+    struct dns_lookup *lookup; /* The DNS lookup in progress, or NULL. */
     struct addrinfo *resolved; /* The result of the lookup, or NULL. */
     struct addrinfo *next;     /* The next address to try. */
     /* The only address to try if the host is an IP address or a Unix socket path, which needs no lookup. */
@@ -97,7 +97,7 @@ static void close_attempt(struct connect *c)
 static void close_lookup(struct connect *c)
 {
     if (c->lookup != NULL) {
-        lookup_close(c->lookup);
+        dns_lookup_close(c->lookup);
         c->lookup = NULL;
     }
 }
@@ -304,7 +304,7 @@ static void begin_attempts(struct connect *c, struct addrinfo *first)
 
 static void on_lookup_finished(struct connect *c)
 {
-    c->resolved = lookup_take(c->lookup, &c->error);
+    c->resolved = dns_lookup_take(c->lookup, &c->error);
     close_lookup(c);
     if (c->resolved == NULL) {
         fail(c);
@@ -368,10 +368,10 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
 
 static void resolve(struct connect *c)
 {
-    enum err err = lookup_open(&c->lookup, c->host, &c->error);
+    enum err err = dns_lookup_open(&c->lookup, c->host, &c->error);
 
     if (err == EA_OK) {
-        int rc = start_polling(c, lookup_fd(c->lookup), UV_READABLE, on_resolved);
+        int rc = start_polling(c, dns_lookup_fd(c->lookup), UV_READABLE, on_resolved);
 
         if (rc != 0) {
             err = error_set_errno(&c->error, EA_IO, -rc, "cannot resolve host %s", c->host);

@@ -14,7 +14,7 @@
 
 #include "base/fd.h"
 
-struct lookup {
+struct dns_lookup {
     atomic_uint references; /* The caller and the thread hold one reference each. */
     int fd;     /* An eventfd. The thread signals it after storing the result in the fields below. */
     int status; /* The return value of getaddrinfo(). */
@@ -23,7 +23,7 @@ struct lookup {
     char host[];
 };
 
-static void release(struct lookup *lookup)
+static void release(struct dns_lookup *lookup)
 {
     if (atomic_fetch_sub_explicit(&lookup->references, 1, memory_order_acq_rel) == 1) {
         if (lookup->found != NULL) {
@@ -38,7 +38,7 @@ static void release(struct lookup *lookup)
 
 static void *run_lookup(void *arg)
 {
-    struct lookup *lookup = arg;
+    struct dns_lookup *lookup = arg;
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     const uint64_t one = 1;
     lookup->status = getaddrinfo(lookup->host, NULL, &hints, &lookup->found);
@@ -55,7 +55,7 @@ static void *run_lookup(void *arg)
  * Returns 0 or an errno value. The thread blocks all signals so that it never receives one meant for the
  * application.
  */
-static int start_thread(struct lookup *lookup)
+static int start_thread(struct dns_lookup *lookup)
 {
     pthread_attr_t attributes;
     pthread_t thread;
@@ -74,10 +74,10 @@ static int start_thread(struct lookup *lookup)
     return errnum;
 }
 
-enum err lookup_open(struct lookup **out, const char *host, struct error *error)
+enum err dns_lookup_open(struct dns_lookup **out, const char *host, struct error *error)
 {
     size_t bytes = strlen(host) + 1;
-    struct lookup *lookup = calloc(1, sizeof *lookup + bytes);
+    struct dns_lookup *lookup = calloc(1, sizeof *lookup + bytes);
     *out = NULL;
     if (lookup == NULL) {
         return error_set(error, EA_NOMEM, "cannot resolve host %s: out of memory", host);
@@ -96,12 +96,12 @@ enum err lookup_open(struct lookup **out, const char *host, struct error *error)
     return EA_OK;
 }
 
-int lookup_fd(const struct lookup *lookup)
+int dns_lookup_fd(const struct dns_lookup *lookup)
 {
     return lookup->fd;
 }
 
-struct addrinfo *lookup_take(struct lookup *lookup, struct error *error)
+struct addrinfo *dns_lookup_take(struct dns_lookup *lookup, struct error *error)
 {
     uint64_t ignored;
     /* Reading the eventfd makes the lookup thread's writes visible to this thread. */
@@ -116,7 +116,7 @@ struct addrinfo *lookup_take(struct lookup *lookup, struct error *error)
     return found;
 }
 
-void lookup_close(struct lookup *lookup)
+void dns_lookup_close(struct dns_lookup *lookup)
 {
     release(lookup);
 }

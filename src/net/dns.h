@@ -14,22 +14,22 @@
 
 #include "base/error.h"
 
-struct lookup;
+struct dns_lookup;
 
 /*
  * Starts a lookup. Returns EA_NOMEM or EA_IO, and sets *out to NULL, if memory, a file descriptor or a thread
  * is not available.
  */
-enum err lookup_open(struct lookup **out, const char *host, struct error *error) EA_MUST_CHECK;
+enum err dns_lookup_open(struct dns_lookup **out, const char *host, struct error *error) EA_MUST_CHECK;
 
 /* Returns a descriptor that becomes readable when the lookup has finished. */
-int lookup_fd(const struct lookup *lookup);
+int dns_lookup_fd(const struct dns_lookup *lookup);
 
 /*
  * Returns the addresses, which the caller must free with freeaddrinfo(), or NULL and an error. Call it once,
- * after lookup_fd() has become readable.
+ * after dns_lookup_fd() has become readable.
  */
-struct addrinfo *lookup_take(struct lookup *lookup, struct error *error);
+struct addrinfo *dns_lookup_take(struct dns_lookup *lookup, struct error *error);
 
 /* Releases the lookup. May be called at any time, and does not block. */
-void lookup_close(struct lookup *lookup);
+void dns_lookup_close(struct dns_lookup *lookup);

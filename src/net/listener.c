@@ -44,7 +44,7 @@
 struct listener {
     uv_poll_t poll;
     struct loop *loop;
-    struct identity *tls;
+    struct tls_identity *tls;
     bool (*admit)(void *user, const struct stream *stream);
     void (*on_accept)(struct stream *stream, void *user);
     void *user;
@@ -375,7 +375,7 @@ static void deliver_connection(struct listener *l, int fd)
     }
     socket_stream_enable_fairness(stream);
     if (l->tls != NULL) {
-        struct tls_context *context = identity_now(l->tls);
+        struct tls_context *context = tls_identity_acquire(l->tls);
 
         stream = tls_stream(stream, context, STR(""));
         tls_context_release(context);
@@ -434,13 +434,13 @@ enum err listener_open(struct listener **out, struct loop *loop, const struct li
         l->address = options->sibling->address;
         l->address_bytes = options->sibling->address_bytes;
         memcpy(l->text, options->sibling->text, sizeof l->text);
-    } else if (options->passed == 0) {
+    } else if (options->inherited_fd == 0) {
         err = parse_address(l, options, error);
     }
     if (err != EA_OK) {
         goto fail;
     }
-    l->fd = open_socket(l, options->sibling, options->passed);
+    l->fd = open_socket(l, options->sibling, options->inherited_fd);
     if (l->fd < 0) {
         err = listen_error(l, -l->fd, error);
         goto fail;
@@ -453,7 +453,7 @@ enum err listener_open(struct listener **out, struct loop *loop, const struct li
     }
     l->poll.data = l;
     if (!l->inherited) {
-        listener_begin(l);
+        listener_start(l);
     }
     *out = l;
     return EA_OK;
@@ -463,7 +463,7 @@ fail:
     return err;
 }
 
-void listener_begin(struct listener *listener)
+void listener_start(struct listener *listener)
 {
     (void)uv_poll_start(&listener->poll, UV_READABLE, on_poll);
 }
@@ -513,7 +513,7 @@ static void remove_file(const struct listener *l)
     }
 }
 
-void listener_take_last(struct listener *listener)
+void listener_accept_queued(struct listener *listener)
 {
     int fd;
 

@@ -11,7 +11,7 @@
 #include "net/stream.h"
 
 struct listener;
-struct identity;
+struct tls_identity;
 
 struct listener_options {
     struct str address; /* "::" (dual stack), "0.0.0.0", "127.0.0.1" or "localhost", "::1", or "unix:/path" */
@@ -19,10 +19,10 @@ struct listener_options {
     /*
      * The descriptor of a listening socket that this process inherited, or 0 to open a new socket. An
      * inherited socket is duplicated, and `address` and `port` are ignored. Its connections stay in the
-     * kernel's queue until listener_begin().
+     * kernel's queue until listener_start().
      */
-    int passed;
-    struct identity *tls; /* NULL for plaintext. Must outlive the listener. */
+    int inherited_fd;
+    struct tls_identity *tls; /* NULL for plaintext. Must outlive the listener. */
     /*
      * A listener of another loop with which to share an address, instead of using `address` and `port`. It
      * must stay open until listener_open() returns. NULL for the first listener on an address, which fails to
@@ -50,7 +50,7 @@ enum err listener_open(struct listener **out, struct loop *loop, const struct li
                        struct error *error) EA_MUST_CHECK;
 
 /* Starts accepting connections on an inherited socket. Other listeners start automatically. */
-void listener_begin(struct listener *listener);
+void listener_start(struct listener *listener);
 
 uint16_t listener_port(const struct listener *listener); /* Returns 0 for a Unix socket. */
 
@@ -69,7 +69,7 @@ bool listener_is_local(const struct listener *listener);
  * queued connections when the socket closes. Does nothing for an inherited socket, which stays open in
  * another process.
  */
-void listener_take_last(struct listener *listener);
+void listener_accept_queued(struct listener *listener);
 
 /*
  * Stops accepting, and frees the listener at the end of the loop iteration. Accepted streams stay open. The

@@ -66,7 +66,7 @@ struct loop {
     struct mono expected_start;
     /* How late this iteration started, if that must still be reported to `pause_watchers`. Otherwise 0. */
     int64_t late_us;
-    struct loop_late *pause_watchers;
+    struct loop_pause_watcher *pause_watchers;
 
     struct tasks tasks;
     uint64_t activity; /* Counts callbacks, so that loop_step() can report whether it did any work. */
@@ -123,7 +123,8 @@ void loop_enter(struct loop *loop)
         int64_t late_us = loop->late_us;
 
         loop->late_us = 0;
-        for (struct loop_late *watcher = loop->pause_watchers; watcher != NULL; watcher = watcher->next) {
+        for (struct loop_pause_watcher *watcher = loop->pause_watchers; watcher != NULL;
+             watcher = watcher->next) {
             watcher->late(loop, watcher, late_us);
         }
     }
@@ -186,7 +187,7 @@ bool loop_time_budget_is_spent(const struct loop *loop, struct mono end)
     return !mono_before(clock_mono(loop->clock), end);
 }
 
-void loop_on_late(struct loop *loop, struct loop_late *watcher)
+void loop_watch_pauses(struct loop *loop, struct loop_pause_watcher *watcher)
 {
     watcher->next = loop->pause_watchers;
     loop->pause_watchers = watcher;

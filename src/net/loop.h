@@ -72,7 +72,7 @@ struct wall loop_wall(const struct loop *loop);
 bool loop_was_stalled(const struct loop *loop);
 
 /*
- * Begins the loop iteration if this is its first callback: reads the clock and calls the loop_on_late()
+ * Begins the loop iteration if this is its first callback: reads the clock and calls the loop_watch_pauses()
  * watchers. Every libuv callback outside net/, such as those for signals and libcurl's sockets, must call
  * this function first.
  */
@@ -178,7 +178,7 @@ void loop_chunk_return(struct loop *loop, void *chunk);
 /* --- detecting pauses --- */
 
 /*
- * How late an iteration must start for the loop to call the watchers registered with loop_on_late(). Such a
+ * How late an iteration must start for the loop to call the watchers registered with loop_watch_pauses(). Such a
  * delay occurs when the process is suspended or its virtual machine is migrated. The watchers are called
  * before any input of that iteration is read.
  *
@@ -187,8 +187,8 @@ void loop_chunk_return(struct loop *loop, void *chunk);
  * stays registered until the loop is freed.
  */
 #define LOOP_LATE_MS 1000
-struct loop_late {
-    struct loop_late *next;
-    void (*late)(struct loop *loop, struct loop_late *self, int64_t late_us);
+struct loop_pause_watcher {
+    struct loop_pause_watcher *next;
+    void (*late)(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us);
 };
-void loop_on_late(struct loop *loop, struct loop_late *watcher);
+void loop_watch_pauses(struct loop *loop, struct loop_pause_watcher *watcher);

@@ -15,7 +15,7 @@ struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, e
                                      uint64_t token)
 {
     return (struct peer_message){
-        .what = type,
+        .type = type,
         .kind = candidacy->kind,
         .election = candidacy->election,
         .token = token,
@@ -29,8 +29,8 @@ static struct peer_message announcement_of(const struct waiter *waiter, enum pee
 {
     struct peer_message message = peers_message_of(&waiter->candidacy, type, token);
     int64_t ms = mono_sub(now, waiter->since) / 1000;
-    message.alive_ms = ms < 0 ? 0 : ms < INT32_MAX ? (int32_t)ms : INT32_MAX;
-    message.named = waiter->is_handover;
+    message.waited_ms = ms < 0 ? 0 : ms < INT32_MAX ? (int32_t)ms : INT32_MAX;
+    message.by_handover = waiter->is_handover;
     message.drain_ms = waiter->drain_ms;
     return message;
 }
@@ -58,7 +58,7 @@ static uint64_t hash_handover(const struct scheduler *scheduler, const struct pe
 static bool was_handed_over(const struct scheduler *scheduler, const struct peer_message *message,
                             struct mono now)
 {
-    struct mono since = mono_add_ms(now, -(int64_t)message->alive_ms - TRANSIT_MS);
+    struct mono since = mono_add_ms(now, -(int64_t)message->waited_ms - TRANSIT_MS);
     uint64_t hash = hash_handover(scheduler, message);
     for (size_t i = 0; i < RECENT_HANDOVERS_MAX; i++) {
         if (scheduler->recent_handovers[i].hash == hash &&
@@ -116,7 +116,7 @@ static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, st
     waiter->work->must_announce = false;
     if (leader_is_local || waiter->has_stepped_down || waiter->successor_token == message->token ||
         waiter->unchallenged_token == message->token) {
-        message->what = PEER_WAITING;
+        message->type = PEER_WAITING;
         return is_new;
     }
     return true;
@@ -145,7 +145,7 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     if (sends_query) {
         query.candidate = lease->leader;
 
-        query.alive_ms = announcement_of(namesake, PEER_STEP_DOWN, lease->token, now).alive_ms;
+        query.waited_ms = announcement_of(namesake, PEER_STEP_DOWN, lease->token, now).waited_ms;
         namesake->work->announced_token = lease->token;
         if (namesake->is_exclusive && !store_is_shared(waiter->worker->store) &&
             was_handed_over(scheduler, &query, now)) {
@@ -186,10 +186,11 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
                                 struct mono now)
 {
     struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
-    struct remote_table *table = message->named ? &scheduler->remote_handovers : &scheduler->remote_waiters;
+    struct remote_table *table =
+        message->by_handover ? &scheduler->remote_handovers : &scheduler->remote_waiters;
     const struct waiter *local = queue_find(first, message->candidate);
     (void)remote_remove(table, message->kind, message->election, STR(""),
-                        message->named ? UINT64_MAX : message->token);
+                        message->by_handover ? UINT64_MAX : message->token);
     /*
      * An agent receives its own messages, and they do not identify their sender. Assume that a message is
      * this agent's own if it names a local waiter, unless its priority is better than that of every local
@@ -197,11 +198,11 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
      */
     bool is_echo = local != NULL && local->work->announced_token >= message->token &&
                    first->entry.priority <= message->priority;
-    if (message->named ? first != NULL && first->is_handover : is_echo) {
+    if (message->by_handover ? first != NULL && first->is_handover : is_echo) {
         return false;
     }
     remote_put(table, message, now);
-    if (!message->named && first != NULL && !first->is_handover &&
+    if (!message->by_handover && first != NULL && !first->is_handover &&
         first->candidacy.priority < message->priority) {
         /*
          * A candidate with a better priority waits here, and the sender may not know of it. Broadcast that
@@ -223,16 +224,17 @@ static bool on_step_down(struct scheduler *scheduler, const struct peer_message 
 {
     struct waiter *leader = find_leader(scheduler, message);
     bool is_remote = record_announcement(scheduler, message, now);
-    if (!message->named && leader == NULL && was_handed_over(scheduler, message, now)) {
-        reply->what = PEER_TAKE_OVER;
-        reply->named = true;
+    if (!message->by_handover && leader == NULL && was_handed_over(scheduler, message, now)) {
+        reply->type = PEER_TAKE_OVER;
+        reply->by_handover = true;
         return true;
     }
     if (!is_remote || leader == NULL || str_eq(leader->candidacy.candidate, message->candidate)) {
         return false;
     }
-    if (!message->named && !leader->is_shutting_down && message->priority >= leader->candidacy.priority) {
-        reply->what = PEER_LEADER_PRIORITY;
+    if (!message->by_handover && !leader->is_shutting_down &&
+        message->priority >= leader->candidacy.priority) {
+        reply->type = PEER_LEADER_PRIORITY;
         reply->candidate = str_from(NULL, 0);
         reply->priority = leader->candidacy.priority;
         return true;
@@ -261,8 +263,8 @@ static void on_take_over(struct scheduler *scheduler, const struct peer_message 
     struct waiter *at = queue_first(&scheduler->queues, message->kind, message->election);
     for (; at != NULL; at = queue_next(at)) {
         if (str_eq(at->candidacy.candidate, message->candidate) &&
-            at->is_handover == (message->what == PEER_TRANSFER)) {
-            queue_offer(scheduler, at, message->token, message->named, message->version);
+            at->is_handover == (message->type == PEER_TRANSFER)) {
+            queue_offer(scheduler, at, message->token, message->by_handover, message->version);
             return;
         }
     }
@@ -288,7 +290,7 @@ static void on_retraction(struct scheduler *scheduler, struct remote_table *tabl
 {
     struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
     if (remote_remove(table, message->kind, message->election, message->candidate, 0) && first != NULL &&
-        message->what == PEER_HANDOVER_DONE) {
+        message->type == PEER_HANDOVER_DONE) {
         queue_wake(first); /* The handover may have failed, so the waiter checks the election again. */
     }
 }
@@ -300,7 +302,7 @@ void peers_receive(const struct scheduler_worker *worker, const struct peer_mess
     bool replies = false;
     uv_mutex_lock(&scheduler->lock);
     remote_expire(&scheduler->remote_handovers, loop_now(worker->loop));
-    switch (message->what) {
+    switch (message->type) {
     case PEER_STEP_DOWN:
         replies = on_step_down(scheduler, message, loop_now(worker->loop), &reply);
         break;

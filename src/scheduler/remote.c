@@ -61,10 +61,10 @@ void remote_put(struct remote_table *table, const struct peer_message *message, 
      * Find the entry to replace: the same candidate's or, for a handover, any entry, because an election has
      * only one handover at a time.
      */
-    while (old != NULL && !message->named && !str_eq(old->candidate, message->candidate)) {
+    while (old != NULL && !message->by_handover && !str_eq(old->candidate, message->candidate)) {
         old = remote_next(old);
     }
-    if (old != NULL && message->what == PEER_WAITING && old->token >= message->token &&
+    if (old != NULL && message->type == PEER_WAITING && old->token >= message->token &&
         old->entry.priority == message->priority) {
         return;
     }
@@ -75,11 +75,11 @@ void remote_put(struct remote_table *table, const struct peer_message *message, 
     memcpy(remote->bytes, message->candidate.p, message->candidate.n);
     remote->candidate = str_from(remote->bytes, message->candidate.n);
     remote->token = message->token;
-    remote->since = mono_add_ms(now, -(int64_t)message->alive_ms);
-    remote->challenged_at.us = message->what == PEER_STEP_DOWN ? now.us : 0;
+    remote->since = mono_add_ms(now, -(int64_t)message->waited_ms);
+    remote->challenged_at.us = message->type == PEER_STEP_DOWN ? now.us : 0;
     remote->reserved_until = MONO_NEVER;
     remote->drain_ms = message->drain_ms;
-    remote->is_handover = message->named;
+    remote->is_handover = message->by_handover;
     wait_queue_join(&table->queues, &remote->entry, message->kind, message->election, message->priority);
     list_insert(&table->by_time, &remote->by_time);
     table->n++;

@@ -184,15 +184,15 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
     if (remote != NULL) {
         buf_add_str(&name, remote->candidate);
         queue_withdraw_offers(scheduler, &waiter->candidacy, waiter->token, buf_str(&name));
-        message.named = remote->is_handover;
-        message.what = is_retry && message.named ? PEER_TRANSFER : PEER_TAKE_OVER;
+        message.by_handover = remote->is_handover;
+        message.type = is_retry && message.by_handover ? PEER_TRANSFER : PEER_TAKE_OVER;
         /*
          * The handover's target does not wait at this agent. Broadcast the offer, in case it waits at
          * another.
          */
     } else if (is_found && successor->is_handover && !is_retry && store_is_shared(waiter->worker->store)) {
         buf_add_str(&name, successor->candidacy.candidate);
-        message.named = true;
+        message.by_handover = true;
     } else if (is_found) {
         queue_offer(scheduler, successor, waiter->token, challenger->is_handover, version);
     }
@@ -241,6 +241,6 @@ void succession_handed_over(struct scheduler_worker *worker, const struct electi
 {
     const struct waiter_candidacy candidacy = waiter_candidacy_of(request);
     struct peer_message message = peers_message_of(&candidacy, PEER_TAKE_OVER, request->lease.token);
-    message.named = true;
+    message.by_handover = true;
     peers_send_handover(worker, &message);
 }

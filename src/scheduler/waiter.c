@@ -120,7 +120,7 @@ static void submit_next(struct waiter *waiter)
     loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
     waiter->request->token = action.offered_token;
     waiter->request->version = action.version;
-    waiter->request->named = action.is_handover;
+    waiter->request->by_handover = action.is_handover;
     submit(waiter,
            action.offered_token != 0 ? OP_HANDOVER
            : action.should_campaign  ? OP_CAMPAIGN

@@ -94,7 +94,7 @@ struct store_options {
      * The driver's options: the struct from its options.h, or NULL if it has none. Needed only while the
      * store is being opened.
      */
-    const void *own;
+    const void *driver_options;
     /*
      * Optional. Called on the worker's thread with the latency of each command that a store node completes.
      * `node` and `operation` stay valid as long as the store.
@@ -121,7 +121,7 @@ struct standby_state_request {
      * Set by the store: how long to wait before polling for changes by other agents. 0 if the store is not
      * shared, so that polling is unnecessary.
      */
-    int64_t again_ms;
+    int64_t poll_ms;
     /* The result: EA_OK or EA_UNAVAILABLE. After EA_UNAVAILABLE, a write may or may not have taken effect. */
     enum err err;
     char reason[STORE_REASON_BYTES];

@@ -161,7 +161,7 @@ static void open_store(struct bench *bench)
         .max_term_ms = BENCH_MAX_TERM_MS,
         .on_event = keep_event,
         .user = bench,
-        .own = bench->own,
+        .driver_options = bench->driver_options,
     };
     open_loops(bench);
     if (store_open_driver(&bench->store, bench->row->ops, &options, &error) != EA_OK) {
@@ -207,7 +207,7 @@ void bench_init(struct bench *bench, const struct row *row)
     arena_init(&bench->arena, NULL, 0);
     (void)snprintf(bench->directory, sizeof bench->directory, "%s", DIRECTORY_FORM);
     assert_non_null(mkdtemp(bench->directory));
-    bench->own = row->own != NULL ? row->own(bench) : NULL;
+    bench->driver_options = row->driver_options != NULL ? row->driver_options(bench) : NULL;
     open_store(bench);
     move_time(bench, fraction_us);
     bench->ahead_us = 0;

@@ -55,8 +55,8 @@ struct row {
     const struct exclusion *excluded; /* ends with an empty row; NULL: none */
     const struct servers_plan *plan;  /* NULL: it has no servers beside it */
     const char *database;             /* see test_database_start(); NULL: none */
-    /* What store_options.own shall be; lives as long as the bench. NULL: it has nothing of its own. */
-    const void *(*own)(struct bench *bench);
+    /* What store_options.driver_options shall be; lives as long as the bench. NULL: it has nothing of its own. */
+    const void *(*driver_options)(struct bench *bench);
 };
 
 const struct row *row_find(const char *name);
@@ -82,7 +82,7 @@ struct bench {
     const struct row *row;
     unsigned workers;
     struct clock_fake clock;
-    const void *own;             /* store_options.own */
+    const void *driver_options;  /* store_options.driver_options */
     struct apiserver *apiserver; /* NULL: none */
     struct servers *servers;     /* NULL: none */
     int64_t ahead_us;            /* by which time went on while an answer was waited for */

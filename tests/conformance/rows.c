@@ -64,17 +64,19 @@ static const void *redis_servers(struct bench *bench)
     return servers_options(bench->servers);
 }
 
-#define FILE_KEPT(open) \
-    .ops = &store_embedded_ops, .own = (open), .loops = true, .survives = true, .excluded = kept_alone
-#define KUBERNETES                                                                                        \
-    .ops = &store_kubernetes_ops, .own = api_server, .loops = true, .api_server = true, .survives = true, \
+#define FILE_KEPT(open)                                                                    \
+    .ops = &store_embedded_ops, .driver_options = (open), .loops = true, .survives = true, \
     .excluded = kept_alone
-#define POSTGRES \
-    .ops = &store_postgres_ops, .own = database, .loops = true, .survives = true, .excluded = kept_by_servers
+#define KUBERNETES                                                                                 \
+    .ops = &store_kubernetes_ops, .driver_options = api_server, .loops = true, .api_server = true, \
+    .survives = true, .excluded = kept_alone
+#define POSTGRES                                                                             \
+    .ops = &store_postgres_ops, .driver_options = database, .loops = true, .survives = true, \
+    .excluded = kept_by_servers
 #define PLAN(...) (&(const struct servers_plan){__VA_ARGS__})
-#define REDIS(n)                                                                                    \
-    .ops = &store_redis_ops, .own = redis_servers, .workers = (n), .loops = true, .survives = true, \
-    .lean = true, .late_us = 1000, .excluded = kept_by_servers
+#define REDIS(n)                                                                             \
+    .ops = &store_redis_ops, .driver_options = redis_servers, .workers = (n), .loops = true, \
+    .survives = true, .lean = true, .late_us = 1000, .excluded = kept_by_servers
 
 static const struct row rows[] = {
     {.name = "model", .ops = &model_store_ops, .workers = 1},
@@ -83,7 +85,11 @@ static const struct row rows[] = {
     {.name = "embedded", FILE_KEPT(file), .workers = 1},
     {.name = "embedded-3-lanes", FILE_KEPT(file), .workers = 3},
     {.name = "embedded-power", FILE_KEPT(durable_file), .workers = 2},
-    {.name = "embedded-no-file", .ops = &store_embedded_ops, .own = no_file, .workers = 2, .loops = true},
+    {.name = "embedded-no-file",
+     .ops = &store_embedded_ops,
+     .driver_options = no_file,
+     .workers = 2,
+     .loops = true},
     {.name = "kubernetes", KUBERNETES, .workers = 1},
     {.name = "kubernetes-3-lanes", KUBERNETES, .workers = 3},
     {.name = "postgres", POSTGRES, .workers = 1, .database = "direct"},

@@ -115,8 +115,8 @@ static void a_renewal_reports_the_version_that_it_replaced(void **state)
     for (int i = 0; i < 3; i++) {
         bench_advance_ms(b, 1000);
         struct answer answer = bench_extend(b, "e", "A", 5000, 0);
-        assert_true(lease_version_is(answer.lease.replaced, last));
-        assert_false(lease_version_is(answer.lease.version, last));
+        assert_true(lease_version_equal(answer.lease.replaced, last));
+        assert_false(lease_version_equal(answer.lease.version, last));
         last = answer.lease.version;
     }
 }

@@ -117,7 +117,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     expect_locked(b, &early, first_named.lock_delay_ms);
     struct election_request question = bench_question(b, OP_CAMPAIGN, "e", "B");
     question.term_ms = TERM_MS;
-    question.named = true;
+    question.by_handover = true;
     struct answer named = bench_ask(b, question);
     expect_elected(&named, "B");
 }

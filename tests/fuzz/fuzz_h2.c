@@ -24,7 +24,7 @@ static struct stream *client; /* NULL when closed */
 
 static void answer_call(struct grpc_call *call, struct str message)
 {
-    grpc_answer(call, message);
+    grpc_respond(call, message);
 }
 
 static void fail_call(struct grpc_call *call, struct str message)
@@ -66,7 +66,7 @@ static const struct grpc_method *const methods[] = {&answering, &failing, &waiti
 static enum http_intake on_head(struct exchange *ex, void *user)
 {
     (void)user;
-    return grpc_is(ex) ? grpc_on_head(grpc, ex) : HTTP_BUFFER;
+    return grpc_is_request(ex) ? grpc_on_head(grpc, ex) : HTTP_BUFFER;
 }
 
 static void on_request(struct exchange *ex, void *user)

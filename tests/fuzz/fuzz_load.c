@@ -15,7 +15,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 struct outcome {
     struct load_request request;
     unsigned asked;
-    unsigned answered;
+    unsigned on_response;
     uint64_t sum; /* of who was told what */
     enum err err;
 };
@@ -30,12 +30,13 @@ static const struct load_request *next(void *user, unsigned client)
     return &outcome->request;
 }
 
-static void answered(void *user, unsigned client, const struct load_answer *answer)
+static void answered(void *user, unsigned client, const struct load_response *answer)
 {
     struct outcome *outcome = user;
-    assert(answer->good || !answer->yes);
-    outcome->answered++;
-    outcome->sum = outcome->sum * 31 + client * UINT64_C(4) + (answer->good ? 2 : 0) + (answer->yes ? 1 : 0);
+    assert(answer->is_ok || !answer->is_elected);
+    outcome->on_response++;
+    outcome->sum =
+        outcome->sum * 31 + client * UINT64_C(4) + (answer->is_ok ? 2 : 0) + (answer->is_elected ? 1 : 0);
 }
 
 static struct outcome take(struct str text, size_t piece, bool grpc, unsigned clients)
@@ -52,9 +53,9 @@ static struct outcome take(struct str text, size_t piece, bool grpc, unsigned cl
                                    .clients = clients,
                                    .shared = clients,
                                    .next = next,
-                                   .answered = answered,
+                                   .on_response = answered,
                                    .user = &outcome};
-    struct load *load = load_new(&options, &error);
+    struct load_generator *load = load_new(&options, &error);
     struct load_conn *conn = load_conn_of(load, 0);
     load_send_idle(load);
     /* Over HTTP/1.1 nothing is read behind the answer that ends the connection. */
@@ -62,7 +63,7 @@ static struct outcome take(struct str text, size_t piece, bool grpc, unsigned cl
         size_t n = text.n - at < piece ? text.n - at : piece;
         outcome.err = load_read(conn, str_from(text.p + at, n));
         buf_clear(&conn->out); /* it is sent */
-        assert(load_in_flight(load) == outcome.asked - outcome.answered);
+        assert(load_in_flight(load) == outcome.asked - outcome.on_response);
         assert(conn->written <= load_in_flight(load) && conn->partial.n <= KEPT_BYTES + n);
     }
     load_close(load);
@@ -80,6 +81,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct str text = str_from(data + 2, size - 2);
     struct outcome whole = take(text, text.n + 1, grpc, clients);
     struct outcome pieces = take(text, 1 + data[0] / 2, grpc, clients);
-    assert(whole.err == pieces.err && whole.answered == pieces.answered && whole.sum == pieces.sum);
+    assert(whole.err == pieces.err && whole.on_response == pieces.on_response && whole.sum == pieces.sum);
     return 0;
 }

@@ -36,12 +36,12 @@ static void take(const struct quorum_command *command, enum redis_edition editio
     struct quorum_reply reply;
     const struct redis_error *failure;
     if (wire_read(&wire, command, edition, left, value, &first, &reply, &failure) == EA_OK &&
-        reply.answer == QUORUM_NAME && reply.name.n > NAME_BYTES_MAX) {
+        reply.result == QUORUM_NAME && reply.name.n > NAME_BYTES_MAX) {
         abort();
     }
     const struct quorum_owner asked = {1, 2};
     for (size_t i = 0; i < 3; i++) {
-        (void)!wire_read_item(QUORUM_LOOK, asked, value, i, 3, &first, &reply, &failure);
+        (void)!wire_read_item(QUORUM_RENEW, asked, value, i, 3, &first, &reply, &failure);
         (void)!wire_read_item(QUORUM_CLAIM, asked, value, i, 3, &first, &reply, &failure);
         (void)!wire_read_item(QUORUM_READ, asked, value, i, 3, &first, &reply, &failure);
     }

@@ -407,7 +407,7 @@ static enum err campaign(struct question *q)
     struct election_request *request = q->request;
     request->renewed = false;
     if (q->election != NULL && !is_led(q) && mono_before(q->now, q->election->locked_until) &&
-        !request->named && !same(&q->election->lease.leader, request->candidate)) { /* E10 */
+        !request->by_handover && !same(&q->election->lease.leader, request->candidate)) { /* E10 */
         request->lease.expires = q->election->locked_until;
         request->lease.options = q->election->options;
         election_request_block(request, BLOCK_LOCK_DELAY, q->election->locked_until);
@@ -465,7 +465,7 @@ static enum err resign(struct question *q)
     bool led = leads(q, request->candidate);
     bool other = led && request->token != 0 && request->token != q->election->lease.token;
     bool promised = led && request->version.by != 0 &&
-                    !lease_version_is(request->version, version_of(&q->election->lease));
+                    !lease_version_equal(request->version, version_of(&q->election->lease));
     if (!led || other || promised) {
         return EA_NOT_FOUND; /* E5 */
     }
@@ -479,7 +479,7 @@ static enum err handover(struct question *q)
     bool from_fails = request->from.n > 0 && !leads(q, request->from);
     bool token_fails = request->token != 0 && (!is_led(q) || request->token != q->election->lease.token);
     bool promised = request->version.by != 0 &&
-                    (!is_led(q) || !lease_version_is(request->version, version_of(&q->election->lease)));
+                    (!is_led(q) || !lease_version_equal(request->version, version_of(&q->election->lease)));
     if (from_fails || token_fails || promised) {
         return show_tenure(q, EA_HELD); /* E6 */
     }

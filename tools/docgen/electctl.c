@@ -57,7 +57,7 @@ static enum err write_commands(struct buf *out)
         }
     }
     add(out, ".El\n.Pp\nGlobal options:\n");
-    options(out, options_shared);
+    options(out, options_global);
     add(out, ".Pp\nStore options:\n");
     options(out, options_store);
     return EA_OK;

@@ -57,13 +57,14 @@ bool admit_call(struct api_call *call)
     uint64_t per_s = atomic_load_explicit(&api->rate, memory_order_relaxed);
     uint64_t caller_per_s = atomic_load_explicit(&api->caller_rate, memory_order_relaxed);
     bool is_renewal = call->method->action == METRICS_EXTEND;
-    const struct http_caller *connection = call->ex->guest;
+    const struct http_caller *connection = call->ex->conn_caller;
     call->caller_key = authorize_caller_key(call->ex);
     if (call->method->action == METRICS_NO_ACTION) {
         return true;
     }
-    if (connection != NULL && connection->over != NULL && !is_renewal && call->method->id != METHOD_RESIGN) {
-        reject_after_delay(call, connection->over == metrics_limit_names[METRICS_LIMIT_CONNECTIONS]
+    if (connection != NULL && connection->exceeded_limit != NULL && !is_renewal &&
+        call->method->id != METHOD_RESIGN) {
+        reject_after_delay(call, connection->exceeded_limit == metrics_limit_names[METRICS_LIMIT_CONNECTIONS]
                                      ? METRICS_LIMIT_CONNECTIONS
                                      : METRICS_LIMIT_CALLER_CONNECTIONS);
         return false;

@@ -46,7 +46,7 @@ static void reject(struct api_worker *worker, struct exchange *ex, enum err err,
          STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
     };
     record_denial(worker, ex, "", str_of(reason));
-    if (grpc_is(ex) && ex->version == 2) {
+    if (grpc_is_request(ex) && ex->version == 2) {
         const struct http_field trailers[] = {
             {STR("content-type"), STR("application/grpc")},
             {STR("grpc-status"), arena_format(&ex->arena, "%d", err_grpc(err))},
@@ -140,7 +140,7 @@ bool authorize_caller(struct api_worker *worker, struct exchange *ex)
     if (worker->auth == NULL) {
         return true;
     }
-    bool has_token = auth_take_token(&caller, ex->header[HTTP_AUTHORIZATION]);
+    bool has_token = auth_read_token(&caller, ex->header[HTTP_AUTHORIZATION]);
     if (!auth_identify(worker->auth, &caller)) {
         reject(worker, ex, EA_UNAUTHENTICATED, unauthenticated_reason(ex, has_token));
         return false;
@@ -182,22 +182,22 @@ static struct str candidate_field(enum method_id method)
                : STR("candidate");
 }
 
-static struct auth_wish required_permission(const struct api_call *call)
+static struct auth_action required_permission(const struct api_call *call)
 {
     const ProtobufCMessage *request = call->request;
     const struct waiter_candidacy *candidacy = call->candidacy;
     if (candidacy != NULL) {
-        return (struct auth_wish){call->method->role, candidacy->kind, candidacy->election,
-                                  candidacy->candidate};
+        return (struct auth_action){call->method->role, candidacy->kind, candidacy->election,
+                                    candidacy->candidate};
     }
     /*
      * SetStatus can put the agent in standby, which affects every election. The caller therefore needs the
      * role for all elections.
      */
     if (call->method->id == METHOD_SET_STATUS) {
-        return (struct auth_wish){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
+        return (struct auth_action){.role = call->method->role, .kind = STR("*"), .election = STR("*")};
     }
-    struct auth_wish permission = {
+    struct auth_action permission = {
         .role = call->method->role,
         .kind = protobuf_get_text(request, STR("kind")),
         .election = protobuf_get_text(request, STR("election")),
@@ -207,7 +207,7 @@ static struct auth_wish required_permission(const struct api_call *call)
          * Observing all kinds needs no permission for a specific election, because authorize_view() filters
          * each event.
          */
-        return (struct auth_wish){.role = permission.role};
+        return (struct auth_action){.role = permission.role};
     }
     if (permission.kind.p != NULL && permission.kind.n == 0) {
         permission.kind = STR(KIND_DEFAULT);
@@ -231,35 +231,35 @@ static struct auth_wish required_permission(const struct api_call *call)
     return permission;
 }
 
-static enum auth_verdict evaluate_call(const struct api_call *call, enum auth_role *role)
+static enum auth_decision evaluate_call(const struct api_call *call, enum auth_role *role)
 {
     struct auth_caller caller = caller_of(call->ex);
-    struct auth_wish permission = required_permission(call);
+    struct auth_action permission = required_permission(call);
     *role = AUTH_NOBODY;
     return permission.role == AUTH_NOBODY
                ? AUTH_ALLOWED
-               : auth_judge(call->worker->auth, &caller, &permission, call->worker->bind, role);
+               : auth_authorize(call->worker->auth, &caller, &permission, call->worker->bind, role);
 }
 
-static struct str denied_reason(const struct api_call *call, enum auth_verdict result)
+static struct str denied_reason(const struct api_call *call, enum auth_decision result)
 {
-    if (result == AUTH_NOT_AS_THIS) {
+    if (result == AUTH_NAME_DENIED) {
         struct str field = candidate_field(call->method->id);
         return arena_format(call->arena,
                             "permission denied: %.*s: must be the caller's own name (auth.bind_candidate)",
                             STR_ARG(field));
     }
-    struct auth_wish permission = required_permission(call);
+    struct auth_action permission = required_permission(call);
     if (permission.kind.p == NULL) {
         return arena_format(call->arena, "permission denied: role \"%s\" is required",
-                            auth_role_word(permission.role));
+                            auth_role_name(permission.role));
     }
     char kind[KIND_BYTES_MAX + 1];
     char election[NAME_BYTES_MAX + 1];
     (void)str_escape(permission.kind, kind, sizeof kind);
     (void)str_escape(permission.election, election, sizeof election);
     return arena_format(call->arena, "permission denied: role \"%s\" is required for election \"%s/%s\"",
-                        auth_role_word(permission.role), kind, election);
+                        auth_role_name(permission.role), kind, election);
 }
 
 void authorize_identity(const struct api_call *call, char out[AUTH_SHOWN_BYTES])
@@ -268,8 +268,8 @@ void authorize_identity(const struct api_call *call, char out[AUTH_SHOWN_BYTES])
     struct str name;
     if (call->worker->auth != NULL) {
         struct auth_caller caller = caller_of(call->ex);
-        struct auth_wish permission = required_permission(call);
-        auth_show(call->worker->auth, &caller, &permission, out);
+        struct auth_action permission = required_permission(call);
+        auth_format_caller(call->worker->auth, &caller, &permission, out);
     } else if (names.n > 0 && str_split(&names, '\n', &name)) {
         (void)str_escape(name, out, AUTH_SHOWN_BYTES);
     } else {
@@ -287,7 +287,7 @@ static const char *identity_of(const struct api_call *call)
 /* Checks the call against the current rules, and records a denial. */
 static enum err check_permission(const struct api_call *call, enum auth_role *role, struct str *reason)
 {
-    enum auth_verdict result = evaluate_call(call, role);
+    enum auth_decision result = evaluate_call(call, role);
     if (result == AUTH_ALLOWED) {
         return EA_OK;
     }
@@ -319,9 +319,9 @@ bool authorize_exchange_view(const struct api_worker *worker, const struct excha
 {
     enum auth_role role;
     struct auth_caller caller = caller_of(ex);
-    const struct auth_wish permission = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
+    const struct auth_action permission = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
     return worker->auth == NULL ||
-           auth_judge(worker->auth, &caller, &permission, false, &role) == AUTH_ALLOWED;
+           auth_authorize(worker->auth, &caller, &permission, false, &role) == AUTH_ALLOWED;
 }
 
 bool authorize_view(const struct api_call *call, struct str kind, struct str election)
@@ -331,7 +331,7 @@ bool authorize_view(const struct api_call *call, struct str kind, struct str ele
 
 void authorize_audit(const struct api_call *call, enum err err)
 {
-    struct auth_wish permission = required_permission(call);
+    struct auth_action permission = required_permission(call);
     log_info("audit", "admin request", LOG_TEXT("caller", call->audit_identity),
              LOG_STR("method", call->method->name), LOG_STR("kind", permission.kind),
              LOG_STR("election", permission.election), LOG_STR("candidate", permission.candidate),

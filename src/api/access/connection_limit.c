@@ -29,12 +29,12 @@ bool connection_limit_acquire(struct api_worker *worker, uint64_t caller_key, st
     struct api *api = worker->api;
     enum quota_result result = quota_acquire_connection(
         api->quotas, caller_key, limit_of(&api->caller_connections), limit_of(&api->connections));
-    *connection = (struct http_caller){.who = caller_key, .counted = BY_ADDRESS};
+    *connection = (struct http_caller){.key = caller_key, .accounting = BY_ADDRESS};
     if (result == QUOTA_OK) {
         return true;
     }
-    connection->over = metrics_limit_names[limit_reached(result)];
-    connection->counted = SPARE;
+    connection->exceeded_limit = metrics_limit_names[limit_reached(result)];
+    connection->accounting = SPARE;
     if (quota_acquire_spare(api->quotas, caller_key,
                             worker->auth != NULL ? SPARE_PER_ADDRESS_WITH_AUTH : SPARE_PER_ADDRESS,
                             SPARE_TOTAL)) {
@@ -46,32 +46,32 @@ bool connection_limit_acquire(struct api_worker *worker, uint64_t caller_key, st
 
 void connection_limit_release(const struct api_worker *worker, const struct http_caller *connection)
 {
-    if (connection->counted == SPARE) {
-        quota_release_spare(worker->api->quotas, connection->who);
-    } else if (connection->counted != NOT_COUNTED) {
-        quota_release_connection(worker->api->quotas, connection->who);
+    if (connection->accounting == SPARE) {
+        quota_release_spare(worker->api->quotas, connection->key);
+    } else if (connection->accounting != NOT_COUNTED) {
+        quota_release_connection(worker->api->quotas, connection->key);
     }
 }
 
 void connection_limit_identify(struct api_worker *worker, struct exchange *ex, uint64_t caller_key)
 {
-    struct http_caller *connection = ex->guest;
+    struct http_caller *connection = ex->conn_caller;
     struct api *api = worker->api;
-    if (connection == NULL || connection->counted == NOT_COUNTED || connection->counted == BY_CALLER ||
-        connection->who == caller_key) {
+    if (connection == NULL || connection->accounting == NOT_COUNTED || connection->accounting == BY_CALLER ||
+        connection->key == caller_key) {
         return;
     }
     /*
      * Unless the connection was accepted over a limit (SPARE), it is already included in the total. Passing 0
      * then skips the check of the total.
      */
-    uint32_t total_limit = connection->counted == SPARE ? limit_of(&api->connections) : 0;
+    uint32_t total_limit = connection->accounting == SPARE ? limit_of(&api->connections) : 0;
     enum quota_result result =
         quota_acquire_connection(api->quotas, caller_key, limit_of(&api->caller_connections), total_limit);
     if (result == QUOTA_OK) {
         connection_limit_release(worker, connection);
-        *connection = (struct http_caller){.who = caller_key, .counted = BY_CALLER};
+        *connection = (struct http_caller){.key = caller_key, .accounting = BY_CALLER};
     } else {
-        connection->over = metrics_limit_names[limit_reached(result)];
+        connection->exceeded_limit = metrics_limit_names[limit_reached(result)];
     }
 }

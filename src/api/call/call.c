@@ -59,7 +59,7 @@ size_t call_send_event(struct api_call *call, struct str packed, struct str even
 {
     if (!call->is_streaming) {
         call->is_streaming = true;
-        call->ex->lasts = true;
+        call->ex->long_lived = true;
         count_response(call, EA_OK);
         metrics_stream(call->worker->metrics, call->method->action, 1);
     }

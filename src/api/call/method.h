@@ -41,7 +41,7 @@ enum {
 enum api_response_format {
     RESPONSE_WHOLE,   /* All fields, under their own names. */
     RESPONSE_LEADER,  /* The field `value` is renamed to `leader`. */
-    RESPONSE_TENURE,  /* The field `value` is omitted, because the HTTP status conveys it. */
+    RESPONSE_LEASE,   /* The field `value` is omitted, because the HTTP status conveys it. */
     RESPONSE_NOTHING, /* An empty object. */
     RESPONSE_EVENTS,  /* A stream of server-sent events, each with one whole message. */
     RESPONSE_BIDI     /* Like RESPONSE_EVENTS. Over gRPC, the client also keeps sending messages. */

@@ -15,7 +15,7 @@ static void on_gone(struct api_call *call)
      * opted in with fast_release. A canceled gRPC stream is no proof, because a proxy may have lost the
      * connection to a client that is still running.
      */
-    bool closed = !call->is_bidi && call->ex->left;
+    bool closed = !call->is_bidi && call->ex->closed_by_client;
     bool releases = !call->aborted && (closed || session->fast_release);
     hold_session_stop(session, releases ? ENDING_RELEASE : ENDING_DETACH);
 }
@@ -104,7 +104,7 @@ void hold_election(struct api_call *call)
     call->on_gone = on_gone;
     call->on_message = on_message;
     call->on_end = on_gone;
-    call->ex->lasts = true;
+    call->ex->long_lived = true;
     /* An HTTP client sends no heartbeats, so TCP acknowledgments of its events must show that it is alive. */
     if (!call->is_bidi) {
         exchange_set_ack_timeout(call->ex, in->term < CALL_ACK_TIMEOUT_MS ? in->term : CALL_ACK_TIMEOUT_MS);

@@ -390,7 +390,7 @@ static void on_options(struct election_request *request)
  */
 static void note_version(struct hold_session *session, const struct election_lease *lease)
 {
-    bool changed = !lease_version_is(lease->replaced, session->version);
+    bool changed = !lease_version_equal(lease->replaced, session->version);
     session->version = lease->version;
     session->has_foreign_deadline = session->has_foreign_deadline || changed;
     session->foreign_renewals =

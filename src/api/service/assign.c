@@ -187,7 +187,7 @@ static void hold_slot(struct assign_call *state, const struct election_lease *le
     state->lease_version = lease->version;
     state->timed_out = state->in->wait == 0;
     if (!state->timed_out) {
-        call->ex->lasts = true;
+        call->ex->long_lived = true;
         loop_timer_start(call->worker->loop, &state->timeout, mono_add_ms(call->arrived, state->in->wait));
     }
     wait_for_round(state);

@@ -118,10 +118,10 @@ static void schedule_next(struct control *control)
     bool known = readiness_state(control->api) != READINESS_UNKNOWN;
     if (!list_is_empty(&control->updates)) {
         submit(control, first_update(control));
-    } else if (!known || control->standby_state.again_ms > 0) {
+    } else if (!known || control->standby_state.poll_ms > 0) {
         loop_timer_start(
             control->loop, &control->timer,
-            mono_add_ms(loop_now(control->loop), known ? control->standby_state.again_ms : STARTUP_RETRY_MS));
+            mono_add_ms(loop_now(control->loop), known ? control->standby_state.poll_ms : STARTUP_RETRY_MS));
     }
 }
 

@@ -101,8 +101,8 @@ static enum err validate(struct election_heartbeat *request, const PB(BeatReques
         in->priority_given_case == GRPC__ELECTION_AGENT__V1__BEAT_REQUEST__PRIORITY_GIVEN_PRIORITY
             ? in->priority
             : PRIORITY_DEFAULT;
-    request->stands = !in->absent;
-    request->live_us = (int64_t)in->live * 1000;
+    request->is_candidate = !in->absent;
+    request->max_age_us = (int64_t)in->live * 1000;
     if (name_check_kind(request->kind, error) != EA_OK ||
         name_check("election", request->election, error) != EA_OK ||
         name_check("candidate", request->candidate, error) != EA_OK ||

@@ -262,7 +262,7 @@ static void enqueue(struct election_call *state)
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
     waiting->waiter.is_exclusive = is_handover || state->exclusive;
-    call->ex->lasts = true;
+    call->ex->long_lived = true;
     list_insert(&worker->waiting, &waiting->worker_link);
     waiting->timeout.fire = on_timeout;
     /* A handover has no `on_gone`: once begun, it continues even if its caller disconnects. */

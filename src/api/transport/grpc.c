@@ -26,7 +26,7 @@ static void send_response(struct api_call *call, enum err err, const ProtobufCMe
         return;
     }
     char buffer[RESPONSE_BYTES];
-    grpc_answer(grpc, protobuf_pack(response, call->arena, buffer, sizeof buffer));
+    grpc_respond(grpc, protobuf_pack(response, call->arena, buffer, sizeof buffer));
 }
 
 static struct str encode_response(const struct api_method *method, const ProtobufCMessage *response,
@@ -40,7 +40,7 @@ static void send_encoded(struct api_call *call, struct str encoded)
 {
     struct grpc_call *grpc = call->transport_state;
     if (!grpc->ended) {
-        grpc_answer(grpc, encoded);
+        grpc_respond(grpc, encoded);
     }
 }
 

@@ -187,7 +187,7 @@ static void write_response(struct json_writer *json, enum api_response_format fo
     case RESPONSE_LEADER:
         json_encode_value(json, response, "leader");
         break;
-    case RESPONSE_TENURE:
+    case RESPONSE_LEASE:
         json_encode_value(json, response, NULL);
         break;
     case RESPONSE_NOTHING:

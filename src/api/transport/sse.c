@@ -54,7 +54,7 @@ static void on_keepalive(struct loop *loop, struct loop_timer *timer)
 {
     struct sse_call *events = CONTAINER_OF(timer, struct sse_call, keepalive);
     if (events->has_started) {
-        (void)sse_keep_awake(events->call->ex);
+        (void)sse_send_keepalive(events->call->ex);
     } else {
         start_response(events);
     }

@@ -461,14 +461,14 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
     (void)snprintf(name, sizeof name, "%.*s", STR_ARG(message->candidate));
     if (failover_is_self(f, name)) {
         /* The lease was handed to this node's name. Claim it with the next request. */
-        if (message->what == PEER_TAKE_OVER && message->token != f->token) {
+        if (message->type == PEER_TAKE_OVER && message->token != f->token) {
             f->offered_token = message->token;
             f->offered_version = message->version;
             f->is_request_due = true;
         }
-    } else if (message->what == PEER_HANDOVER_DONE) {
+    } else if (message->type == PEER_HANDOVER_DONE) {
         f->reserved_until = now;
-    } else if (message->what == PEER_STEP_DOWN && message->named) {
+    } else if (message->type == PEER_STEP_DOWN && message->by_handover) {
         /*
          * An operator is handing the lease over to `name`. A follower refrains from campaigning for a while,
          * and the leader begins the handover.
@@ -477,9 +477,9 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
         if (message->token == f->token) {
             failover_hand_over(f, name, now);
         }
-    } else if (message->what == PEER_STEP_DOWN && message->token == f->token &&
+    } else if (message->type == PEER_STEP_DOWN && message->token == f->token &&
                message->priority < f->settings.priority &&
-               failover_has_elapsed(mono_add_ms(now, -(int64_t)message->alive_ms), now,
+               failover_has_elapsed(mono_add_ms(now, -(int64_t)message->waited_ms), now,
                                     f->settings.fail_back_delay_ms, f->options.fail_back_delay_ms)) {
         failover_preempt(f, name, now);
     }

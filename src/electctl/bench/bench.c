@@ -156,18 +156,18 @@ static const struct load_request *next_request(void *user, unsigned index)
     return &client->requests[client->step];
 }
 
-static void on_response(void *user, unsigned index, const struct load_answer *response)
+static void on_response(void *user, unsigned index, const struct load_response *response)
 {
     struct bench *bench = user;
     enum step step = bench->clients[index].step;
     histogram_add(&bench->recent, response->delay_ns / 1000);
-    bench->failed += !response->good;
+    bench->failed += !response->is_ok;
     /*
      * Count unexpected results. Only campaigns are checked, because the HTTP response to a renewal has no
      * `elected` field.
      */
-    bench->lost += response->good && !response->yes && step == STEP_CAMPAIGN;
-    bench->stolen += response->good && response->yes && step == STEP_LOSE;
+    bench->lost += response->is_ok && !response->is_elected && step == STEP_CAMPAIGN;
+    bench->stolen += response->is_ok && response->is_elected && step == STEP_LOSE;
 }
 
 /* --- output --- */
@@ -262,7 +262,7 @@ static void print_bars(const struct histogram *all)
 
 /* --- running the benchmark --- */
 
-static enum err run(struct bench *bench, struct load *load, double *seconds, struct error *error)
+static enum err run(struct bench *bench, struct load_generator *load, double *seconds, struct error *error)
 {
     int64_t began_ns = load_now();
     int64_t last_ns = began_ns;
@@ -328,7 +328,7 @@ static int bench_run(const struct invocation *invocation, bool grpc, bool bars)
 {
     struct bench *bench = mem_zalloc(sizeof *bench);
     struct error error = ERROR_NONE;
-    struct load *load;
+    struct load_generator *load;
     double seconds = 0;
     int code;
     bench->options = invocation->command_options;
@@ -344,7 +344,7 @@ static int bench_run(const struct invocation *invocation, bool grpc, bool bars)
                                                .shared = bench->options->shared,
                                                .rate = bench->options->rate,
                                                .next = next_request,
-                                               .answered = on_response,
+                                               .on_response = on_response,
                                                .user = bench},
                         &error);
     }

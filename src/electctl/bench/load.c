@@ -24,7 +24,7 @@
 #define CONNECT_S   5
 #define SPARE_FILES 64
 
-struct load {
+struct load_generator {
     struct load_options options;
     struct sockaddr_storage address;
     socklen_t address_n;
@@ -50,12 +50,12 @@ int64_t load_now(void)
     return (int64_t)t.tv_sec * SECOND_NS + t.tv_nsec;
 }
 
-unsigned load_in_flight(const struct load *load)
+unsigned load_in_flight(const struct load_generator *load)
 {
     return load->in_flight;
 }
 
-static void fail(struct load *load, const char *what, int errnum)
+static void fail(struct load_generator *load, const char *what, int errnum)
 {
     if (load->err == EA_OK) {
         load->err = error_set_errno(load->error, EA_IO, errnum, "%s:%u: %s", load->options.host,
@@ -65,7 +65,7 @@ static void fail(struct load *load, const char *what, int errnum)
 
 void load_fail(struct load_conn *conn, const char *reason)
 {
-    struct load *load = conn->load;
+    struct load_generator *load = conn->load;
     if (load->err == EA_OK) {
         load->err = error_set(load->error, EA_PROTOCOL, "%s:%u: %s", load->options.host,
                               (unsigned)load->options.port, reason);
@@ -93,7 +93,7 @@ static void write_request(struct load_conn *conn, struct load_client *client)
     conn->written++;
 }
 
-static void send_next(struct load *load, struct load_client *client, int64_t due_ns)
+static void send_next(struct load_generator *load, struct load_client *client, int64_t due_ns)
 {
     struct load_conn *conn = client->conn;
     client->request = load->options.next(load->options.user, (unsigned)(client - load->clients));
@@ -101,8 +101,8 @@ static void send_next(struct load *load, struct load_client *client, int64_t due
         load->n_finished++;
         return;
     }
-    client->good = false;
-    client->yes = false;
+    client->is_ok = false;
+    client->is_elected = false;
     client->stream = 0;
     client->message_n = 0;
     client->due_ns = due_ns;
@@ -120,10 +120,11 @@ static void send_next(struct load *load, struct load_client *client, int64_t due
 void load_complete(struct load_client *client)
 {
     struct load_conn *conn = client->conn;
-    struct load *load = conn->load;
+    struct load_generator *load = conn->load;
     int64_t now_ns = load_now();
-    struct load_answer response = {
-        .good = client->good, .yes = client->good && client->yes, .delay_ns = now_ns - client->due_ns};
+    struct load_response response = {.is_ok = client->is_ok,
+                                     .is_elected = client->is_ok && client->is_elected,
+                                     .delay_ns = now_ns - client->due_ns};
     struct load_client **at = &conn->first;
     while (*at != client) {
         at = &(*at)->next;
@@ -135,7 +136,7 @@ void load_complete(struct load_client *client)
     conn->written--;
     load->in_flight--;
     mark_dirty(conn);
-    load->options.answered(load->options.user, (unsigned)(client - load->clients), &response);
+    load->options.on_response(load->options.user, (unsigned)(client - load->clients), &response);
     if (load->options.rate == 0 && !load->draining) {
         send_next(load, client, now_ns);
     } else {
@@ -205,7 +206,7 @@ static bool send_output(struct load_conn *conn)
 /* Opens or reopens a connection, and writes the requests that are queued on it. */
 static void open_conn(struct load_conn *conn)
 {
-    struct load *load = conn->load;
+    struct load_generator *load = conn->load;
     int yes = 1;
     struct timeval timeout = {.tv_sec = CONNECT_S}; /* SO_SNDTIMEO also limits connect() */
     close_conn(conn);
@@ -251,12 +252,12 @@ static void fail_in_flight(struct load_conn *conn)
 {
     conn->is_closing = true;
     while (conn->written > 0 && conn->first != NULL) {
-        conn->first->good = false;
+        conn->first->is_ok = false;
         load_complete(conn->first);
     }
 }
 
-static void flush(struct load *load)
+static void flush(struct load_generator *load)
 {
     while (load->dirty != NULL && load->err == EA_OK) {
         struct load_conn *conn = load->dirty;
@@ -286,7 +287,7 @@ enum err load_read(struct load_conn *conn, struct str input)
     return conn->load->err;
 }
 
-static void read_input(struct load *load, struct load_conn *conn)
+static void read_input(struct load_generator *load, struct load_conn *conn)
 {
     char input[INPUT_BYTES];
     ssize_t n = recv(conn->fd, input, sizeof input, MSG_DONTWAIT);
@@ -309,7 +310,7 @@ static void read_input(struct load *load, struct load_conn *conn)
 /* --- generating load --- */
 
 /* Writes pending output, then waits until input arrives or `until_ns` is reached, and processes the input. */
-static void wait_until(struct load *load, int64_t until_ns)
+static void wait_until(struct load_generator *load, int64_t until_ns)
 {
     struct epoll_event events[EVENTS];
     flush(load);
@@ -331,7 +332,7 @@ static void wait_until(struct load *load, int64_t until_ns)
  * Sends the requests that are due at a fixed rate. Returns when the next one is due, or `until_ns` if that is
  * earlier.
  */
-static int64_t send_due(struct load *load, int64_t now_ns, int64_t until_ns)
+static int64_t send_due(struct load_generator *load, int64_t now_ns, int64_t until_ns)
 {
     int64_t rate = load->options.rate;
     int64_t next_ns = load->began_ns + (int64_t)((__int128_t)load->n_sent * SECOND_NS / rate);
@@ -346,12 +347,12 @@ static int64_t send_due(struct load *load, int64_t now_ns, int64_t until_ns)
     return load->idle != NULL && next_ns < until_ns ? next_ns : until_ns;
 }
 
-static bool is_finished(const struct load *load)
+static bool is_finished(const struct load_generator *load)
 {
     return load->err != EA_OK || (load->n_finished == load->options.clients && load->in_flight == 0);
 }
 
-void load_send_idle(struct load *load)
+void load_send_idle(struct load_generator *load)
 {
     while (load->idle != NULL) {
         struct load_client *client = load->idle;
@@ -360,7 +361,7 @@ void load_send_idle(struct load *load)
     }
 }
 
-enum err load_run(struct load *load, int64_t until_ns, struct error *error)
+enum err load_run(struct load_generator *load, int64_t until_ns, struct error *error)
 {
     load->error = error;
     load->draining = false;
@@ -379,7 +380,7 @@ enum err load_run(struct load *load, int64_t until_ns, struct error *error)
     return load->err;
 }
 
-enum err load_drain(struct load *load, int64_t until_ns, struct error *error)
+enum err load_drain(struct load_generator *load, int64_t until_ns, struct error *error)
 {
     load->error = error;
     load->draining = true;
@@ -389,7 +390,7 @@ enum err load_drain(struct load *load, int64_t until_ns, struct error *error)
     return load->err;
 }
 
-enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
+enum err load_listen(struct load_generator *load, int64_t until_ns, struct error *error)
 {
     load->error = error;
     while (load->err == EA_OK && load_now() < until_ns) {
@@ -400,7 +401,7 @@ enum err load_listen(struct load *load, int64_t until_ns, struct error *error)
 
 /* --- opening and closing --- */
 
-static enum err resolve_host(struct load *load, struct error *error)
+static enum err resolve_host(struct load_generator *load, struct error *error)
 {
     char port[8];
     struct addrinfo *found = NULL;
@@ -444,9 +445,9 @@ static enum err raise_file_limit(rlim_t n, struct error *error)
     return EA_OK;
 }
 
-struct load *load_new(const struct load_options *options, struct error *error)
+struct load_generator *load_new(const struct load_options *options, struct error *error)
 {
-    struct load *load = mem_zalloc(sizeof *load);
+    struct load_generator *load = mem_zalloc(sizeof *load);
     unsigned shared = options->shared > 0 ? options->shared : 1;
     load->options = *options;
     load->error = error;
@@ -467,14 +468,14 @@ struct load *load_new(const struct load_options *options, struct error *error)
     return load;
 }
 
-struct load_conn *load_conn_of(const struct load *load, unsigned index)
+struct load_conn *load_conn_of(const struct load_generator *load, unsigned index)
 {
     return &load->conns[index];
 }
 
-enum err load_open(struct load **out, const struct load_options *options, struct error *error)
+enum err load_open(struct load_generator **out, const struct load_options *options, struct error *error)
 {
-    struct load *load = load_new(options, error);
+    struct load_generator *load = load_new(options, error);
     load->epoll = epoll_create1(EPOLL_CLOEXEC);
     load->err = raise_file_limit((rlim_t)load->n_conns + SPARE_FILES, error);
     if (load->err == EA_OK) {
@@ -492,7 +493,7 @@ enum err load_open(struct load **out, const struct load_options *options, struct
     return EA_OK;
 }
 
-void load_close(struct load *load)
+void load_close(struct load_generator *load)
 {
     for (unsigned i = 0; i < load->n_conns; i++) {
         close_conn(&load->conns[i]);

@@ -13,7 +13,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 
-struct load;
+struct load_generator;
 
 /* An encoded request that can be sent many times. Free it with buf_fini(&request.bytes). */
 struct load_request {
@@ -33,9 +33,9 @@ void load_http(struct load_request *request, const char *host, const char *verb,
 void load_add_text(struct buf *message, unsigned field, const char *text);
 void load_add_number(struct buf *message, unsigned field, uint64_t value);
 
-struct load_answer {
-    bool good; /* the response has HTTP status 200, or contains a gRPC message */
-    bool yes;  /* the response's first field, such as `elected`, is true */
+struct load_response {
+    bool is_ok;      /* the response has HTTP status 200, or contains a gRPC message */
+    bool is_elected; /* the response's first field, such as `elected`, is true */
     int64_t delay_ns;
 };
 
@@ -52,25 +52,26 @@ struct load_options {
      * until its response arrives.
      */
     const struct load_request *(*next)(void *user, unsigned client);
-    void (*answered)(void *user, unsigned client, const struct load_answer *response);
+    void (*on_response)(void *user, unsigned client, const struct load_response *response);
     void *user;
 };
 
 /* Connects all clients. Returns EA_IO if a connection fails. */
-enum err load_open(struct load **out, const struct load_options *options, struct error *error) EA_MUST_CHECK;
-void load_close(struct load *load);
+enum err load_open(struct load_generator **out, const struct load_options *options,
+                   struct error *error) EA_MUST_CHECK;
+void load_close(struct load_generator *load);
 
 /*
  * Runs until load_now() reaches `until_ns` or all clients are finished. Fails if the server is unreachable or
  * violates the protocol.
  */
-enum err load_run(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_run(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
 /* Like load_run(), but sends no new requests and returns when none is in flight. */
-enum err load_drain(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_drain(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
 /* Keeps the connections open until `until_ns`, by responding to the server's pings. */
-enum err load_listen(struct load *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
+enum err load_listen(struct load_generator *load, int64_t until_ns, struct error *error) EA_MUST_CHECK;
 
-unsigned load_in_flight(const struct load *load);
+unsigned load_in_flight(const struct load_generator *load);
 int64_t load_now(void); /* Returns CLOCK_MONOTONIC in nanoseconds. */

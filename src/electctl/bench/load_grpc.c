@@ -165,8 +165,8 @@ static void on_data(struct load_client *client, const uint8_t *piece, size_t n)
     size_t available = MESSAGE_BYTES - client->message_n;
     memcpy(client->message + client->message_n, piece, n < available ? n : available);
     client->message_n += n < available ? n : available;
-    client->good = client->message_n >= 5;
-    client->yes =
+    client->is_ok = client->message_n >= 5;
+    client->is_elected =
         client->message_n == MESSAGE_BYTES && client->message[5] == 1 << 3 && client->message[6] == 1;
 }
 
@@ -201,7 +201,7 @@ static void on_frame(struct load_conn *conn, size_t length)
     if (type == FRAME_DATA) {
         on_data(client, conn->head + FRAME_HEAD_BYTES, length < CONTROL_BYTES ? length : CONTROL_BYTES);
     }
-    client->good = client->good && type != FRAME_RST;
+    client->is_ok = client->is_ok && type != FRAME_RST;
     if (type == FRAME_RST || (flags & FLAG_END_STREAM) != 0) {
         load_complete(client);
     }

@@ -90,8 +90,8 @@ static size_t read_head(struct load_conn *conn, struct load_client *client, stru
     if (body.n < ELECTED.n && body.n < length) {
         return 0;
     }
-    client->good = good;
-    client->yes = length >= ELECTED.n && str_starts(body, ELECTED);
+    client->is_ok = good;
+    client->is_elected = length >= ELECTED.n && str_starts(body, ELECTED);
     conn->last = last;
     conn->skip = length;
     return head;

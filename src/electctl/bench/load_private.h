@@ -21,13 +21,13 @@ struct load_client {
     uint32_t stream;                    /* HTTP/2 stream ID; 0 until the request is written */
     uint8_t message[MESSAGE_BYTES];     /* start of the gRPC response, collected across frames */
     size_t message_n;
-    bool good;
-    bool yes;
+    bool is_ok;
+    bool is_elected;
     int64_t due_ns;
 };
 
 struct load_conn {
-    struct load *load;
+    struct load_generator *load;
     int fd;
     struct ssl_st *ssl;        /* NULL without TLS */
     bool is_closing;           /* the server accepts no more requests on this connection */
@@ -67,9 +67,9 @@ void load_fail(struct load_conn *conn, const char *reason);
 /* --- the generator without sockets, also used by tests that act as the server --- */
 
 /* Creates a generator without connecting. Requests accumulate in each connection's `out`. */
-struct load *load_new(const struct load_options *options, struct error *error);
-struct load_conn *load_conn_of(const struct load *load, unsigned index);
-void load_send_idle(struct load *load);                       /* sends a request for every idle client */
+struct load_generator *load_new(const struct load_options *options, struct error *error);
+struct load_conn *load_conn_of(const struct load_generator *load, unsigned index);
+void load_send_idle(struct load_generator *load);             /* sends a request for every idle client */
 enum err load_read(struct load_conn *conn, struct str input); /* processes bytes from the server */
 
 /* Appends the HTTP/2 connection preface and the initial settings. */

@@ -88,7 +88,7 @@ static enum err examine_redis(struct doctor *doctor, const struct election_setti
     struct redis_examine_options options = {
         .loop = examination.loop,
         .redis = settings->redis,
-        .tell = on_finding,
+        .on_finding = on_finding,
         .done = on_done,
         .user = &examination,
     };

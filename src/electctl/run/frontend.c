@@ -190,7 +190,7 @@ static void on_message(struct frontend *f, const struct run_message *message)
     switch (message->type) {
     case RUN_STATUS:
         (void)snprintf(state, sizeof state, "READY=1\nSTATUS=%s", message->text);
-        (void)notify_send(state, f->has_notified_ready ? 0 : NOTIFY_PATIENCE_MS);
+        (void)notify_send(state, f->has_notified_ready ? 0 : NOTIFY_TIMEOUT_MS);
         f->has_notified_ready = true;
         break;
     case RUN_ARM_TIMER:
@@ -326,6 +326,6 @@ int frontend_run(struct run_state *run, pid_t supervisor, int socket_fd)
         }
     }
     take_terminal(&f);
-    (void)notify_send("STOPPING=1", NOTIFY_PATIENCE_MS);
+    (void)notify_send("STOPPING=1", NOTIFY_TIMEOUT_MS);
     return f.code;
 }

@@ -40,23 +40,23 @@
  */
 #define SCHEDULE_TERM_MS INT64_C(120000)
 
-static const struct config_word signal_choices[] = {{"TERM", SIGTERM, false},
-                                                    {"INT", SIGINT, false},
-                                                    {"QUIT", SIGQUIT, false},
-                                                    {"HUP", SIGHUP, false},
-                                                    {"USR1", SIGUSR1, false},
-                                                    {"USR2", SIGUSR2, false},
-                                                    {"WINCH", SIGWINCH, false},
-                                                    {"KILL", SIGKILL, false},
-                                                    {"SIGTERM", SIGTERM, true},
-                                                    {"SIGINT", SIGINT, true},
-                                                    {"SIGQUIT", SIGQUIT, true},
-                                                    {"SIGHUP", SIGHUP, true},
-                                                    {"SIGUSR1", SIGUSR1, true},
-                                                    {"SIGUSR2", SIGUSR2, true},
-                                                    {"SIGWINCH", SIGWINCH, true},
-                                                    {"SIGKILL", SIGKILL, true},
-                                                    {NULL, 0, false}};
+static const struct config_choice signal_choices[] = {{"TERM", SIGTERM, false},
+                                                      {"INT", SIGINT, false},
+                                                      {"QUIT", SIGQUIT, false},
+                                                      {"HUP", SIGHUP, false},
+                                                      {"USR1", SIGUSR1, false},
+                                                      {"USR2", SIGUSR2, false},
+                                                      {"WINCH", SIGWINCH, false},
+                                                      {"KILL", SIGKILL, false},
+                                                      {"SIGTERM", SIGTERM, true},
+                                                      {"SIGINT", SIGINT, true},
+                                                      {"SIGQUIT", SIGQUIT, true},
+                                                      {"SIGHUP", SIGHUP, true},
+                                                      {"SIGUSR1", SIGUSR1, true},
+                                                      {"SIGUSR2", SIGUSR2, true},
+                                                      {"SIGWINCH", SIGWINCH, true},
+                                                      {"SIGKILL", SIGKILL, true},
+                                                      {NULL, 0, false}};
 
 const struct option options_run[] = {
     OPTION(TEXT, struct run_options, schedule, 0, "schedule", "CRON", NULL,
@@ -87,7 +87,7 @@ const struct option options_run[] = {
            "at most 2m",
            .low = TERM_MIN_US, .high = TERM_MAX_US),
     OPTION(ENUM(signal), struct run_options, stop_signal, 0, "stop-signal", "SIGNAL", "TERM",
-           "Signal that stops the command", .words = signal_choices),
+           "Signal that stops the command", .choices = signal_choices),
     OPTION(DURATION, struct run_options, kill_after_us, 0, "kill-after", "TIME", NULL,
            "Time from the stop signal to SIGKILL (default: a third of the term, at most 5s)",
            .low = CONFIG_MS_US, .high = TERM_MAX_US),
@@ -130,7 +130,7 @@ void run_log(const struct run_state *run, enum run_log_level level, const char *
     size_t length = strnlen(line, sizeof line - 2);
     line[length] = '\n';
     if (n >= 0) {
-        (void)fd_offer(STDERR_FILENO, line, length + 1, LOG_TIMEOUT_MS);
+        (void)fd_write_timeout(STDERR_FILENO, line, length + 1, LOG_TIMEOUT_MS);
     }
 }
 

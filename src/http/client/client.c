@@ -29,7 +29,7 @@
 
 struct http_client {
     struct http_client_options options;
-    struct identity *tls;              /* NULL if no server uses TLS. */
+    struct tls_identity *tls;          /* NULL if no server uses TLS. */
     char server_name[HTTP_HOST_BYTES]; /* The name to verify in certificates. If empty, the host is used. */
     struct http_bearer bearer;
     struct http_endpoint servers[HTTP_CLIENT_SERVERS_MAX];
@@ -362,7 +362,7 @@ static void try_server(struct http_transfer *t)
     if (deadline.us != MONO_NEVER.us) {
         deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)untried);
     }
-    struct tls_context *tls = server->tls ? identity_now(t->client->tls) : NULL;
+    struct tls_context *tls = server->tls ? tls_identity_acquire(t->client->tls) : NULL;
     t->connect =
         connect_open(t->loop, &(struct connect_options){.host = str_of(server->host),
                                                         .port = server->port,
@@ -459,8 +459,9 @@ static enum err init_tls(struct http_client *client, const struct http_client_op
         client->servers[i].tls |= options->always_tls;
         wanted = wanted || client->servers[i].tls;
     }
-    return wanted ? identity_new(&client->tls, options->tls != NULL ? options->tls : &(struct tls_options){0},
-                                 "tls", error)
+    return wanted ? tls_identity_new(&client->tls,
+                                     options->tls != NULL ? options->tls : &(struct tls_options){0}, "tls",
+                                     error)
                   : EA_OK;
 }
 
@@ -495,7 +496,7 @@ void http_client_close(struct http_client *client)
         close_idle(CONTAINER_OF(client->idle.next, struct http_transfer, idle_link));
     }
     http_bearer_fini(&client->bearer);
-    identity_free(client->tls);
+    tls_identity_free(client->tls);
     mem_free(client);
 }
 

@@ -107,7 +107,7 @@ static size_t send_message(struct grpc_call *call, struct str message)
     return exchange_write(call->ex, message);
 }
 
-void grpc_answer(struct grpc_call *call, struct str message)
+void grpc_respond(struct grpc_call *call, struct str message)
 {
     if (call->ended) {
         return;
@@ -418,7 +418,7 @@ static void on_drain(struct exchange *ex)
     }
     if (call->on_drain != NULL) {
         call->on_drain(call);
-    } else if (!ex->lasts && (call->method->client_streams || call->method->server_streams)) {
+    } else if (!ex->long_lived && (call->method->client_streams || call->method->server_streams)) {
         grpc_finish(call, GRPC_UNAVAILABLE, STR("connection is closing; reopen the stream"));
         grpc_call_notify_cancel(state);
     }
@@ -435,7 +435,7 @@ static void on_gone(struct exchange *ex)
 
 /* --- request headers --- */
 
-bool grpc_is(const struct exchange *ex)
+bool grpc_is_request(const struct exchange *ex)
 {
     struct str type = ex->header[HTTP_CONTENT_TYPE];
     const struct str grpc = STR("application/grpc");

@@ -95,7 +95,7 @@ void grpc_server_free(struct grpc_server *server);
 bool grpc_server_has(const struct grpc_server *server, struct str path);
 
 /* Returns true if the request's content type is application/grpc, with or without a suffix such as +proto. */
-bool grpc_is(const struct exchange *ex);
+bool grpc_is_request(const struct exchange *ex);
 
 /*
  * Starts a gRPC call. Call it from http_handler.on_head and return its result. It takes over ex->user and the
@@ -108,7 +108,7 @@ bool grpc_is(const struct exchange *ex);
 enum http_intake grpc_on_head(struct grpc_server *server, struct exchange *ex);
 
 /* Completes a unary call: sends the headers, the message and an OK status. */
-void grpc_answer(struct grpc_call *call, struct str message);
+void grpc_respond(struct grpc_call *call, struct str message);
 
 /*
  * Sends one message of a streaming response, preceded by the headers if it is the first. Returns the output

@@ -91,7 +91,7 @@ static void request_end(struct h1_conn *h1)
         return;
     }
     sm_move(&h1->state, H1_IDLE);
-    h1_set_deadline(h1, h1_limits(h1)->idle1_us);
+    h1_set_deadline(h1, h1_limits(h1)->h1_idle_us);
     h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
         /*
@@ -160,8 +160,8 @@ static void input_ended(struct h1_conn *h1)
         h1_reject(h1, FAULT_INCOMPLETE);
         break;
     case H1_RESPONSE:
-        if (h1->hx->ex.started || h1->hx->ex.lasts) {
-            h1->hx->ex.left = true;
+        if (h1->hx->ex.started || h1->hx->ex.long_lived) {
+            h1->hx->ex.closed_by_client = true;
             /* Treat this as a disconnect: clients of streamed responses keep their side open. */
             h1_abort(h1);
             h1_detach_exchange(h1);
@@ -325,7 +325,7 @@ static void h1_drain(struct http_conn *conn)
 static bool h1_overdue(const struct http_conn *conn, struct mono since)
 {
     const struct h1_conn *h1 = CONTAINER_OF(conn, struct h1_conn, conn);
-    return h1_state(h1) == H1_RESPONSE && !h1->hx->ex.lasts && mono_before(h1->hx->ex.arrived, since);
+    return h1_state(h1) == H1_RESPONSE && !h1->hx->ex.long_lived && mono_before(h1->hx->ex.arrived, since);
 }
 
 static void h1_closed(struct http_conn *conn, enum err reason)
@@ -362,7 +362,7 @@ struct http_conn *http1_conn_new(struct http_server *server, struct stream *stre
      * empty lines, which start no request and therefore no header timeout.
      */
     const struct http_limits *limits = h1_limits(h1);
-    h1_set_deadline(h1, limits->header_us > 0 ? limits->header_us : limits->idle1_us);
+    h1_set_deadline(h1, limits->header_us > 0 ? limits->header_us : limits->h1_idle_us);
     h1_arm_timer(h1);
     return &h1->conn;
 }

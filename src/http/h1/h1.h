@@ -47,7 +47,7 @@ struct h1_conn {
 struct h1_exchange {
     struct exchange ex;
     struct h1_conn *h1; /* NULL once the exchange is detached from its connection. */
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     llhttp_t llhttp;
     struct h1_scan scan;
     struct h1_body body;

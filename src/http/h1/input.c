@@ -22,7 +22,7 @@ static void hx_new(struct h1_conn *h1)
     hx->ex.secure = stream_is_tls(h1->conn.stream);
     hx->ex.peer = h1->conn.peer;
     hx->ex.stream = h1->conn.stream;
-    hx->ex.guest = &h1->conn.caller;
+    hx->ex.conn_caller = &h1->conn.caller;
     hx->ex.names = tls_stream_names(h1->conn.stream);
     hx->h1 = h1;
     h1->hx = hx;

@@ -177,14 +177,14 @@ size_t h1_response_write(const struct h1_response *response, char *out)
  */
 static uint32_t keep_alive_s(const struct h1_conn *h1)
 {
-    int64_t idle_us = h1_limits(h1)->idle1_us;
+    int64_t idle_us = h1_limits(h1)->h1_idle_us;
     return (uint32_t)((idle_us - idle_us / 15) / 1000000);
 }
 
 /* Writes the response head, and also the body if it is small. Returns the number of body bytes written. */
 static size_t write_head(struct h1_conn *h1, struct h1_response *response, struct str body)
 {
-    if (h1->conn.draining || h1->conn.caller.over != NULL || h1->hx->awaits_continue) {
+    if (h1->conn.draining || h1->conn.caller.exceeded_limit != NULL || h1->hx->awaits_continue) {
         h1->keep_alive = false;
     }
     response->date = http_server_date(h1->conn.server);
@@ -332,9 +332,9 @@ static void hx_set_ack_timeout(struct exchange *ex, int64_t ms)
 
 const struct exchange_ops h1_exchange_ops = {
     .start = hx_start,
-    .answer = hx_respond,
+    .respond = hx_respond,
     .write = hx_write,
     .finish = hx_finish,
-    .patience = hx_set_ack_timeout,
+    .set_ack_timeout = hx_set_ack_timeout,
     .released = hx_released,
 };

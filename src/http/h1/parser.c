@@ -211,7 +211,7 @@ static enum http_fault store_field(struct h1_parse_context *context, struct str 
     }
     struct str lower_name = str_from(lower, name.n);
     enum http_header id = http_header_find(lower_name);
-    if (id != HTTP_HEADERS) {
+    if (id != HTTP_HEADER_COUNT) {
         return join_field(context, &context->header[id], value);
     } else if (str_eq(lower_name, STR("host"))) {
         bool duplicate = context->host.p != NULL;
@@ -507,7 +507,7 @@ static enum http_fault check_coding(const llhttp_t *llhttp, struct str coding)
 }
 
 enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint8_t *bytes, size_t n,
-                              struct str header[HTTP_HEADERS], struct arena *arena)
+                              struct str header[HTTP_HEADER_COUNT], struct arena *arena)
 {
     struct str text = str_from(bytes, n);
     /* Skip leading empty lines. h1_scan() has limited their number. */

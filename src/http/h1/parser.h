@@ -59,7 +59,7 @@ struct h1_head {
  * repeated headers are joined in the arena. Initializes `llhttp` for h1_body_read().
  */
 enum http_fault h1_head_parse(struct h1_head *head, llhttp_t *llhttp, const uint8_t *bytes, size_t n,
-                              struct str header[HTTP_HEADERS], struct arena *arena);
+                              struct str header[HTTP_HEADER_COUNT], struct arena *arena);
 
 /* --- the body --- */
 

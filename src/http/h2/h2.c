@@ -173,7 +173,7 @@ static void h2_flush(struct http_conn *http)
     if (conn->closing) {
         return;
     }
-    if (http->caller.over != NULL && conn->last_stream > 0 && conn->drain == H2_OPEN) {
+    if (http->caller.exceeded_limit != NULL && conn->last_stream > 0 && conn->drain == H2_OPEN) {
         h2_drain_now(conn);
     }
     bool ok = send_frames(conn);
@@ -251,11 +251,11 @@ static void h2_end(struct http_conn *http)
     conn->drain = H2_FINAL_GOAWAY;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
-        if (stream->ex.lasts || (stream->input != H2_IN_END && stream->input != H2_IN_WAIT_END)) {
+        if (stream->ex.long_lived || (stream->input != H2_IN_END && stream->input != H2_IN_WAIT_END)) {
             int rv = nghttp2_submit_rst_stream(conn->nghttp2, NGHTTP2_FLAG_NONE, stream->id, NGHTTP2_CANCEL);
             assert(rv == 0);
             stream->reset_by_us = true;
-            stream->ex.left = true;
+            stream->ex.closed_by_client = true;
         }
     }
     h2_conn_flush_later(conn);
@@ -281,7 +281,7 @@ static bool h2_overdue(const struct http_conn *http, struct mono since)
     const struct h2_conn *conn = CONTAINER_OF(http, struct h2_conn, http);
     for (const struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         const struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
-        if (!stream->ex.lasts && mono_before(stream->opened, since)) {
+        if (!stream->ex.long_lived && mono_before(stream->opened, since)) {
             return true;
         }
     }

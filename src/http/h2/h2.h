@@ -145,7 +145,7 @@ enum h2_input {
  * long-lived response continues.
  */
 struct h2_request_memory {
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     struct {
         char *bytes; /* On the heap. Freed after the handler has been called. */
         size_t n;

@@ -55,7 +55,7 @@ static size_t set_field(struct h2_stream *stream, struct str name, struct str va
         return 0;
     }
     enum http_header id = http_header_find(name);
-    if (id != HTTP_HEADERS) {
+    if (id != HTTP_HEADER_COUNT) {
         return add_field(ex, id, value);
     }
     if (ex->host.p == NULL && str_eq(name, STR("host"))) {

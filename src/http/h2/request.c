@@ -28,7 +28,7 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
     ex->secure = stream_is_tls(conn->http.stream);
     ex->peer = conn->http.peer;
     ex->stream = conn->http.stream;
-    ex->guest = &conn->http.caller;
+    ex->conn_caller = &conn->http.caller;
     ex->names = tls_stream_names(conn->http.stream);
     ex->header = stream->memory->header;
     arena_init(&ex->arena, stream->memory->block, sizeof stream->memory->block);
@@ -136,8 +136,8 @@ void h2_stream_reject(struct h2_stream *stream, enum http_fault fault)
     }
     if (!ex->started && !ex->gone) {
         const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
-        h2_exchange_ops.answer(ex, http_fault_status(fault), &type, 1,
-                               http_fault_body(fault, http_server_limits(server), &ex->arena));
+        h2_exchange_ops.respond(ex, http_fault_status(fault), &type, 1,
+                                http_fault_body(fault, http_server_limits(server), &ex->arena));
         /* The handler did not send this response, so notify it as if the client had disconnected. */
         http_exchange_gone(ex);
     }
@@ -559,7 +559,7 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t code, 
     (void)user;
     struct h2_stream *stream = nghttp2_session_get_stream_user_data(session, id);
     if (stream != NULL) {
-        stream->ex.left = stream->ex.left || !stream->reset_by_us;
+        stream->ex.closed_by_client = stream->ex.closed_by_client || !stream->reset_by_us;
         h2_stream_detach(stream);
     }
     return 0;

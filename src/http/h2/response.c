@@ -345,7 +345,7 @@ static void h2_consumed(struct exchange *ex, size_t n)
 
 static void h2_discard_request(struct exchange *ex)
 {
-    static struct str none[HTTP_HEADERS];
+    static struct str none[HTTP_HEADER_COUNT];
     struct h2_stream *stream = h2_stream_of(ex);
     assert(stream->memory != NULL && stream->out == NULL && stream->memory->body.bytes == NULL);
     if (stream->conn != NULL) {
@@ -378,10 +378,10 @@ static void h2_released(struct exchange *ex)
 
 const struct exchange_ops h2_exchange_ops = {
     .start = h2_start,
-    .answer = h2_respond,
+    .respond = h2_respond,
     .write = h2_write,
     .finish = h2_finish,
     .consumed = h2_consumed,
-    .forget = h2_discard_request,
+    .discard_request = h2_discard_request,
     .released = h2_released,
 };

@@ -54,7 +54,7 @@ void h2_timer_arm(struct h2_conn *conn, struct mono at)
 
 static void send_final_goaway(struct h2_conn *conn)
 {
-    const char *limit = conn->http.caller.over;
+    const char *limit = conn->http.caller.exceeded_limit;
     char reason[64];
     int n = limit != NULL ? snprintf(reason, sizeof reason, "%s is reached", limit) : 0;
     assert(n >= 0 && (size_t)n < sizeof reason);

@@ -34,8 +34,8 @@ struct kube_resolver {
     char *entry_name; /* The host name in `entry`: tls-server-name if that is set, otherwise `host`. */
     struct buf entry; /* The value for CURLOPT_RESOLVE, NUL-terminated. Empty until resolved. */
     struct mono expires;
-    struct lookup *lookup; /* The DNS lookup in progress, or NULL. */
-    uv_poll_t poll;        /* Waits for `lookup` to complete. */
+    struct dns_lookup *lookup; /* The DNS lookup in progress, or NULL. */
+    uv_poll_t poll;            /* Waits for `lookup` to complete. */
 };
 
 struct kube {

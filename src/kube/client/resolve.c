@@ -156,7 +156,7 @@ static unsigned add_addresses(struct buf *entry, const struct addrinfo *info)
 static void store_addresses(struct kube *kube, struct error *error)
 {
     struct kube_resolver *resolver = &kube->resolver;
-    struct addrinfo *info = lookup_take(resolver->lookup, error);
+    struct addrinfo *info = dns_lookup_take(resolver->lookup, error);
     buf_clear(&resolver->entry);
     buf_format(&resolver->entry, "+%s:%u:", resolver->entry_name, (unsigned)resolver->port);
     if (info != NULL && add_addresses(&resolver->entry, info) > 0) {
@@ -183,7 +183,7 @@ static void on_poll_closed(uv_handle_t *handle)
     if (!kube->closing) {
         store_addresses(kube, &error);
     }
-    lookup_close(resolver->lookup);
+    dns_lookup_close(resolver->lookup);
     resolver->lookup = NULL;
     if (!kube->closing && resolver->entry.n > 0) {
         kube_transfers_resume(kube);
@@ -208,13 +208,13 @@ enum err kube_resolver_get(struct kube *kube, struct error *error)
     if (resolver->lookup != NULL) {
         return EA_AGAIN;
     }
-    enum err err = lookup_open(&resolver->lookup, resolver->host, error);
+    enum err err = dns_lookup_open(&resolver->lookup, resolver->host, error);
     if (err != EA_OK) {
         return err;
     }
-    int rc = uv_poll_init(loop_uv(kube->loop), &resolver->poll, lookup_fd(resolver->lookup));
+    int rc = uv_poll_init(loop_uv(kube->loop), &resolver->poll, dns_lookup_fd(resolver->lookup));
     if (rc != 0) {
-        lookup_close(resolver->lookup);
+        dns_lookup_close(resolver->lookup);
         resolver->lookup = NULL;
         return error_set_errno(error, EA_IO, -rc, "cannot look up the host %s", resolver->host);
     }

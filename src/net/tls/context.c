@@ -335,7 +335,7 @@ enum err tls_context_new(struct tls_context **out, const struct tls_options *opt
     errno = 0;
     atomic_init(&context->references, 1);
     context->server = options->server;
-    context->plain = options->plain;
+    context->plaintext_response = options->plaintext_response;
     context->bio = tls_bio_method();
     context->ctx = SSL_CTX_new(options->server ? TLS_server_method() : TLS_client_method());
     if (context->bio == NULL || context->ctx == NULL || !set_protocol_options(context->ctx)) {

@@ -32,8 +32,9 @@ bool tls_reject_plaintext(struct tls *t)
     if (t->in[0] == RECORD_HANDSHAKE) {
         return false;
     }
-    if (t->context->plain != NULL) {
-        stream_write(t->inner, response, t->context->plain(t->in, t->in_n, response, sizeof response));
+    if (t->context->plaintext_response != NULL) {
+        stream_write(t->inner, response,
+                     t->context->plaintext_response(t->in, t->in_n, response, sizeof response));
     }
     return true;
 }

@@ -10,7 +10,7 @@
 
 enum { CA, CERT, KEY, FILES };
 
-struct identity {
+struct tls_identity {
     struct tls_options options; /* Its file name pointers are stale. Use the copies in `files` instead. */
     char *files[FILES];
     char *owner;
@@ -19,14 +19,14 @@ struct identity {
     struct tls_context *context;
 };
 
-static void stat_files(const struct identity *identity, struct stamp stamps[FILES])
+static void stat_files(const struct tls_identity *identity, struct stamp stamps[FILES])
 {
     for (unsigned i = 0; i < FILES; i++) {
         stamps[i] = stamp_of(identity->files[i]);
     }
 }
 
-static bool have_changed(const struct identity *identity, const struct stamp stamps[FILES])
+static bool have_changed(const struct tls_identity *identity, const struct stamp stamps[FILES])
 {
     bool changed = false;
     for (unsigned i = 0; i < FILES; i++) {
@@ -35,7 +35,7 @@ static bool have_changed(const struct identity *identity, const struct stamp sta
     return changed;
 }
 
-static enum err read_files(const struct identity *identity, struct tls_context **out, struct error *error)
+static enum err read_files(const struct tls_identity *identity, struct tls_context **out, struct error *error)
 {
     struct tls_options options = identity->options;
     options.ca_file = identity->files[CA];
@@ -45,7 +45,7 @@ static enum err read_files(const struct identity *identity, struct tls_context *
     return err == EA_OK ? EA_OK : error_wrap(error, "%s", identity->owner);
 }
 
-static enum err check_expiry(const struct identity *identity, const struct tls_context *context,
+static enum err check_expiry(const struct tls_identity *identity, const struct tls_context *context,
                              struct error *error)
 {
     return tls_context_is_expired(context)
@@ -55,7 +55,7 @@ static enum err check_expiry(const struct identity *identity, const struct tls_c
 }
 
 /* Replaces the context with one built from the current files. The caller must hold the lock. */
-static void reload_locked(struct identity *identity, const struct stamp stamps[FILES])
+static void reload_locked(struct tls_identity *identity, const struct stamp stamps[FILES])
 {
     struct tls_context *fresh;
     struct error error = ERROR_NONE;
@@ -81,12 +81,12 @@ static void reload_locked(struct identity *identity, const struct stamp stamps[F
     log_info("tls", "TLS files reloaded; new connections use them", LOG_TEXT("setting", identity->owner));
 }
 
-enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
-                      struct error *error)
+enum err tls_identity_new(struct tls_identity **out, const struct tls_options *options, const char *owner,
+                          struct error *error)
 {
     const char *const files[FILES] = {
         [CA] = options->ca_file, [CERT] = options->cert_file, [KEY] = options->key_file};
-    struct identity *identity = mem_zalloc(sizeof *identity);
+    struct tls_identity *identity = mem_zalloc(sizeof *identity);
     *out = NULL;
     identity->options = *options;
     identity->owner = mem_dup(owner, strlen(owner) + 1);
@@ -95,26 +95,26 @@ enum err identity_new(struct identity **out, const struct tls_options *options, 
     }
     int failed = uv_mutex_init(&identity->lock);
     if (failed != 0) {
-        identity_free(identity);
+        tls_identity_free(identity);
         return error_set(error, EA_IO, "cannot create mutex: %s", uv_strerror(failed));
     }
     stat_files(identity, identity->stamps);
     enum err err = read_files(identity, &identity->context, error);
     if (err != EA_OK) {
         uv_mutex_destroy(&identity->lock);
-        identity_free(identity);
+        tls_identity_free(identity);
         return err;
     }
     *out = identity;
     return EA_OK;
 }
 
-void identity_free(struct identity *identity)
+void tls_identity_free(struct tls_identity *identity)
 {
     if (identity == NULL) {
         return;
     }
-    if (identity->context != NULL) { /* The context is NULL if identity_new() failed. */
+    if (identity->context != NULL) { /* The context is NULL if tls_identity_new() failed. */
         tls_context_release(identity->context);
         uv_mutex_destroy(&identity->lock);
     }
@@ -125,7 +125,7 @@ void identity_free(struct identity *identity)
     mem_free(identity);
 }
 
-struct tls_context *identity_now(struct identity *identity)
+struct tls_context *tls_identity_acquire(struct tls_identity *identity)
 {
     struct stamp stamps[FILES];
     uv_mutex_lock(&identity->lock);
@@ -139,7 +139,7 @@ struct tls_context *identity_now(struct identity *identity)
     return context;
 }
 
-void identity_reload(struct identity *identity)
+void tls_identity_reload(struct tls_identity *identity)
 {
     struct stamp stamps[FILES];
     uv_mutex_lock(&identity->lock);
@@ -148,9 +148,9 @@ void identity_reload(struct identity *identity)
     uv_mutex_unlock(&identity->lock);
 }
 
-enum err identity_check_expiry(struct identity *identity, struct error *error)
+enum err tls_identity_check_expiry(struct tls_identity *identity, struct error *error)
 {
-    struct tls_context *context = identity_now(identity);
+    struct tls_context *context = tls_identity_acquire(identity);
     enum err err = check_expiry(identity, context, error);
     tls_context_release(context);
     return err;

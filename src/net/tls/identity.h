@@ -3,32 +3,32 @@
  * connection uses the current files. A file may be overwritten, replaced by a rename, or reached through a
  * symbolic link that changes.
  *
- * The caller owns an identity from identity_new() until identity_free(). It can be used from any thread.
+ * The caller owns an identity from tls_identity_new() until tls_identity_free(). It can be used from any thread.
  */
 #pragma once
 
 #include "base/error.h"
 #include "net/tls/tls.h"
 
-struct identity;
+struct tls_identity;
 
 /*
  * Loads the files. `owner` is the name of the setting or store that they belong to, for error messages.
  * `owner` and the file names are copied. Returns EA_CONFIG if a file cannot be loaded.
  */
-enum err identity_new(struct identity **out, const struct tls_options *options, const char *owner,
-                      struct error *error) EA_MUST_CHECK;
-void identity_free(struct identity *identity); /* Accepts NULL. */
+enum err tls_identity_new(struct tls_identity **out, const struct tls_options *options, const char *owner,
+                          struct error *error) EA_MUST_CHECK;
+void tls_identity_free(struct tls_identity *identity); /* Accepts NULL. */
 
 /*
  * Returns a context for a new connection, which the caller must release. Reloads the files first if they have
  * changed. If that fails, for example because a file is half written, logs one warning and returns the
  * previous context.
  */
-struct tls_context *identity_now(struct identity *identity);
+struct tls_context *tls_identity_acquire(struct tls_identity *identity);
 
 /* Reloads the files even if they appear unchanged, and logs the result. */
-void identity_reload(struct identity *identity);
+void tls_identity_reload(struct tls_identity *identity);
 
 /* Returns EA_CONFIG if the certificate in use has expired. */
-enum err identity_check_expiry(struct identity *identity, struct error *error) EA_MUST_CHECK;
+enum err tls_identity_check_expiry(struct tls_identity *identity, struct error *error) EA_MUST_CHECK;

@@ -23,7 +23,7 @@ struct tls_context {
     struct log_limit failures; /* Limits the rate of log messages about failed handshakes. */
     bool server;
     /* Optional. Writes the error response for a client that does not use TLS. */
-    size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap);
+    size_t (*plaintext_response)(const uint8_t *bytes, size_t n, char *out, size_t cap);
     unsigned char alpn[64]; /* The protocol list in wire format: each name is preceded by a length byte. */
     unsigned alpn_n;
 };

@@ -27,7 +27,7 @@ struct tls_options {
      * Server only, optional. Writes an error response for a client whose first bytes are not TLS. Returns the
      * length, or 0 to send nothing.
      */
-    size_t (*plain)(const uint8_t *bytes, size_t n, char *out, size_t cap);
+    size_t (*plaintext_response)(const uint8_t *bytes, size_t n, char *out, size_t cap);
 };
 
 /*

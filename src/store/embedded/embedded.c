@@ -309,13 +309,13 @@ enum err embedded_open(struct store **out, const struct store_options *options,
                        const struct embedded_seams *seams, struct error *error)
 {
     assert(options->n_workers > 0 && options->workers != NULL && options->clock != NULL &&
-           options->own != NULL);
+           options->driver_options != NULL);
     struct embedded *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     unsigned ready = 0;
     enum err err = EA_OK;
     self->store.ops = &store_embedded_ops;
     self->options = *options;
-    self->settings = *(const struct embedded_options *)options->own;
+    self->settings = *(const struct embedded_options *)options->driver_options;
     self->n_workers = options->n_workers;
     self->seed = seed_of(options);
     self->quarantine_until = (struct mono){INT64_MIN / 2};
@@ -348,7 +348,7 @@ enum err embedded_open(struct store **out, const struct store_options *options,
      * them.
      */
     self->options.workers = NULL;
-    self->options.own = NULL;
+    self->options.driver_options = NULL;
     self->settings.path = NULL;
     *out = &self->store;
     return EA_OK;
@@ -368,7 +368,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
 
 static enum err check_options(const struct store_options *options, struct error *error)
 {
-    const struct embedded_options *settings = options->own;
+    const struct embedded_options *settings = options->driver_options;
     return is_in_memory(settings) ? EA_OK : startup_check(settings->path, error);
 }
 
@@ -399,7 +399,7 @@ static enum err open_memory_store(struct store **out, const struct store_options
                                   struct error *error)
 {
     struct store_options without_file = *options;
-    without_file.own = &(struct embedded_options){.path = MEMORY_PATH};
+    without_file.driver_options = &(struct embedded_options){.path = MEMORY_PATH};
     return open_store(out, &without_file, error);
 }
 

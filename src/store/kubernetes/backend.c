@@ -91,7 +91,7 @@ static void on_rollback(struct cas_store *cas)
         log_warning(
             "kubernetes",
             "API server returned an older Lease version, as after an etcd restore; reloading all Leases");
-        if (cas->loading.us == MONO_NEVER.us) {
+        if (cas->load_began.us == MONO_NEVER.us) {
             kube_lease_watch_relist(store->watch);
         }
     }
@@ -119,7 +119,7 @@ const struct cas_backend kubernetes_cas_backend = {
 static void on_lease(struct kubernetes *store, const struct kube_lease *lease)
 {
     if (strcmp(lease->name, MESSAGES_LEASE) == 0) {
-        messages_on_lease(store, lease, !store->cas.synced || store->cas.loading.us != MONO_NEVER.us);
+        messages_on_lease(store, lease, !store->cas.synced || store->cas.load_began.us != MONO_NEVER.us);
     } else if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
         standby_state_on_lease(store, lease);
     } else {
@@ -128,7 +128,7 @@ static void on_lease(struct kubernetes *store, const struct kube_lease *lease)
         bool named = lease_name_read(str_of(lease->name), kube_lease_annotation(lease, LEASE_KIND_ANNOTATION),
                                      kube_lease_annotation(lease, LEASE_ELECTION_ANNOTATION), &id);
         lease_to_record(lease, &record);
-        cas_cache_see(&store->cas, lease->name, named ? &id : NULL, &record);
+        cas_cache_update(&store->cas, lease->name, named ? &id : NULL, &record);
         cas_record_fini(&record);
     }
 }
@@ -156,7 +156,7 @@ static void on_watch(void *user, enum kube_event event, const struct kube_lease 
         if (strcmp(lease->name, STANDBY_STATE_LEASE) == 0) {
             standby_state_on_deleted(store, lease);
         } else {
-            cas_cache_see_gone(&store->cas, lease->name, lease->uid);
+            cas_cache_record_deleted(&store->cas, lease->name, lease->uid);
         }
         break;
     case KUBE_SYNCED:

@@ -67,7 +67,7 @@ bool candidates_receive(struct kubernetes *store, struct str text)
     }
     while (str_split(&text, '\n', &line)) {
         if (read_candidate(line, &candidate)) {
-            cas_candidate_see(&store->cas, &candidate);
+            cas_candidate_update(&store->cas, &candidate);
         }
     }
     return true;

@@ -77,7 +77,7 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
 static enum err check_options(const struct store_options *options, struct error *error)
 {
     struct kubernetes self = {.cas.loop = options->workers[0]};
-    enum err err = open_kube(&self, options->own, error);
+    enum err err = open_kube(&self, options->driver_options, error);
     if (err == EA_OK) {
         kube_close(self.kube);
     }
@@ -87,12 +87,12 @@ static enum err check_options(const struct store_options *options, struct error 
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    assert(options->n_workers > 0 && options->workers != NULL && options->own != NULL);
+    assert(options->n_workers > 0 && options->workers != NULL && options->driver_options != NULL);
     struct kubernetes *self = mem_zalloc(sizeof *self);
     enum err err = cas_open(&self->cas, &store_kubernetes_ops, &kubernetes_cas_backend, options,
                             "the Leases have not been listed yet", error);
     if (err == EA_OK) {
-        err = open_kube(self, options->own, error);
+        err = open_kube(self, options->driver_options, error);
         if (err != EA_OK) {
             cas_close(&self->cas);
         }

@@ -134,7 +134,7 @@ static void enqueue(struct loop *loop, struct loop_message *message)
         channel->n++;
         send_next(store);
     }
-    atomic_fetch_sub_explicit(&store->cas.open, 1, memory_order_release);
+    atomic_fetch_sub_explicit(&store->cas.n_in_progress, 1, memory_order_release);
 }
 
 void messages_publish(struct kubernetes *store, unsigned worker, struct str text)
@@ -144,7 +144,7 @@ void messages_publish(struct kubernetes *store, unsigned worker, struct str text
     queued->n = text.n;
     memcpy(queued->text, text.p, text.n);
     queued->message.deliver = enqueue;
-    atomic_fetch_add_explicit(&store->cas.open, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&store->cas.n_in_progress, 1, memory_order_relaxed);
     loop_post(store->cas.loop, &queued->message);
 }
 

@@ -57,7 +57,7 @@ static void complete_request(struct kubernetes *store, enum err err, const char 
 {
     struct standby_state_request *request = store->standby_state.request;
     store->standby_state.request = NULL;
-    request->again_ms = POLL_MS;
+    request->poll_ms = POLL_MS;
     request->err = err;
     (void)snprintf(request->reason, sizeof request->reason, "%s", reason);
     if (err == EA_OK) {

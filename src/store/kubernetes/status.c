@@ -29,7 +29,7 @@ void status_report(struct kubernetes *store)
 {
     struct store_status status = {.state = STORE_DOWN};
     const char *reason = "";
-    store->cas.current = store->watch_state == STORE_UP && store->probe.error.code == EA_OK;
+    store->cas.is_feed_live = store->watch_state == STORE_UP && store->probe.error.code == EA_OK;
     if (!store->check.passed && store->check.failure[0] != '\0') {
         reason = store->check.failure;
     } else if (store->watch_state == STORE_DOWN) {

@@ -51,7 +51,7 @@ void pg_close(struct pg_connection *c)
     unwatch(c);
     loop_timer_stop(c->loop, &c->timeout);
     if (c->lookup != NULL) {
-        lookup_close(c->lookup);
+        dns_lookup_close(c->lookup);
         c->lookup = NULL;
     }
     libpq.finish(c->attempt);
@@ -277,7 +277,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
     struct pg_connection *c = handle->data;
     struct error error = ERROR_NONE;
     loop_enter(c->loop);
-    struct addrinfo *found = lookup_take(c->lookup, &error);
+    struct addrinfo *found = dns_lookup_take(c->lookup, &error);
     pg_close(c);
     if (found == NULL) {
         fail(c, "", error.text);
@@ -301,10 +301,10 @@ void pg_connect(struct pg_connection *c, const struct pg_host *host)
     if (!host->needs_lookup) {
         (void)snprintf(c->addresses[c->n_addresses++], PG_ADDRESS_BYTES, "%s", host->address);
         pg_connect_again(c);
-    } else if (lookup_open(&c->lookup, host->name, &error) != EA_OK) {
+    } else if (dns_lookup_open(&c->lookup, host->name, &error) != EA_OK) {
         fail(c, "", error.text);
     } else {
-        int failed = watch(c, lookup_fd(c->lookup), UV_READABLE, on_resolved);
+        int failed = watch(c, dns_lookup_fd(c->lookup), UV_READABLE, on_resolved);
         if (failed != 0) {
             fail(c, "", strerror(failed));
         }

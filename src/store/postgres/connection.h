@@ -38,7 +38,7 @@ struct pg_connection {
     bool busy;       /* a message is in flight */
     int64_t took_ms; /* duration of the last login or message that succeeded */
 
-    struct lookup *lookup;
+    struct dns_lookup *lookup;
     PGconn *attempt;
     bool reached; /* the server has accepted the attempt's socket */
     uv_poll_t *poll;

@@ -40,13 +40,13 @@ static struct pg_transit *transit_new(struct store *store,
     struct pg_transit *transit = mem_zalloc(sizeof *transit);
     transit->pg = postgres_of(store);
     transit->message.deliver = deliver;
-    transit->pg->cas.open++;
+    transit->pg->cas.n_in_progress++;
     return transit;
 }
 
 static void transit_free(struct pg_transit *transit)
 {
-    transit->pg->cas.open--;
+    transit->pg->cas.n_in_progress--;
     buf_fini(&transit->key);
     buf_fini(&transit->text);
     mem_free(transit->live);
@@ -110,7 +110,7 @@ static void on_heartbeat(struct postgres *pg, struct pg_op *op)
         struct str name =
             key.n > op->read_bytes ? pg_unescape(str_of(key.p + op->read_bytes), &text) : STR("");
         int64_t age_us = pg_age_us(op->rows, row, PG_AGE);
-        if (age_us <= transit->heartbeat.live_us &&
+        if (age_us <= transit->heartbeat.max_age_us &&
             str_to_u64(pg_field(op->rows, row, PG_VALUE), &priority) && priority <= INT32_MAX &&
             name_check("candidate", name, &ignored) == EA_OK) {
             struct live_candidate *live = &transit->live[transit->n_live++];
@@ -134,7 +134,7 @@ static void queue_heartbeat(struct loop *loop, struct loop_message *message)
     }
     struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
     buf_add_str(&op->key, buf_str(&transit->key));
-    if (transit->heartbeat.stands) {
+    if (transit->heartbeat.is_candidate) {
         buf_format(&op->value, "%d", transit->heartbeat.priority);
     }
     op->read_bytes = transit->prefix_bytes;
@@ -203,7 +203,7 @@ static void on_candidates(struct postgres *pg, struct pg_op *op)
             .name = key.n > op->read_bytes ? pg_unescape(str_of(key.p + op->read_bytes), &text) : STR(""),
             .age_us = pg_age_us(op->rows, row, PG_AGE)};
         if (read_candidate(pg_field(op->rows, row, PG_VALUE), &candidate)) {
-            cas_candidate_see(&pg->cas, &candidate);
+            cas_candidate_update(&pg->cas, &candidate);
         }
     }
     buf_fini(&text);
@@ -266,7 +266,7 @@ void pg_identify(struct postgres *pg)
 static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {
     struct standby_state_request *standby_state = op->user;
-    standby_state->again_ms = STANDBY_STATE_POLL_MS;
+    standby_state->poll_ms = STANDBY_STATE_POLL_MS;
     standby_state->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
     (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%s",
                    op->reason != NULL ? op->reason : "the status row is locked; retry");

@@ -101,7 +101,7 @@ static void metrics(struct store *store, const struct store_metrics *out)
 
 static enum err check(const struct store_options *options, struct error *error)
 {
-    const struct postgres_options *pg_options = options->own;
+    const struct postgres_options *pg_options = options->driver_options;
     struct pg_sql sql;
     return libpq_prepare(pg_options->url, error) != EA_OK ? EA_CONFIG
                                                           : pg_sql_init(&sql, pg_options->prefix, error);
@@ -109,7 +109,7 @@ static enum err check(const struct store_options *options, struct error *error)
 
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
-    const struct postgres_options *pg_options = options->own;
+    const struct postgres_options *pg_options = options->driver_options;
     struct postgres *pg = mem_zalloc(sizeof *pg);
     /*
      * A direct client resolves the URL later, so that it gets an invalid parameter from the store's status,

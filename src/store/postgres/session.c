@@ -65,8 +65,8 @@ static bool is_empty(const struct postgres *pg)
 
 void pg_session_report(struct postgres *pg)
 {
-    pg->cas.current = pg->failure.text[0] == '\0';
-    struct store_status status = {.state = pg->cas.current ? STORE_UP : STORE_DOWN,
+    pg->cas.is_feed_live = pg->failure.text[0] == '\0';
+    struct store_status status = {.state = pg->cas.is_feed_live ? STORE_UP : STORE_DOWN,
                                   .permanent = pg->failure.cause == PG_PERMANENT && !pg->ever_up};
     if (is_empty(pg)) {
         (void)snprintf(
@@ -187,13 +187,14 @@ static void send_next(struct loop *loop, struct loop_task *task)
             send_batch(pg);
         }
     }
-    pg->cas.open--;
+    pg->cas.n_in_progress--;
 }
 
 void pg_session_wake(struct postgres *pg)
 {
     if (!pg->next.queued) {
-        pg->cas.open++; /* closing must wait for the task, because a queued task cannot be canceled */
+        pg->cas
+            .n_in_progress++; /* closing must wait for the task, because a queued task cannot be canceled */
         loop_at_end(pg->cas.loop, LOOP_STAGE_STORE, &pg->next);
     }
 }
@@ -207,7 +208,7 @@ static void feed_row(struct postgres *pg, const PGresult *rows, int row)
     if (pg_key_read(key, &id)) {
         struct cas_record record;
         pg_row_read(pg, rows, row, &record);
-        cas_cache_see(&pg->cas, key.p, &id, &record);
+        cas_cache_update(&pg->cas, key.p, &id, &record);
         cas_record_fini(&record);
     } else if (str_starts(key, STR("message/")) && pg->cas.options.on_message != NULL) {
         struct buf text = BUF_EMPTY;

@@ -97,13 +97,13 @@ struct cas_backend {
     void (*on_rollback)(struct cas_store *store);
     /*
      * Optional. Reports a waiting candidate to other processes, whose back ends pass it to
-     * cas_candidate_see(). Delivery is best effort. Another process may not receive it until its
+     * cas_candidate_update(). Delivery is best effort. Another process may not receive it until its
      * load_candidates hook runs.
      */
     void (*share_candidate)(struct cas_store *store, const struct cas_candidate *candidate);
     /*
      * Optional. Starts reading the waiting candidates that other processes have reported for this election.
-     * The back end must pass each to cas_candidate_see() before it completes any read that starts later.
+     * The back end must pass each to cas_candidate_update() before it completes any read that starts later.
      */
     void (*load_candidates)(struct cas_store *store, struct str kind, struct str election);
 };
@@ -116,13 +116,13 @@ struct cas_store {
     struct loop *loop; /* the loop of worker 0 */
     struct loop **workers;
     /* The number of requests and messages in progress. cas_close() waits until it is 0. */
-    _Atomic unsigned open;
+    _Atomic unsigned n_in_progress;
     bool closing;
     bool synced; /* True once the initial load of all records has finished. */
     /* Set by the back end while its change feed keeps the cache up to date. Otherwise list requests fail. */
-    bool current;
+    bool is_feed_live;
     /* When the current load of all records began, or MONO_NEVER if no load is in progress. */
-    struct mono loading;
+    struct mono load_began;
     struct cas_epoch epoch;
     /* The shortest term that was requested recently. The back end derives its timeouts from it. */
     int64_t term_ms;
@@ -185,7 +185,7 @@ uint64_t cas_holdoff_seconds(struct cas_store *store);
 void cas_set_status(struct cas_store *store, const struct store_status *status);
 void cas_set_id(struct cas_store *store, const char id[STORE_ID_BYTES]);
 
-void cas_candidate_see(struct cas_store *store, const struct cas_candidate *candidate);
+void cas_candidate_update(struct cas_store *store, const struct cas_candidate *candidate);
 void cas_call_done(struct cas_call *call, const struct cas_result *result);
 
 /* --- the change feed --- */
@@ -201,9 +201,9 @@ void cas_cache_load_end(struct cas_store *store);
  * Reports the current contents of a record. If `id` is NULL, the record is ignored unless its key is already
  * cached.
  */
-void cas_cache_see(struct cas_store *store, const char *key, const struct election_id *id,
-                   const struct cas_record *record);
-void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid);
+void cas_cache_update(struct cas_store *store, const char *key, const struct election_id *id,
+                      const struct cas_record *record);
+void cas_cache_record_deleted(struct cas_store *store, const char *key, const char *uid);
 
 /*
  * Reports that the database may have lost writes, for example in a failover, and cancels all calls. The back

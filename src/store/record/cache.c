@@ -193,7 +193,7 @@ void cas_cache_list(struct cas_store *store, struct cas_job *job)
         cas_reject(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
         return;
     }
-    if (!store->current || store->loading.us != MONO_NEVER.us) {
+    if (!store->is_feed_live || store->load_began.us != MONO_NEVER.us) {
         store_status(&store->store, &status);
         cas_reject(job, EA_UNAVAILABLE,
                    status.reason[0] != '\0' ? str_of(status.reason)
@@ -227,8 +227,8 @@ void cas_cache_list(struct cas_store *store, struct cas_job *job)
 
 /* --- the change feed --- */
 
-void cas_cache_see(struct cas_store *store, const char *key, const struct election_id *id,
-                   const struct cas_record *record)
+void cas_cache_update(struct cas_store *store, const char *key, const struct election_id *id,
+                      const struct cas_record *record)
 {
     struct cas_entry *entry = find_entry(store, key);
     if (entry == NULL && id == NULL) {
@@ -248,9 +248,9 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
      * those requests queued until the update is complete.
      */
     entry->is_processing = true;
-    if (!store->synced || store->loading.us == MONO_NEVER.us) {
+    if (!store->synced || store->load_began.us == MONO_NEVER.us) {
         view_update(&entry->view, record, !store->synced, loop_now(store->loop), loop_wall(store->loop));
-    } else if (view_update_from_response(&entry->view, record, store->loading, loop_now(store->loop),
+    } else if (view_update_from_response(&entry->view, record, store->load_began, loop_now(store->loop),
                                          loop_wall(store->loop))) {
         store->backend->on_rollback(store);
     }
@@ -258,7 +258,7 @@ void cas_cache_see(struct cas_store *store, const char *key, const struct electi
     entry_process(entry);
 }
 
-void cas_cache_see_gone(struct cas_store *store, const char *key, const char *uid)
+void cas_cache_record_deleted(struct cas_store *store, const char *key, const char *uid)
 {
     struct cas_entry *entry = find_entry(store, key);
     if (entry != NULL) {
@@ -271,7 +271,7 @@ void cas_cache_see_gone(struct cas_store *store, const char *key, const char *ui
 
 void cas_cache_load_begin(struct cas_store *store)
 {
-    store->loading = loop_now(store->loop);
+    store->load_began = loop_now(store->loop);
     store->generation++;
 }
 
@@ -291,7 +291,7 @@ static void recheck_if_omitted(struct map_node *node, void *arg)
 void cas_cache_load_end(struct cas_store *store)
 {
     store->synced = true;
-    store->loading = MONO_NEVER;
+    store->load_began = MONO_NEVER;
     for_each_entry(store, recheck_if_omitted, NULL);
 }
 

@@ -96,7 +96,7 @@ static struct cas_entry *entry_for(struct cas_store *store, const struct cas_can
     return entry;
 }
 
-void cas_candidate_see(struct cas_store *store, const struct cas_candidate *candidate)
+void cas_candidate_update(struct cas_store *store, const struct cas_candidate *candidate)
 {
     if (store->synced && !store->closing) {
         struct cas_candidate report = *candidate;
@@ -115,7 +115,7 @@ static void deliver(struct loop *loop, struct loop_message *message)
         (void)share_if_due(entry, &report->candidate);
     }
     mem_free(report);
-    store->open--;
+    store->n_in_progress--;
 }
 
 static struct str append(char **end, struct str text)
@@ -136,7 +136,7 @@ void cas_note_candidate(struct store *base, unsigned worker, const struct electi
     report->candidate.election = append(&end, campaign->election);
     report->candidate.name = append(&end, campaign->candidate);
     report->message.deliver = deliver;
-    report->store->open++;
+    report->store->n_in_progress++;
     loop_post(report->store->loop, &report->message);
 }
 

@@ -34,7 +34,7 @@ static void deliver_result(struct loop *loop, struct loop_message *message)
      * Decrementing the counter must be the last access to the store. Once it is 0, the closing thread may
      * free the store.
      */
-    atomic_fetch_sub_explicit(&store->open, 1, memory_order_release);
+    atomic_fetch_sub_explicit(&store->n_in_progress, 1, memory_order_release);
 }
 
 void cas_complete(struct cas_job *job)
@@ -126,7 +126,7 @@ void cas_submit(struct store *base, unsigned worker, struct election_request *re
     struct cas_job *job = mem_zalloc(sizeof *job);
     job->store = store;
     job->request = request;
-    atomic_fetch_add_explicit(&store->open, 1, memory_order_relaxed);
+    atomic_fetch_add_explicit(&store->n_in_progress, 1, memory_order_relaxed);
     if (worker == 0) {
         dispatch(job);
     } else {
@@ -193,12 +193,12 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     store->backend = backend;
     store->options = *options;
     /* the driver options and the array of loops belong to the caller, so do not keep them */
-    store->options.own = NULL;
+    store->options.driver_options = NULL;
     store->options.workers = NULL;
     store->workers = mem_dup(options->workers, options->n_workers * sizeof(struct loop *));
     store->loop = store->workers[0];
     store->seed = options->seed != 0 ? options->seed : rng_next(loop_rng(store->loop));
-    store->loading = MONO_NEVER;
+    store->load_began = MONO_NEVER;
     store->term_ms = options->max_term_ms < ASSUMED_TERM_MS ? options->max_term_ms : ASSUMED_TERM_MS;
     store->status.state = STORE_STARTING;
     (void)snprintf(store->status.reason, sizeof store->status.reason, "%s", starting);
@@ -212,7 +212,7 @@ void cas_close(struct cas_store *store)
     store->closing = true;
     cas_cache_close(store);
     /* Deliver the messages that are still in transit between workers. */
-    while (atomic_load_explicit(&store->open, memory_order_acquire) > 0) {
+    while (atomic_load_explicit(&store->n_in_progress, memory_order_acquire) > 0) {
         bool any = false;
         for (unsigned i = 0; i < store->options.n_workers; i++) {
             any = loop_step(store->workers[i]) || any;

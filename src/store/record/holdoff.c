@@ -48,7 +48,7 @@ struct mono holdoff_until(const struct cas_view *view, const struct election_req
      * Even if the record is vacant, a lost write may have granted a lease. That lease would expire unnoticed
      * during the hold-off, so campaigns must also wait for the lock delay after the hold-off ends.
      */
-    bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->named && view->record.inherited &&
+    bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->by_handover && view->record.inherited &&
                            !view->has_leader && view->expired_at.us == 0;
     return mono_add_ms(view_holdoff_end(view, has_term ? request->term_ms : 0),
                        is_lock_delayed ? view->options.lock_delay_ms : 0);

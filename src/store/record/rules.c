@@ -194,7 +194,7 @@ static bool is_lock_delayed(const struct cas_decision *d)
     /* If the record has a higher token, this process missed the last lease and does not know its leader. */
     bool was_last_leader = (int64_t)d->view->token >= d->view->record.token &&
                            str_eq(view_leader(d->view), d->request->candidate);
-    return !d->has_leader && mono_before(d->now, view_lock_delay_end(d->view)) && !d->request->named &&
+    return !d->has_leader && mono_before(d->now, view_lock_delay_end(d->view)) && !d->request->by_handover &&
            !was_last_leader;
 }
 
@@ -239,7 +239,7 @@ static bool decide_renew(const struct cas_decision *d)
 static bool is_version_outdated(const struct cas_decision *d)
 {
     return d->request->version.by != 0 &&
-           !lease_version_is(d->request->version, version_of(d->view->renewed_at));
+           !lease_version_equal(d->request->version, version_of(d->view->renewed_at));
 }
 
 static bool decide_resign(const struct cas_decision *d)

@@ -1,6 +1,6 @@
 /*
  * The settings of the Redis store (EA_REDIS_* in docs/reference/configuration.md). The caller passes them in
- * store_options.own, and the store copies the struct when it opens.
+ * store_options.driver_options, and the store copies the struct when it opens.
  */
 #pragma once
 

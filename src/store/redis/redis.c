@@ -103,7 +103,8 @@ static void report_counters(struct store *store, uint64_t *out)
     struct redis_store *self = CONTAINER_OF(store, struct redis_store, store);
     out[METRICS_ID_claim_retries] = atomic_load_explicit(&self->claims_low, memory_order_relaxed);
     out[METRICS_ID_undo_pending] = atomic_load_explicit(&self->undos, memory_order_relaxed);
-    out[METRICS_ID_thin] = atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
+    out[METRICS_ID_under_replicated_old_name] =
+        atomic_load_explicit(&self->under_replicated, memory_order_relaxed);
     int64_t now_us = clock_mono(&clock_system).us;
     for (unsigned i = 0; i < self->n_workers; i++) {
         int64_t left_us =
@@ -146,7 +147,7 @@ static void reload(struct store *store)
 {
     struct redis_store *self = redis_of(store);
     if (self->deployment.tls != NULL) {
-        identity_reload(self->deployment.tls);
+        tls_identity_reload(self->deployment.tls);
     }
 }
 
@@ -330,7 +331,7 @@ static void log_start(const struct redis_store *self)
 static enum err check_options(const struct store_options *options, struct error *error)
 {
     struct redis_deployment *deployment = mem_zalloc(sizeof *deployment);
-    enum err err = deployment_init(deployment, options->own, error);
+    enum err err = deployment_init(deployment, options->driver_options, error);
     deployment_fini(deployment);
     mem_free(deployment);
     return err;
@@ -362,7 +363,7 @@ static void find_layout(struct redis_store *self)
 static enum err open_store(struct store **out, const struct store_options *options, struct error *error)
 {
     assert(options->n_workers > 0 && options->workers != NULL && options->clock != NULL &&
-           options->own != NULL);
+           options->driver_options != NULL);
     struct redis_store *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     self->store.ops = &store_redis_ops;
     self->hooks = (struct redis_hooks){
@@ -375,7 +376,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
         .options_received = redis_options_on_reply,
     };
     self->options = *options;
-    self->redis = *(const struct redis_options *)options->own;
+    self->redis = *(const struct redis_options *)options->driver_options;
     self->n_workers = options->n_workers;
     self->status_message.deliver = health_on_status_message;
     self->subscribe_message.deliver = subscribe_message;
@@ -404,7 +405,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     }
     find_layout(self);
     self->store.operation_timeout_ms = self->redis.operation_timeout_ms;
-    self->options.own = NULL;
+    self->options.driver_options = NULL;
     self->options.workers = NULL; /* the caller owns this array, and each worker already has its loop */
     self->redis.urls = NULL;
     *out = &self->store;

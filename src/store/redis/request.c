@@ -272,7 +272,7 @@ static enum step_result report_lock_delay(struct redis_request *self)
 static enum step_result read_history_before_campaign(struct redis_request *self)
 {
     const struct election_request *campaign = &self->copy;
-    if (campaign->named) {
+    if (campaign->by_handover) {
         return STEP_NEXT;
     }
     struct election_options cached = redis_options_cached(self->worker, campaign->kind, campaign->election);
@@ -294,7 +294,7 @@ static enum step_result reject_early_campaign(struct redis_request *self)
 static enum step_result read_history_after_grant(struct redis_request *self)
 {
     struct election_request *campaign = &self->copy;
-    if (campaign->named || campaign->err != EA_OK || !campaign->elected || campaign->renewed) {
+    if (campaign->by_handover || campaign->err != EA_OK || !campaign->elected || campaign->renewed) {
         return STEP_FINISH;
     }
     adopt_options(self, &campaign->lease.options);

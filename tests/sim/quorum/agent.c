@@ -54,7 +54,7 @@ static void ask_remove(struct ask *ask)
 static void count_answer(struct qsim *sim, const struct ask *ask)
 {
     struct qsim_counters *counters = sim->counters;
-    const struct answer *answer = &ask->answer;
+    const struct answer *answer = &ask->result;
     if (answer->err == EA_UNAVAILABLE) {
         counters->unavailable++;
         return;
@@ -83,7 +83,7 @@ static void send_answer(struct qsim *sim, const struct question *question, const
 {
     struct message *message = message_new(sim);
     message->question = *question;
-    message->answer = *answer;
+    message->result = *answer;
     qsim_after(sim, qsim_delay(sim), (struct event){.kind = EV_ANSWER, .what = message});
 }
 
@@ -92,7 +92,7 @@ static void send_answer(struct qsim *sim, const struct question *question, const
 static bool gives_back(struct qsim *sim, const struct ask *ask, bool renewed)
 {
     const struct question *question = &ask->question;
-    if (sim->directed || sim->week.on || sim->calm || question->op != OP_CAMPAIGN || !ask->answer.elected ||
+    if (sim->directed || sim->week.on || sim->calm || question->op != OP_CAMPAIGN || !ask->result.elected ||
         renewed || !qsim_chance(sim, 5)) {
         return false;
     }
@@ -101,8 +101,8 @@ static bool gives_back(struct qsim *sim, const struct ask *ask, bool renewed)
     message->question.id = 0;
     message->question.client = QSIM_CLIENTS;
     message->question.op = OP_RESIGN;
-    message->question.token = ask->answer.token;
-    message->question.version = ask->answer.version;
+    message->question.token = ask->result.token;
+    message->question.version = ask->result.version;
     sim->counters->given_back++;
     qsim_after(sim, rng_range(&sim->rng, 0, 2 * sim->operation_timeout_ms * US_PER_MS),
                (struct event){.kind = EV_QUESTION, .what = message});
@@ -116,7 +116,7 @@ static void done(struct election_request *request)
     assert(!ask->done);
     ask->done = true;
     ask->answered = sim->now;
-    ask->answer = (struct answer){
+    ask->result = (struct answer){
         .err = request->err,
         .elected = request->err == EA_OK && request->elected,
         .leader = request->lease.leader.n == 1 ? (uint8_t)(request->lease.leader.p[0] - 'A') : NOBODY,
@@ -125,14 +125,14 @@ static void done(struct election_request *request)
     };
     const struct question *question = &ask->question;
     NOTE(sim, "agent %u answers #%" PRIu64 " %s: %s%s leader=%c t=%" PRIu64 " %.*s", ask->agent, question->id,
-         election_op_name(question->op), ask->answer.err == EA_OK ? "ok" : err_text(ask->answer.err),
-         ask->answer.elected ? " elected" : "", name_letter(ask->answer.leader), ask->answer.token,
+         election_op_name(question->op), ask->result.err == EA_OK ? "ok" : err_text(ask->result.err),
+         ask->result.elected ? " elected" : "", name_letter(ask->result.leader), ask->result.token,
          STR_ARG(request->reason));
     count_answer(sim, ask);
     check_answer(sim, ask);
     bool is_heard = question->client < sim->n_clients && question->id != 0;
     if (is_heard && !gives_back(sim, ask, request->renewed)) {
-        send_answer(sim, question, &ask->answer);
+        send_answer(sim, question, &ask->result);
     }
     ask_remove(ask);
 }
@@ -214,7 +214,7 @@ static void hook_send(void *arg, struct quorum_command *command)
 static void hook_node(void *arg, unsigned node, enum quorum_node_state state, const char *reason)
 {
     const struct ask *self = arg;
-    NOTE(self->sim, "agent %u: node %u is %s (%s)", self->agent, node, quorum_node_state_word(state), reason);
+    NOTE(self->sim, "agent %u: node %u is %s (%s)", self->agent, node, quorum_node_state_name(state), reason);
     if (self->sim->week.on) {
         weeks_node(self->sim, self->agent, node, state);
     }
@@ -250,8 +250,8 @@ void agent_boot(struct qsim *sim, unsigned agent)
         .operation_timeout_ms = sim->operation_timeout_ms,
         .max_term_ms = sim->max_term_ms,
         .holdoff_ms = sim->holdoff_ms,
-        .shared = sim->weather.foreign || sim->directed,
-        .running_max = qsim_chance(sim, 50) && !sim->week.on ? 1 : 64,
+        .has_foreign_agents = sim->weather.foreign || sim->directed,
+        .known_leases_max = qsim_chance(sim, 50) && !sim->week.on ? 1 : 64,
         .undos_max = 1000,
         .hooks = {.send = hook_send, .node = hook_node, .arg = &sim->hook_args[agent]},
     };
@@ -296,7 +296,7 @@ void agent_pause(struct qsim *sim, unsigned agent, int64_t us)
 static void set_timer(struct qsim *sim, unsigned agent)
 {
     struct agent_model *self = &sim->agents[agent];
-    struct mono next = quorum_next(self->quorum);
+    struct mono next = quorum_next_timer(self->quorum);
     if (next.us == MONO_NEVER.us) {
         return;
     }

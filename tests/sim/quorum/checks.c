@@ -58,11 +58,11 @@ static void check_token_grows(struct qsim *sim, const struct facts *facts, const
 {
     for (size_t i = 0; i < facts->n; i++) {
         const struct grant *grant = &facts->grants[i];
-        if (grant->at < ask->submitted && grant->token > ask->answer.token) {
+        if (grant->at < ask->submitted && grant->token > ask->result.token) {
             trace_fail(sim->trace, "check_token_grows",
                        "%s of %c answered with %" PRIu64 ", but %c had %" PRIu64,
                        election_op_name(ask->question.op), name_letter(ask->question.candidate),
-                       ask->answer.token, name_letter(grant->name), grant->token);
+                       ask->result.token, name_letter(grant->name), grant->token);
         }
     }
 }
@@ -81,9 +81,9 @@ static void check_token_not_revived(struct qsim *sim, const struct grant *grant,
 /* Never led again: what the client has given up. */
 static void check_past_never_led(struct qsim *sim, const struct ask *ask)
 {
-    if (ask->answer.token <= ask->question.past) {
+    if (ask->result.token <= ask->question.past) {
         trace_fail(sim->trace, "check_past_never_led", "%c leads with %" PRIu64 ", past %" PRIu64,
-                   name_letter(ask->question.candidate), ask->answer.token, ask->question.past);
+                   name_letter(ask->question.candidate), ask->result.token, ask->question.past);
     }
 }
 
@@ -102,7 +102,7 @@ static void check_grant(struct qsim *sim, struct ask *ask)
     struct facts *facts = &sim->facts[ask->question.election];
     uint8_t name = ask->question.candidate;
     enum election_op op = ask->question.op;
-    if (ask->answer.token == 0) {
+    if (ask->result.token == 0) {
         trace_fail(sim->trace, "check_token_unique", "a tenure without a token");
         return;
     }
@@ -112,7 +112,7 @@ static void check_grant(struct qsim *sim, struct ask *ask)
     if (op == OP_CAMPAIGN && !tokens_uncovered(sim)) {
         check_past_never_led(sim, ask);
     }
-    struct grant *grant = grant_find(facts, ask->answer.token);
+    struct grant *grant = grant_find(facts, ask->result.token);
     /* A replica can renew a lease whose resignation it missed, but no client leads by such a reply. */
     if (!tokens_uncovered(sim) && !(sim->replicated && op == OP_RENEW)) {
         check_token_grows(sim, facts, ask);
@@ -123,7 +123,7 @@ static void check_grant(struct qsim *sim, struct ask *ask)
     }
     if (grant == NULL) {
         sim->counters->grants++;
-        (void)grant_add(sim, facts, ask->answer.token, name);
+        (void)grant_add(sim, facts, ask->result.token, name);
     } else {
         sim->counters->adoptions += op == OP_CAMPAIGN ? 1 : 0;
     }
@@ -132,7 +132,7 @@ static void check_grant(struct qsim *sim, struct ask *ask)
 static void note_end(struct qsim *sim, const struct ask *ask)
 {
     struct grant *grant = grant_find(&sim->facts[ask->question.election], ask->question.token);
-    if (ask->answer.err == EA_OK && ask->question.token != 0 && grant != NULL && grant->ended_at > sim->now) {
+    if (ask->result.err == EA_OK && ask->question.token != 0 && grant != NULL && grant->ended_at > sim->now) {
         grant->ended_at = sim->now;
     }
 }
@@ -198,11 +198,11 @@ static void check_promise_kept(struct qsim *sim, const struct ask *ask)
     bool speaks = client->incarnation == question->incarnation && question->sent >= client->given_up_at &&
                   sim->now < client->until && sim->now >= client->uncovered_until &&
                   (question->token == 0 || question->token == client->token);
-    bool taken = ask->answer.err == EA_NOT_FOUND || ask->answer.err == EA_HELD;
+    bool taken = ask->result.err == EA_NOT_FOUND || ask->result.err == EA_HELD;
     if (speaks && taken && client->since <= ask->submitted && !checks_uncovered(sim, question->election) &&
         !sim->weather.twins && !sim->weather.foreign) {
         trace_fail(sim->trace, "check_promise_kept", "%c still led with %" PRIu64 " and is told: %s",
-                   name_letter(client->name), client->token, err_text(ask->answer.err));
+                   name_letter(client->name), client->token, err_text(ask->result.err));
     }
 }
 
@@ -217,14 +217,14 @@ static void check_reads_are_true(struct qsim *sim, const struct ask *ask)
         return;
     }
     bool other =
-        ask->answer.err == EA_NOT_FOUND || (ask->answer.err == EA_OK && ask->answer.leader != leader->name);
+        ask->result.err == EA_NOT_FOUND || (ask->result.err == EA_OK && ask->result.leader != leader->name);
     if (other) {
         trace_fail(sim->trace, "check_reads_are_true", "%c leads, and a read says %c",
-                   name_letter(leader->name), name_letter(ask->answer.leader));
+                   name_letter(leader->name), name_letter(ask->result.leader));
     }
-    if (ask->answer.err == EA_OK && ask->answer.token != 0 && ask->answer.token < leader->token) {
+    if (ask->result.err == EA_OK && ask->result.token != 0 && ask->result.token < leader->token) {
         trace_fail(sim->trace, "check_reads_are_true", "%c leads with %" PRIu64 ", and a read says %" PRIu64,
-                   name_letter(leader->name), leader->token, ask->answer.token);
+                   name_letter(leader->name), leader->token, ask->result.token);
     }
 }
 
@@ -286,7 +286,7 @@ static bool was_held(const struct qsim *sim, uint8_t election, uint8_t name, int
 /* Promise 5: who is named as the leader has won, and led while that was found out. */
 static void check_named_has_won(struct qsim *sim, const struct ask *ask)
 {
-    uint8_t leader = ask->answer.leader;
+    uint8_t leader = ask->result.leader;
     uint8_t election = ask->question.election;
     if (sim->replicated || sim->nodes[0].promoted || leader >= FOREIGN ||
         (sim->weather.foreign && election == 0)) {
@@ -320,7 +320,7 @@ static void check_calm_extend(struct qsim *sim, const struct ask *ask)
         return;
     }
     const struct client *client = &sim->clients[question->client];
-    if (sim->now < client->until && client->since < sim->calm_since && ask->answer.err == EA_UNAVAILABLE) {
+    if (sim->now < client->until && client->since < sim->calm_since && ask->result.err == EA_UNAVAILABLE) {
         trace_fail(sim->trace, "check_calm_extend", "%c leads, everything works, and it is told: unavailable",
                    name_letter(client->name));
     }
@@ -328,26 +328,26 @@ static void check_calm_extend(struct qsim *sim, const struct ask *ask)
 
 static void check_loss(struct qsim *sim, const struct ask *ask)
 {
-    if (ask->answer.leader == ask->question.candidate || ask->answer.leader == NOBODY) {
+    if (ask->result.leader == ask->question.candidate || ask->result.leader == NOBODY) {
         trace_fail(sim->trace, "check_loss", "%c has lost against %c", name_letter(ask->question.candidate),
-                   name_letter(ask->answer.leader));
+                   name_letter(ask->result.leader));
     }
-    if (ask->answer.leader >= FOREIGN && ask->answer.token != 0) {
+    if (ask->result.leader >= FOREIGN && ask->result.token != 0) {
         trace_fail(sim->trace, "check_foreign_token", "a foreign tenure with token %" PRIu64,
-                   ask->answer.token);
+                   ask->result.token);
     }
 }
 
 void check_answer(struct qsim *sim, struct ask *ask)
 {
     enum election_op op = ask->question.op;
-    bool good = ask->answer.err == EA_OK;
+    bool good = ask->result.err == EA_OK;
     check_answer_bounded(sim, ask);
     check_calm_extend(sim, ask);
-    if (op == OP_GET || op == OP_INFO || !good || (op == OP_CAMPAIGN && !ask->answer.elected)) {
+    if (op == OP_GET || op == OP_INFO || !good || (op == OP_CAMPAIGN && !ask->result.elected)) {
         check_named_has_won(sim, ask);
     }
-    if (op == OP_CAMPAIGN && good && !ask->answer.elected) {
+    if (op == OP_CAMPAIGN && good && !ask->result.elected) {
         check_loss(sim, ask);
     } else if ((op == OP_CAMPAIGN || op == OP_RENEW || op == OP_HANDOVER) && good) {
         check_grant(sim, ask);

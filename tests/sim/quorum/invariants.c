@@ -55,8 +55,8 @@ static void check_node(const struct quorum *q, const struct node *node)
     enum quorum_node_state state = node_state(node);
     HOLDS(q, I9, !node->in_flight || node_connected(node));
     HOLDS(q, I21, node->poll_number <= q->poll_number && node->recovering_since_poll <= q->poll_number);
-    HOLDS(q, I21, state != QUORUM_NODE_RECOVERING || (node->marker.there && node->marker.nonce != 0));
-    HOLDS(q, I21, state != QUORUM_NODE_READY || (node->marker.there && node->marker.nonce == 0));
+    HOLDS(q, I21, state != QUORUM_NODE_RECOVERING || (node->marker.exists && node->marker.nonce != 0));
+    HOLDS(q, I21, state != QUORUM_NODE_READY || (node->marker.exists && node->marker.nonce == 0));
     HOLDS(q, I22, !node->is_resynced || state != QUORUM_NODE_RECOVERING || node->recovering_since.us != 0);
     HOLDS(q, I20,
           state == QUORUM_NODE_READY || !node->has_verified || node->confirmed_ceiling > 0 ||

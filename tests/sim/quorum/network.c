@@ -127,9 +127,9 @@ static void fly(struct qsim *sim, struct conn *conn, struct quorum_command *comm
 }
 
 static void answer(struct qsim *sim, struct conn *conn, struct quorum_command *command,
-                   enum quorum_answer word)
+                   enum quorum_result word)
 {
-    struct quorum_reply reply = {.answer = word};
+    struct quorum_reply reply = {.result = word};
     sim->counters->dropped_unsent += word == QUORUM_DROPPED ? 1 : 0;
     quorum_reply(sim->agents[conn->agent].quorum, agent_now(sim, conn->agent), command, &reply);
 }
@@ -243,8 +243,8 @@ void network_reply(struct qsim *sim, struct flight *flight)
         conn->replication = flight->replication;
         (void)snprintf(conn->hello.replication_id, sizeof conn->hello.replication_id, "rep%" PRIu64,
                        conn->replication);
-        quorum_node_renewed(sim->agents[conn->agent].quorum, agent_now(sim, conn->agent), conn->node,
-                            &conn->hello);
+        quorum_node_update_replication_id(sim->agents[conn->agent].quorum, agent_now(sim, conn->agent),
+                                          conn->node, &conn->hello);
     }
     if (flight->name != NOBODY) {
         flight->reply.name = str_from(&flight->letter, 1);

@@ -20,8 +20,8 @@ int64_t node_ms(const struct qsim *sim, unsigned node)
 void node_hello(const struct qsim *sim, unsigned node, struct quorum_hello *hello)
 {
     const struct node_model *self = &sim->nodes[node];
-    *hello =
-        (struct quorum_hello){.master = !self->replica, .evicts = self->evicts, .original = !self->promoted};
+    *hello = (struct quorum_hello){
+        .master = !self->replica, .evicts = self->evicts, .never_promoted = !self->promoted};
     (void)snprintf(hello->run_id, sizeof hello->run_id, "run%" PRIu64, self->run);
     (void)snprintf(hello->replication_id, sizeof hello->replication_id, "rep%" PRIu64, self->replication);
 }
@@ -31,7 +31,7 @@ bool node_admitted(const struct qsim *sim, unsigned node)
     struct quorum_hello hello;
     node_hello(sim, node, &hello);
     return sim->nodes[node].up && !sim->nodes[node].memory.evicted &&
-           quorum_marker_is_of(&sim->nodes[node].memory.marker, hello.run_id, 0);
+           quorum_marker_matches(&sim->nodes[node].memory.marker, hello.run_id, 0);
 }
 
 /* --- Memory --- */
@@ -96,7 +96,7 @@ void node_evict(struct qsim *sim, unsigned node, uint8_t election, unsigned whic
     sim->counters->evictions++;
     sim->nodes[node].memory.evicted = true;
     keys->lease = (which & 1) != 0 ? NOBODY : keys->lease;
-    keys->grant.there = keys->grant.there && (which & 2) == 0;
+    keys->grant.exists = keys->grant.exists && (which & 2) == 0;
     keys->fence = (which & 4) != 0 ? 0 : keys->fence;
 }
 
@@ -115,8 +115,8 @@ static struct keys *keys_now(struct qsim *sim, unsigned node, uint8_t election)
     if (keys->lease != NOBODY && now > keys->lease_expires_ms) {
         keys->lease = NOBODY;
     }
-    if (keys->grant.there && now > keys->grant.expires_ms) {
-        keys->grant.there = false;
+    if (keys->grant.exists && now > keys->grant.expires_ms) {
+        keys->grant.exists = false;
     }
     if (keys->fence != 0 && now > keys->fence_expires_ms) {
         keys->fence = 0;
@@ -128,7 +128,7 @@ static const struct tenure_key *counted(const struct qsim *sim, const struct key
 {
     const struct tenure_key *t = &keys->grant;
     bool same_time = t->expires_ms == keys->lease_expires_ms || sim->mutation == MUTATION_STALE_TENURE_COUNTS;
-    return keys->lease != NOBODY && t->there && t->name == keys->lease && same_time ? t : NULL;
+    return keys->lease != NOBODY && t->exists && t->name == keys->lease && same_time ? t : NULL;
 }
 
 const struct tenure_key *node_tenure(struct qsim *sim, unsigned node, uint8_t election)
@@ -144,7 +144,7 @@ uint8_t node_lease(struct qsim *sim, unsigned node, uint8_t election)
 bool node_is_named(struct qsim *sim, unsigned node, uint8_t election)
 {
     const struct keys *keys = keys_now(sim, node, election);
-    return keys->grant.there && keys->grant.name == keys->lease;
+    return keys->grant.exists && keys->grant.name == keys->lease;
 }
 
 /* What foreign programs do: SET NX PX, compare-and-expire (they set what is missing), compare-and-delete, by name. */
@@ -220,7 +220,7 @@ static void write_until(struct call *call, uint8_t name, struct quorum_claim cla
     call->keys->lease = name;
     call->keys->lease_expires_ms = expires_ms;
     call->keys->grant =
-        (struct tenure_key){.there = true, .name = name, .claim = claim, .expires_ms = expires_ms};
+        (struct tenure_key){.exists = true, .name = name, .claim = claim, .expires_ms = expires_ms};
 }
 
 /* write(name, t, owner) of command.h. */
@@ -238,7 +238,7 @@ static void write_lease(struct call *call, uint8_t name, struct quorum_claim cla
 static void delete_both(struct call *call)
 {
     call->keys->lease = NOBODY;
-    call->keys->grant.there = false;
+    call->keys->grant.exists = false;
 }
 
 static bool too_low(const struct call *call)
@@ -254,14 +254,14 @@ static void run_set(struct call *call, bool sets)
     struct keys *keys = call->keys;
     call->r->fence = keys->fence;
     if (keys->lease != NOBODY) {
-        call->r->answer = QUORUM_NAME;
+        call->r->result = QUORUM_NAME;
         call->r->left_ms = keys->lease_expires_ms - call->now_ms;
         reply_name(call, keys->lease);
         const struct tenure_key *t = &keys->grant;
-        call->r->token = t->there && t->name == keys->lease ? t->claim.token : 0;
+        call->r->token = t->exists && t->name == keys->lease ? t->claim.token : 0;
         return;
     }
-    call->r->answer = sets ? QUORUM_NEW : QUORUM_NONE;
+    call->r->result = sets ? QUORUM_NEW : QUORUM_NONE;
     if (sets) {
         keys->lease = call->flight->candidate;
         keys->lease_expires_ms = call->now_ms + call->c->term_ms;
@@ -278,17 +278,17 @@ static void run_claim(struct call *call)
     struct quorum_claim seen = call->t != NULL ? call->t->claim : (struct quorum_claim){0};
     bool expected = c->expect.token == 0
                         ? call->t == NULL
-                        : seen.token == c->expect.token && quorum_owner_is(seen.owner, c->expect.owner);
+                        : seen.token == c->expect.token && quorum_owner_equal(seen.owner, c->expect.owner);
     if (call->keys->lease != call->flight->candidate) {
-        call->r->answer = QUORUM_NO;
+        call->r->result = QUORUM_NO;
     } else if (!expected && call->sim->mutation != MUTATION_CLAIM_EXPECTS_NOTHING) {
-        call->r->answer = QUORUM_CHANGED;
+        call->r->result = QUORUM_CHANGED;
     } else if (too_low(call)) {
-        call->r->answer = QUORUM_LOW;
+        call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
         call->sim->counters->claims_low++;
     } else if (call->amnesiac && call->sim->mutation != MUTATION_AMNESIACS_GRANT) {
-        call->r->answer = QUORUM_AMNESIAC;
+        call->r->result = QUORUM_RECOVERING;
     } else {
         uint64_t former = call->t != NULL && call->t->claimed ? call->t->old_fence : call->keys->fence;
         write_lease(call, call->flight->candidate, (struct quorum_claim){c->token, c->owner});
@@ -303,18 +303,18 @@ static void run_look(struct call *call)
     const struct quorum_command *c = call->c;
     struct quorum_reply *r = call->r;
     r->fence = call->f;
-    bool final = quorum_marker_is_of(&call->self->memory.marker, call->flight->conn->hello.run_id, 0);
+    bool final = quorum_marker_matches(&call->self->memory.marker, call->flight->conn->hello.run_id, 0);
     if (call->keys->lease == NOBODY ||
         (c->exact && !final && call->sim->mutation != MUTATION_LOOK_IN_RECOVERY)) {
-        r->answer = call->amnesiac ? QUORUM_AMNESIAC : QUORUM_MISSING;
+        r->result = call->amnesiac ? QUORUM_RECOVERING : QUORUM_MISSING;
     } else if (call->keys->lease != call->flight->candidate) {
-        r->answer = QUORUM_OTHER;
+        r->result = QUORUM_OTHER;
         r->committed = call->t != NULL;
         r->token = call->t != NULL ? call->t->claim.token : 0;
         r->left_ms = call->keys->lease_expires_ms - call->now_ms;
         reply_name(call, call->keys->lease);
     } else if (call->t == NULL) {
-        r->answer = QUORUM_BARE;
+        r->result = QUORUM_UNCOMMITTED;
     } else {
         struct quorum_claim claim = call->t->claim;
         if (quorum_owner_cmp(c->owner, claim.owner) > 0 || call->sim->mutation == MUTATION_OWNER_GOES_BACK) {
@@ -338,11 +338,11 @@ static void run_repair(struct call *call)
                  (call->t == NULL && (own || mutation == MUTATION_FORCE_OVER_BARE));
     const struct quorum_marker *marker = &call->self->memory.marker;
     const struct quorum_hello *hello = &call->flight->conn->hello;
-    bool very_nonce = c->nonce != 0 && quorum_marker_is_of(marker, hello->run_id, c->nonce);
+    bool very_nonce = c->nonce != 0 && quorum_marker_matches(marker, hello->run_id, c->nonce);
     /* The floor speaks for what the node has forgotten; the nodes that the leader counted speak against it. */
     uint64_t f = c->force && mutation != MUTATION_FLOOR_STOPS_REPAIR ? call->keys->fence : call->f;
     if (c->token == 0) {
-        call->r->answer = !very_nonce                          ? QUORUM_AMNESIAC
+        call->r->result = !very_nonce                          ? QUORUM_RECOVERING
                           : own || call->keys->lease == NOBODY ? QUORUM_OK
                                                                : QUORUM_OTHER;
         if (very_nonce && call->keys->lease == NOBODY) {
@@ -350,12 +350,12 @@ static void run_repair(struct call *call)
             call->keys->lease_expires_ms = call->now_ms + c->term_ms;
         }
     } else if (f > c->token && mutation != MUTATION_REPAIR_ABOVE_FENCE) {
-        call->r->answer = QUORUM_LOW;
+        call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
     } else if (call->keys->lease != NOBODY && !same && !(c->force && lower)) {
-        call->r->answer = QUORUM_OTHER;
+        call->r->result = QUORUM_OTHER;
     } else if (call->amnesiac && !(c->force && very_nonce)) {
-        call->r->answer = QUORUM_AMNESIAC;
+        call->r->result = QUORUM_RECOVERING;
     } else {
         struct quorum_claim claim = {c->token, c->owner};
         if (same && quorum_owner_cmp(call->t->claim.owner, c->owner) > 0) {
@@ -371,15 +371,15 @@ static void run_undo(struct call *call)
 {
     const struct quorum_command *c = call->c;
     const struct tenure_key *tenure = &call->keys->grant; /* whether it counts or not */
-    bool named = tenure->there && tenure->name == call->keys->lease;
+    bool named = tenure->exists && tenure->name == call->keys->lease;
     bool brief = call->keys->lease_expires_ms - call->now_ms <= c->term_ms;
     bool ours = (!named && brief) || call->sim->mutation == MUTATION_UNDO_BY_NAME;
     for (unsigned i = 0; i < c->n_tried && !ours; i++) {
         ours = tenure->claim.token == c->tried[i].token &&
-               quorum_owner_is(tenure->claim.owner, c->tried[i].owner);
+               quorum_owner_equal(tenure->claim.owner, c->tried[i].owner);
     }
-    bool late = c->nonce != 0 &&
-                !quorum_marker_is_of(&call->self->memory.marker, call->flight->conn->hello.run_id, c->nonce);
+    bool late = c->nonce != 0 && !quorum_marker_matches(&call->self->memory.marker,
+                                                        call->flight->conn->hello.run_id, c->nonce);
     call->sim->counters->undos++;
     if (!late && call->keys->lease == call->flight->candidate && ours) {
         if (call->t != NULL && call->t->claimed && call->keys->fence == call->t->claim.token &&
@@ -398,15 +398,15 @@ static void run_resign(struct call *call)
         set_fence(call, c->token + 1);
     }
     if (call->keys->lease == NOBODY) {
-        call->r->answer = QUORUM_NONE;
+        call->r->result = QUORUM_NONE;
         return;
     }
     struct quorum_claim seen = call->t != NULL ? call->t->claim : (struct quorum_claim){0};
     bool any = call->sim->mutation == MUTATION_RESIGN_BY_NAME;
-    bool owner_fits = c->owner.clock == 0 || quorum_owner_is(seen.owner, c->owner) || any;
+    bool owner_fits = c->owner.clock == 0 || quorum_owner_equal(seen.owner, c->owner) || any;
     bool token_fits = c->token == 0 || seen.token == c->token || any;
     if (call->keys->lease != call->flight->candidate || !owner_fits || !token_fits) {
-        call->r->answer = QUORUM_NO;
+        call->r->result = QUORUM_NO;
         call->r->token = seen.token;
         reply_name(call, call->keys->lease);
         return;
@@ -430,13 +430,13 @@ static void run_handover(struct call *call)
                 (c->expect.token == 0 || c->expect.token == seen.token) &&
                 (c->expect.owner.clock == 0 || quorum_owner_cmp(seen.owner, c->expect.owner) <= 0);
     if (call->amnesiac) {
-        call->r->answer = QUORUM_AMNESIAC;
+        call->r->result = QUORUM_RECOVERING;
     } else if (!fits) {
-        call->r->answer = QUORUM_NO;
+        call->r->result = QUORUM_NO;
         call->r->token = seen.token;
         reply_name(call, keys->lease);
     } else if (too_low(call)) {
-        call->r->answer = QUORUM_LOW;
+        call->r->result = QUORUM_LOW;
         call->r->fence = call->f;
     } else {
         uint8_t old = keys->lease;
@@ -458,7 +458,7 @@ static void run_handover(struct call *call)
 static bool is_that(const struct call *call)
 {
     return call->keys->lease == call->flight->candidate && call->t != NULL &&
-           call->t->claim.token == call->c->token && quorum_owner_is(call->t->claim.owner, call->c->owner);
+           call->t->claim.token == call->c->token && quorum_owner_equal(call->t->claim.owner, call->c->owner);
 }
 
 static void run_restore(struct call *call)
@@ -471,7 +471,7 @@ static void run_restore(struct call *call)
     call->sim->counters->restores++;
     if (t.replaced && t.old_lease != NOBODY && call->now_ms <= t.old_expires_ms) {
         write_until(call, t.old_lease, t.old_claim, t.old_expires_ms);
-        call->keys->grant.there = t.old_committed;
+        call->keys->grant.exists = t.old_committed;
     }
 }
 
@@ -488,21 +488,21 @@ static void run_read(struct call *call)
 {
     const struct keys *keys = call->keys;
     call->r->fence = call->f;
-    call->r->fence_alone = keys->fence;
+    call->r->raw_fence = keys->fence;
     bool forgot = call->c->exact && call->amnesiac && call->t == NULL;
     if (keys->lease == NOBODY || forgot) {
-        call->r->answer = forgot ? QUORUM_AMNESIAC : QUORUM_NONE;
+        call->r->result = forgot ? QUORUM_RECOVERING : QUORUM_NONE;
         return;
     }
     const struct tenure_key *t = &keys->grant;
-    call->r->answer = QUORUM_NAME;
+    call->r->result = QUORUM_NAME;
     reply_name(call, keys->lease);
     call->r->left_ms = keys->lease_expires_ms - call->now_ms;
     if (call->c->exact) {
         call->r->token = call->t != NULL ? call->t->claim.token : 0;
         call->r->owner = call->t != NULL ? call->t->claim.owner : (struct quorum_owner){0};
     } else {
-        call->r->token = t->there && t->name == keys->lease ? t->claim.token : 0;
+        call->r->token = t->exists && t->name == keys->lease ? t->claim.token : 0;
     }
 }
 
@@ -537,7 +537,7 @@ static void run_node(struct call *call)
     const struct quorum_command *c = call->c;
     struct memory *memory = &call->self->memory;
     if (c->verb == QUORUM_NODE_MARK) {
-        bool very = quorum_marker_is(&memory->marker, &c->marker_old);
+        bool very = quorum_marker_equal(&memory->marker, &c->marker_old);
         if (very || call->sim->mutation == MUTATION_MARK_ANYTHING) {
             raise_numbers(call);
             call->sim->counters->readmissions += c->marker.nonce == 0 && memory->marker.nonce != 0 ? 1 : 0;
@@ -545,11 +545,11 @@ static void run_node(struct call *call)
             memory->holdoff = c->holdoff != NULL ? *c->holdoff : memory->holdoff;
             memory->marker = c->marker;
         } else {
-            call->r->answer = QUORUM_CHANGED;
+            call->r->result = QUORUM_CHANGED;
         }
     } else if (c->verb == QUORUM_NODE_RAISE) {
         if (call->amnesiac) {
-            call->r->answer = QUORUM_AMNESIAC;
+            call->r->result = QUORUM_RECOVERING;
         } else {
             raise_numbers(call);
             note_term(call, 0);
@@ -572,7 +572,7 @@ static void run_scan(struct call *call)
     uint64_t at = call->c->cursor;
     (void)keys_now(call->sim, call->node, (uint8_t)at);
     call->r->elections = &elections[at];
-    call->r->n_elections = call->self->memory.keys[at].grant.there ? 1 : 0;
+    call->r->n_elections = call->self->memory.keys[at].grant.exists ? 1 : 0;
     call->r->cursor = (at + 1) % call->sim->n_elections;
 }
 
@@ -588,7 +588,7 @@ static void run_verb(struct call *call)
     case QUORUM_CLAIM:
         run_claim(call);
         break;
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         run_look(call);
         break;
     case QUORUM_REPAIR:
@@ -603,10 +603,10 @@ static void run_verb(struct call *call)
     case QUORUM_HANDOVER:
         run_handover(call);
         break;
-    case QUORUM_RESTORE:
+    case QUORUM_UNDO_HANDOVER:
         run_restore(call);
         break;
-    case QUORUM_RESTORE_EXPIRY:
+    case QUORUM_UNDO_RENEW:
         run_restore_expiry(call);
         break;
     case QUORUM_READ:
@@ -630,14 +630,14 @@ void node_execute(struct qsim *sim, struct flight *flight)
     unsigned node = flight->conn->stale ? FORMER_PRIMARY : flight->conn->node;
     struct node_model *self = &sim->nodes[node];
     const struct quorum_command *c = &flight->copy;
-    flight->reply = (struct quorum_reply){.answer = QUORUM_OK};
+    flight->reply = (struct quorum_reply){.result = QUORUM_OK};
     flight->name = NOBODY;
     sim->counters->commands++;
     sim->counters->stale_commands += flight->conn->stale;
     bool writes = c->verb != QUORUM_PEEK && c->verb != QUORUM_READ && c->verb != QUORUM_NODE_READ &&
                   c->verb != QUORUM_NODE_SCAN && c->verb != QUORUM_TERM;
     if (sim->now < self->failing_until || (self->replica && writes)) {
-        flight->reply.answer = QUORUM_FAILED;
+        flight->reply.result = QUORUM_FAILED;
         return;
     }
     flight->replication = self->replication;
@@ -646,7 +646,7 @@ void node_execute(struct qsim *sim, struct flight *flight)
         .node = node,
         .self = self,
         .now_ms = node_ms(sim, node),
-        .amnesiac = !quorum_marker_is_of(&self->memory.marker, flight->conn->hello.run_id, 0),
+        .amnesiac = !quorum_marker_matches(&self->memory.marker, flight->conn->hello.run_id, 0),
         .flight = flight,
         .c = c,
         .r = &flight->reply,
@@ -661,12 +661,12 @@ void node_execute(struct qsim *sim, struct flight *flight)
     run_verb(&call);
     if (call.keys != NULL) {
         check_owner_kept(sim, node, flight->election, before);
-        bool ends = writes && c->verb != QUORUM_SET && c->verb != QUORUM_LOOK && c->verb != QUORUM_REPAIR;
+        bool ends = writes && c->verb != QUORUM_SET && c->verb != QUORUM_RENEW && c->verb != QUORUM_REPAIR;
         check_held(sim, node, flight->election, ends);
     }
     NOTE(sim,
          "  n%u a%u: %s e%u %c t=%" PRIu64 " o=%" PRIu64 ".%" PRIu64 " -> %s %c t=%" PRIu64 " F=%" PRIu64,
-         node, flight->conn->agent, quorum_verb_word(c->verb), flight->election,
+         node, flight->conn->agent, quorum_verb_name(c->verb), flight->election,
          name_letter(flight->candidate), c->token, c->owner.clock, c->owner.agent,
-         quorum_answer_word(flight->reply.answer), name_letter(flight->name), flight->reply.token, call.f);
+         quorum_result_name(flight->reply.result), name_letter(flight->name), flight->reply.token, call.f);
 }

@@ -79,7 +79,7 @@ struct event {
 /* --- Nodes --- */
 
 struct tenure_key {
-    bool there;
+    bool exists;
     uint8_t name;
     struct quorum_claim claim;
     int64_t expires_ms;
@@ -210,7 +210,7 @@ struct answer {
 struct message {
     struct message *next; /* in the pool */
     struct question question;
-    struct answer answer;
+    struct answer result;
 };
 
 struct client {
@@ -267,7 +267,7 @@ struct ask {
     bool done;
     bool kept;            /* a scenario's: stays after its answer */
     uint64_t incarnation; /* weeks.c: of the agent */
-    struct answer answer;
+    struct answer result;
     int64_t answered;
 };
 

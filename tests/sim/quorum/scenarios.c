@@ -18,15 +18,15 @@ static void s01_slow_undo_hits_the_winner(struct stage *stage)
     stage_run_half(stage);
     stage_hold_all(stage, 0); /* the undo */
     stage_run(stage, 10);
-    EXPECT(stage, lost->done && !lost->answer.elected && lost->answer.leader == FOREIGN);
+    EXPECT(stage, lost->done && !lost->result.elected && lost->result.leader == FOREIGN);
     stage_delete_lease(stage, 0, FOREIGN);
     stage_delete_lease(stage, 1, FOREIGN);
     const struct ask *won = stage_campaign(stage, 1, B, LONG_MS, 0);
     stage_run(stage, 20);
     EXPECT(stage, stage_elected(won));
-    EXPECT(stage, stage_stands(stage, B, won->answer.token) == 3);
+    EXPECT(stage, stage_stands(stage, B, won->result.token) == 3);
     stage_release(stage, 0);
-    EXPECT(stage, stage_stands(stage, B, won->answer.token) == 3);
+    EXPECT(stage, stage_stands(stage, B, won->result.token) == 3);
 }
 
 static void s01_silent_node_is_undone_later(struct stage *stage)
@@ -36,7 +36,7 @@ static void s01_silent_node_is_undone_later(struct stage *stage)
     stage_hold(stage, 0, 2);
     const struct ask *lost = stage_campaign(stage, 0, B, LONG_MS, 0);
     stage_run(stage, 10);
-    EXPECT(stage, lost->done && !lost->answer.elected);
+    EXPECT(stage, lost->done && !lost->result.elected);
     stage_release(stage, 0);
     EXPECT(stage, stage_lease_on(stage, 2) == NOBODY);
 }
@@ -54,7 +54,7 @@ static void s02_death_between_sets_and_claims(struct stage *stage)
     EXPECT(stage, stage_lease_on(stage, 0) == L && stage_stands(stage, L, token) == 0);
     const struct ask *again = stage_campaign(stage, 1, L, LONG_MS, token);
     stage_run(stage, 30);
-    EXPECT(stage, stage_elected(again) && again->answer.token > token);
+    EXPECT(stage, stage_elected(again) && again->result.token > token);
 }
 
 static void s03_campaign_in_the_middle_of_a_handover(struct stage *stage)
@@ -65,10 +65,10 @@ static void s03_campaign_in_the_middle_of_a_handover(struct stage *stage)
     stage_run_half(stage);
     const struct ask *won = stage_campaign(stage, 1, A, LONG_MS, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_said(given, EA_OK) && stage_elected(won) && won->answer.token == given->answer.token);
+    EXPECT(stage, stage_said(given, EA_OK) && stage_elected(won) && won->result.token == given->result.token);
     stage_release(stage, 0);
-    EXPECT(stage, stage_stands(stage, A, won->answer.token) >= 2);
-    const struct ask *kept = stage_extend(stage, 2, A, LONG_MS, won->answer.token);
+    EXPECT(stage, stage_stands(stage, A, won->result.token) >= 2);
+    const struct ask *kept = stage_extend(stage, 2, A, LONG_MS, won->result.token);
     stage_run(stage, 20);
     EXPECT(stage, stage_said(kept, EA_OK));
 }
@@ -93,8 +93,8 @@ static void s03_two_agents_one_name(struct stage *stage)
     EXPECT(stage, stage_elected(second));
     stage_release(stage, 0);
     stage_run(stage, TIMEOUT_MS);
-    EXPECT(stage, first->done && (!first->answer.elected || first->answer.token == second->answer.token));
-    EXPECT(stage, stage_stands(stage, A, second->answer.token) == 3);
+    EXPECT(stage, first->done && (!first->result.elected || first->result.token == second->result.token));
+    EXPECT(stage, stage_stands(stage, A, second->result.token) == 3);
 }
 
 /* The handover fails, since its answers come too late, and is put back; but not from who was told to lead meanwhile. */
@@ -109,12 +109,12 @@ static void s03_elected_by_a_handover_that_fails(struct stage *stage)
     stage_run(stage, 5);
     stage_release(stage, 1);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(won) && won->answer.token > token && !given->done);
+    EXPECT(stage, stage_elected(won) && won->result.token > token && !given->done);
     stage_run(stage, TIMEOUT_MS);
     EXPECT(stage, stage_said(given, EA_UNAVAILABLE));
     stage_release(stage, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_stands(stage, A, won->answer.token) == 3);
+    EXPECT(stage, stage_stands(stage, A, won->result.token) == 3);
 }
 
 static void s04_late_extension_elsewhere(struct stage *stage)
@@ -124,10 +124,10 @@ static void s04_late_extension_elsewhere(struct stage *stage)
     const struct ask *late = stage_extend(stage, 0, A, SHORT_MS, token);
     const struct ask *next = stage_extend(stage, 1, A, LONG_MS, token);
     stage_run(stage, 20);
-    EXPECT(stage, stage_said(next, EA_OK) && next->answer.token == token);
+    EXPECT(stage, stage_said(next, EA_OK) && next->result.token == token);
     stage_release(stage, 0);
     stage_run(stage, SHORT_MS);
-    EXPECT(stage, stage_said(late, EA_OK) && late->answer.token == token);
+    EXPECT(stage, stage_said(late, EA_OK) && late->result.token == token);
     EXPECT(stage, stage_stands(stage, A, token) == 3); /* for as long as the next one was promised */
     const struct ask *resigned = stage_resign(stage, 0, A, token);
     stage_run(stage, 20);
@@ -161,8 +161,8 @@ static void s06_five_milliseconds_left(struct stage *stage)
     EXPECT(stage, !stage_elected(again));
     stage_release(stage, 1);
     stage_run(stage, 100);
-    EXPECT(stage, stage_elected(again) && again->answer.token > token &&
-                      stage_stands(stage, A, again->answer.token) >= 2);
+    EXPECT(stage, stage_elected(again) && again->result.token > token &&
+                      stage_stands(stage, A, again->result.token) >= 2);
 }
 
 static void s07_handover_on_a_minority(struct stage *stage)
@@ -181,7 +181,7 @@ static void s07_handover_on_a_minority(struct stage *stage)
     const struct ask *other = stage_campaign(stage, 1, C, LONG_MS, 0);
     const struct ask *kept = stage_extend(stage, 2, L, LONG_MS, token);
     stage_run(stage, 20);
-    EXPECT(stage, other->done && !other->answer.elected && stage_said(kept, EA_OK));
+    EXPECT(stage, other->done && !other->result.elected && stage_said(kept, EA_OK));
 }
 
 static void s08_fences_above_a_lagging_clock(struct stage *stage)
@@ -216,7 +216,7 @@ static void s08_a_token_is_accepted_once(struct stage *stage)
         keys->fence_expires_ms = INT64_MAX;
     }
     stage_release(stage, 0);
-    EXPECT(stage, stage_elected(late) && late->answer.token > token);
+    EXPECT(stage, stage_elected(late) && late->result.token > token);
 }
 
 /* L leads on nodes 0 and 1. Node 0 forgets, and C's claim is under way on node 2: nobody completes it there. */
@@ -228,7 +228,7 @@ static void s11_a_claim_under_way_is_not_completed(struct stage *stage)
     int64_t expires_ms = node_ms(stage->sim, 2) + LONG_MS;
     keys->lease = C;
     keys->lease_expires_ms = expires_ms;
-    keys->grant = (struct tenure_key){.there = true, .name = C, .claim = claim, .expires_ms = expires_ms};
+    keys->grant = (struct tenure_key){.exists = true, .name = C, .claim = claim, .expires_ms = expires_ms};
     keys->fence = claim.token;
     keys->fence_expires_ms = INT64_MAX;
     node_flush(stage->sim, 0);
@@ -270,7 +270,7 @@ static void s09_leader_outlives_all_restarts(struct stage *stage)
             stage_run(stage, LONG_MS / 4);
             const struct ask *kept = stage_extend(stage, 1, L, LONG_MS, token);
             stage_run(stage, 20);
-            EXPECT(stage, stage_said(kept, EA_OK) && kept->answer.token == token);
+            EXPECT(stage, stage_said(kept, EA_OK) && kept->result.token == token);
         }
         EXPECT(stage, node_admitted(stage->sim, node) && stage_stands(stage, L, token) == 3);
     }
@@ -289,7 +289,7 @@ static void s10_transient_leases_around_a_leader(struct stage *stage)
     const struct ask *kept = stage_extend(stage, 0, L, LONG_MS, token);
     stage_run(stage, 20);
     EXPECT(stage,
-           stage_said(kept, EA_OK) && kept->answer.token == token && stage_stands(stage, L, token) == 3);
+           stage_said(kept, EA_OK) && kept->result.token == token && stage_stands(stage, L, token) == 3);
 }
 
 /* The leader misses one node, and its repair of that one is held. */
@@ -369,7 +369,7 @@ static void s13_commands_on_a_dead_connection(struct stage *stage)
     stage_hold(stage, 0, 0);
     const struct ask *lost = stage_campaign(stage, 0, A, LONG_MS, 0);
     stage_run(stage, 10);
-    EXPECT(stage, lost->done && !lost->answer.elected);
+    EXPECT(stage, lost->done && !lost->result.elected);
     network_cut(stage->sim, 0, 0, 0);
     stage_run(stage, 200);
     EXPECT(stage, stage_state(stage, 0, 0) == QUORUM_NODE_READY);
@@ -448,8 +448,8 @@ static void s15_all_empty_and_the_leader_is_known(struct stage *stage)
     const struct ask *other = stage_campaign(stage, 1, B, LONG_MS, 0);
     const struct ask *kept = stage_extend(stage, 2, L, LONG_MS, token);
     stage_run(stage, LONG_MS - 300);
-    EXPECT(stage, stage_said(kept, EA_OK) && kept->answer.token == token);
-    EXPECT(stage, other->done && !other->answer.elected);
+    EXPECT(stage, stage_said(kept, EA_OK) && kept->result.token == token);
+    EXPECT(stage, other->done && !other->result.elected);
     EXPECT(stage, stage_state(stage, 1, 0) == QUORUM_NODE_READY && stage_stands(stage, L, token) == 3);
     stage_run(stage, 400);
     EXPECT(stage, stage_crown(stage, 2, B, LONG_MS) > token);
@@ -464,7 +464,7 @@ static void s16_suspended_longer_than_a_term(struct stage *stage)
     stage_run(stage, SHORT_MS + 20);
     (void)stage_crown(stage, 1, B, LONG_MS);
     stage_run(stage, LONG_MS);
-    EXPECT(stage, late->done && !late->answer.elected);
+    EXPECT(stage, late->done && !late->result.elected);
 }
 
 /* An own lease without a tenure is not "nothing to resign": the claim for it may still be under way. */
@@ -476,13 +476,13 @@ static void s17_resignation_overtakes_a_claim(struct stage *stage)
     stage_hold(stage, 1, 2);
     stage_run(stage, 10);
     EXPECT(stage, stage_elected(won));
-    const struct ask *gone = stage_resign(stage, 1, L, won->answer.token);
+    const struct ask *gone = stage_resign(stage, 1, L, won->result.token);
     stage_run(stage, 10);
     EXPECT(stage, !stage_said(gone, EA_OK)); /* n0 is bare, n2 has not answered */
     stage_release(stage, 1);
     EXPECT(stage, stage_said(gone, EA_OK));
     stage_release(stage, 0);
-    EXPECT(stage, stage_stands(stage, L, won->answer.token) <= 1);
+    EXPECT(stage, stage_stands(stage, L, won->result.token) <= 1);
 }
 
 static void s17_late_resignation_and_handover(struct stage *stage)
@@ -494,9 +494,9 @@ static void s17_late_resignation_and_handover(struct stage *stage)
     stage_run(stage, 10);
     const struct ask *again = stage_campaign(stage, 1, L, LONG_MS, token);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(again) && again->answer.token > token);
+    EXPECT(stage, stage_elected(again) && again->result.token > token);
     stage_release(stage, 0);
-    EXPECT(stage, stage_stands(stage, L, again->answer.token) == 3);
+    EXPECT(stage, stage_stands(stage, L, again->result.token) == 3);
 }
 
 static void s18_clock_steps(struct stage *stage)
@@ -554,7 +554,7 @@ static void s19_foreign_agents(struct stage *stage)
     const struct ask *lost = stage_campaign(stage, 0, A, LONG_MS, 0);
     stage_run(stage, 20);
     EXPECT(stage,
-           lost->done && !lost->answer.elected && lost->answer.leader == FOREIGN && lost->answer.token == 0);
+           lost->done && !lost->result.elected && lost->result.leader == FOREIGN && lost->result.token == 0);
     const struct ask *taken = stage_handover(stage, 0, FOREIGN, A, 0);
     stage_run(stage, 20);
     EXPECT(stage, stage_said(taken, EA_HELD) && stage_lease_on(stage, 0) == FOREIGN);
@@ -567,8 +567,8 @@ static void s19_foreign_agents(struct stage *stage)
     }
     const struct ask *other = stage_campaign(stage, 1, B, LONG_MS, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(other) && other->answer.token > token);
-    (void)stage_resign(stage, 1, B, other->answer.token);
+    EXPECT(stage, stage_elected(other) && other->result.token > token);
+    (void)stage_resign(stage, 1, B, other->result.token);
     stage_run(stage, 20);
     uint64_t again = stage_crown(stage, 2, A, LONG_MS);
     for (unsigned node = 0; node < 3; node++) {
@@ -576,7 +576,7 @@ static void s19_foreign_agents(struct stage *stage)
     }
     const struct ask *new_one = stage_campaign(stage, 1, A, LONG_MS, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(new_one) && new_one->answer.token > again);
+    EXPECT(stage, stage_elected(new_one) && new_one->result.token > again);
 }
 
 /* Its client extends here and there: nobody contests it, and nothing that we do takes away what was promised there. */
@@ -590,8 +590,8 @@ static void s19_leader_extends_at_a_foreign_agent(struct stage *stage)
         stage_run(stage, round == 3 ? SHORT_MS * 2 : 20); /* until the tenure key has gone */
         const struct ask *mine = stage_extend(stage, round % 3, A, LONG_MS, round % 2 == 0 ? token : 0);
         stage_run(stage, 20);
-        EXPECT(stage, stage_said(mine, EA_OK) && mine->answer.token > token);
-        token = mine->answer.token;
+        EXPECT(stage, stage_said(mine, EA_OK) && mine->result.token > token);
+        token = mine->result.token;
         EXPECT(stage, stage_stands(stage, A, token) == 3);
     }
     for (unsigned node = 0; node < 3; node++) {
@@ -638,7 +638,7 @@ static void s21_twenty_candidates(struct stage *stage)
             return;
         }
         stage_run(stage, TIMEOUT_MS);
-        past = winner->answer.token;
+        past = winner->result.token;
         const struct ask *gone = stage_resign(stage, round % 3, winner->question.candidate, past);
         stage_run(stage, 10);
         EXPECT(stage, stage_said(gone, EA_OK));
@@ -653,7 +653,7 @@ static void s22_unprovable_tenure_ends(struct stage *stage)
     for (unsigned i = 0; i < 20; i++) {
         const struct ask *ask = stage_campaign(stage, 1 + i % 2, L, LONG_MS, 0);
         stage_run(stage, 100);
-        EXPECT(stage, !stage_elected(ask) || ask->answer.token > token);
+        EXPECT(stage, !stage_elected(ask) || ask->result.token > token);
     }
     stage_run(stage, 200);
     EXPECT(stage, stage_stands(stage, L, token) == 0);
@@ -663,8 +663,8 @@ static void s22_unprovable_tenure_ends(struct stage *stage)
 static const struct ask *give_back(struct stage *stage, unsigned agent, const struct ask *won)
 {
     struct question q = stage_question(agent, OP_RESIGN, won->question.candidate);
-    q.token = won->answer.token;
-    q.version = won->answer.version;
+    q.token = won->result.token;
+    q.version = won->result.version;
     const struct ask *given = stage_put(stage, &q);
     stage_run(stage, 20);
     return given;
@@ -676,14 +676,14 @@ static void s23_told_elsewhere_meanwhile(struct stage *stage)
     stage_run(stage, 20);
     const struct ask *told = stage_campaign(stage, 1, A, LONG_MS, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(told) && told->answer.token == first->answer.token);
+    EXPECT(stage, stage_elected(told) && told->result.token == first->result.token);
     EXPECT(stage, stage_said(give_back(stage, 0, first), EA_NOT_FOUND));
-    EXPECT(stage, stage_stands(stage, A, told->answer.token) == 3);
+    EXPECT(stage, stage_stands(stage, A, told->result.token) == 3);
     EXPECT(stage, stage_said(give_back(stage, 1, told), EA_OK));
-    EXPECT(stage, stage_stands(stage, A, told->answer.token) == 0);
+    EXPECT(stage, stage_stands(stage, A, told->result.token) == 0);
     const struct ask *next = stage_campaign(stage, 2, B, LONG_MS, 0);
     stage_run(stage, 20);
-    EXPECT(stage, stage_elected(next) && next->answer.token > told->answer.token);
+    EXPECT(stage, stage_elected(next) && next->result.token > told->result.token);
 }
 
 /* The agent that told the candidate has counted two nodes. The third one, which took the tenure for given back, gets it again:
@@ -695,8 +695,8 @@ static void s23_told_by_two_nodes(struct stage *stage)
     stage_hold(stage, 1, 2);
     const struct ask *told = stage_campaign(stage, 1, A, LONG_MS, 0);
     stage_run(stage, 20);
-    uint64_t token = told->answer.token;
-    EXPECT(stage, stage_elected(told) && token == first->answer.token);
+    uint64_t token = told->result.token;
+    EXPECT(stage, stage_elected(told) && token == first->result.token);
     EXPECT(stage, stage_said(give_back(stage, 0, first), EA_NOT_FOUND));
     EXPECT(stage, stage_stands(stage, A, token) == 2);
     stage_release(stage, 1);
@@ -714,17 +714,17 @@ static void s23_given_back_on_two_nodes(struct stage *stage)
     const struct ask *given = give_back(stage, 0, first);
     const struct ask *told = stage_campaign(stage, 1, A, LONG_MS, 0);
     stage_run(stage, 200);
-    EXPECT(stage, stage_elected(told) && told->answer.token > first->answer.token);
+    EXPECT(stage, stage_elected(told) && told->result.token > first->result.token);
     stage_release(stage, 0);
     stage_run(stage, TIMEOUT_MS);
-    EXPECT(stage, given->done && stage_stands(stage, A, told->answer.token) == 3);
+    EXPECT(stage, given->done && stage_stands(stage, A, told->result.token) == 3);
 }
 
 static uint64_t thin_elections(const struct stage *stage)
 {
     struct quorum_status status;
     quorum_status(stage->sim->agents[0].quorum, &status);
-    return status.thin;
+    return status.under_replicated;
 }
 
 static void s25_stalled_node_is_reported(struct stage *stage)

@@ -71,20 +71,20 @@ uint64_t stage_crown(struct stage *stage, unsigned agent, unsigned name, int32_t
 {
     const struct ask *ask = stage_campaign(stage, agent, name, term_ms, 0);
     stage_run(stage, 20);
-    if (!ask->done || !ask->answer.elected) {
+    if (!ask->done || !ask->result.elected) {
         trace_fail(stage->sim->trace, "crown", "%c is not elected", name_letter((uint8_t)name));
     }
-    return ask->answer.token;
+    return ask->result.token;
 }
 
 bool stage_elected(const struct ask *ask)
 {
-    return ask->done && ask->answer.elected;
+    return ask->done && ask->result.elected;
 }
 
 bool stage_said(const struct ask *ask, enum err err)
 {
-    return ask->done && ask->answer.err == err;
+    return ask->done && ask->result.err == err;
 }
 
 void stage_hold(struct stage *stage, unsigned agent, unsigned node)

@@ -215,7 +215,7 @@ static void probe(struct qsim *sim, int64_t patience_us)
     struct ask *ask = week->probe;
     if (ask != NULL && (ask->done || sim->agents[ask->agent].quorum == NULL ||
                         ask->incarnation != sim->agents[ask->agent].boot)) {
-        week->probing_since = ask->done && ask->answer.elected ? 0 : week->probing_since;
+        week->probing_since = ask->done && ask->result.elected ? 0 : week->probing_since;
         free_probe(sim);
         return;
     }
@@ -435,7 +435,7 @@ void weeks_node(struct qsim *sim, unsigned agent, unsigned node, enum quorum_nod
     const struct week *week = &sim->week;
     if (week->faults > 0 && faults[week->fault].harmless && state != QUORUM_NODE_READY) {
         trace_fail(sim->trace, "check_harmless", "%s of %u, and for agent %u node %u is %s",
-                   faults[week->fault].name, week->node, agent, node, quorum_node_state_word(state));
+                   faults[week->fault].name, week->node, agent, node, quorum_node_state_name(state));
     }
 }
 

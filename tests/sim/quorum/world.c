@@ -57,7 +57,7 @@ static void run_message(struct qsim *sim, const struct event *event)
 {
     struct message *message = event->what;
     struct question question = message->question;
-    struct answer answer = message->answer;
+    struct answer answer = message->result;
     message_free(sim, message);
     if (event->kind == EV_QUESTION) {
         agent_question(sim, &question);

@@ -177,7 +177,7 @@ static void feed(struct process *process, const struct message *message, const s
         cas_cache_load_begin(&process->cas);
     }
     if (record != NULL) {
-        cas_cache_see(&process->cas, "election/default/e", &election, record);
+        cas_cache_update(&process->cas, "election/default/e", &election, record);
     }
     if (load) {
         cas_cache_load_end(&process->cas);

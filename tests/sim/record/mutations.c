@@ -89,7 +89,7 @@ static void drop_conditions(struct election_request *r)
     r->past = m == MUTATION_T4_IGNORES_PAST ? 0 : r->past;
     r->version.by = m == MUTATION_E5_IGNORES_VERSION ? 0 : r->version.by;
     r->from.n = m == MUTATION_E6_IGNORES_FROM ? 0 : r->from.n;
-    r->named = r->named || m == MUTATION_E10_NO_LOCK_DELAY;
+    r->by_handover = r->by_handover || m == MUTATION_E10_NO_LOCK_DELAY;
 }
 
 bool __wrap_rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,

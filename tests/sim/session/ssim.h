@@ -128,7 +128,7 @@ struct talk {
     bool made_place;
 
     struct exchange ex;
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     struct buf in; /* what the agent has written, until a message is whole */
     unsigned status;
     int64_t patience_ms;

@@ -217,7 +217,7 @@ static void hear(struct world *world, void *what, uint64_t number)
         return;
     }
     if (notice->said.n > 0) {
-        api_said(agent->api, notice->said);
+        api_peer_message(agent->api, notice->said);
     } else {
         api_event(agent->api, &notice->event);
     }

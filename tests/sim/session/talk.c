@@ -264,11 +264,11 @@ static void ex_released(struct exchange *ex)
 }
 
 static const struct exchange_ops ops = {.start = ex_start,
-                                        .answer = ex_answer,
+                                        .respond = ex_answer,
                                         .write = ex_write,
                                         .finish = ex_finish,
                                         .consumed = ex_consumed,
-                                        .patience = ex_patience,
+                                        .set_ack_timeout = ex_patience,
                                         .released = ex_released};
 
 /* --- to the agent --- */
@@ -410,7 +410,7 @@ static void leave(struct talk *stream, bool left)
 {
     if (!stream->over && is_there(stream) && stream->accepted) {
         end(stream);
-        stream->ex.left = left;
+        stream->ex.closed_by_client = left;
         http_exchange_gone(&stream->ex);
         agent_wake(stream->agent);
     }

@@ -111,7 +111,7 @@ static void fake_released(struct exchange *ex)
 
 static const struct exchange_ops fake_exchange_ops = {
     .start = fake_start,
-    .answer = fake_answer,
+    .respond = fake_answer,
     .write = fake_write,
     .finish = fake_finish,
     .consumed = fake_consumed,
@@ -126,7 +126,7 @@ static struct fake_exchange *exchange_make(struct fixture *fx, enum http_method 
     ex->ops = &fake_exchange_ops;
     ex->header = fake->header;
     ex->server = fx->server;
-    ex->guest = fx->guest;
+    ex->conn_caller = fx->conn_caller;
     ex->names = fx->names;
     ex->loop = fx->loop;
     ex->method = method;

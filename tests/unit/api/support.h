@@ -26,7 +26,7 @@ struct fake_store {
 /* An exchange, and what was answered on it. */
 struct fake_exchange {
     struct exchange ex;
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     char block[2048] __attribute__((aligned(16)));
     struct fake_exchange *next; /* the fixture's */
     int status;                 /* 0: nothing was answered yet */
@@ -47,8 +47,8 @@ struct fixture {
     struct api *api;
     struct api_worker *worker;
     struct fake_exchange *exchanges;
-    struct str names;          /* in the client certificate of the next exchanges */
-    struct http_caller *guest; /* whose connection the next ones have; NULL: nobody counts it */
+    struct str names;                /* in the client certificate of the next exchanges */
+    struct http_caller *conn_caller; /* whose connection the next ones have; NULL: nobody counts it */
 };
 
 /* cmocka's set-up and tear-down: *state is a struct fixture with min_term 1000, max_term 3600000. The

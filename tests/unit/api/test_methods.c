@@ -301,9 +301,9 @@ static void answer_fits(yaml_document_t *document, yaml_node_t *operation, const
         return;
     }
     schema_fits(document, schema, method->response,
-                method->format == RESPONSE_LEADER   ? "leader"
-                : method->format == RESPONSE_TENURE ? NULL
-                                                    : "value",
+                method->format == RESPONSE_LEADER  ? "leader"
+                : method->format == RESPONSE_LEASE ? NULL
+                                                   : "value",
                 0);
 }
 

@@ -26,7 +26,7 @@ static struct auth_caller with_token(const char *token)
     struct auth_caller caller = {.names = STR("")};
     struct buf field = BUF_EMPTY;
     buf_format(&field, "Bearer %s", token);
-    assert_true(auth_take_token(&caller, buf_str(&field)));
+    assert_true(auth_read_token(&caller, buf_str(&field)));
     buf_fini(&field);
     return caller;
 }
@@ -36,13 +36,13 @@ static struct auth_caller with_cert(const char *names)
     return (struct auth_caller){.names = str_of(names)};
 }
 
-static enum auth_verdict ask(const struct auth *auth, const struct auth_caller *caller, enum auth_role role,
-                             const char *kind, const char *election, const char *candidate, bool bind)
+static enum auth_decision ask(const struct auth *auth, const struct auth_caller *caller, enum auth_role role,
+                              const char *kind, const char *election, const char *candidate, bool bind)
 {
     enum auth_role as;
-    struct auth_wish wish = {
+    struct auth_action wish = {
         .role = role, .kind = str_of(kind), .election = str_of(election), .candidate = str_of(candidate)};
-    enum auth_verdict verdict = auth_judge(auth, caller, &wish, bind, &as);
+    enum auth_decision verdict = auth_authorize(auth, caller, &wish, bind, &as);
     assert_true(verdict == AUTH_ALLOWED ? as >= role : as == AUTH_NOBODY);
     return verdict;
 }
@@ -87,15 +87,15 @@ static void bound_a_caller_acts_under_its_own_name_only(void **state)
     struct auth_caller worker = with_cert("spiffe://x/y\na.workers\n");
     struct auth_caller boss = with_cert("boss\n");
     assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "k", "e", "worker-7", true), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "k", "e", "other", true), AUTH_NOT_AS_THIS);
+    assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "k", "e", "other", true), AUTH_NAME_DENIED);
     assert_int_equal(ask(auth, &one, AUTH_CANDIDATE, "k", "e", "other", false), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &two, AUTH_CANDIDATE, "k", "e", "two", true), AUTH_NOT_AS_THIS);
+    assert_int_equal(ask(auth, &two, AUTH_CANDIDATE, "k", "e", "two", true), AUTH_NAME_DENIED);
     assert_int_equal(ask(auth, &two, AUTH_OBSERVER, "k", "e", NULL, true), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "a.workers", true), AUTH_ALLOWED);
     assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "spiffe://x/y", true), AUTH_ALLOWED);
-    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "b.workers", true), AUTH_NOT_AS_THIS);
-    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "*", true), AUTH_NOT_AS_THIS);
-    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "", true), AUTH_NOT_AS_THIS);
+    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "b.workers", true), AUTH_NAME_DENIED);
+    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "*", true), AUTH_NAME_DENIED);
+    assert_int_equal(ask(auth, &worker, AUTH_CANDIDATE, "k", "e", "", true), AUTH_NAME_DENIED);
     assert_int_equal(ask(auth, &boss, AUTH_CANDIDATE, "k", "e", "anybody", true), AUTH_ALLOWED);
     auth_release(auth);
 }
@@ -145,19 +145,19 @@ static void a_wrong_line_is_named_and_not_shown(void **state)
 static void a_caller_is_shown_without_its_token(void **state)
 {
     struct auth *auth = rules(ONE " observer *\ncert:boss admin *\n");
-    const struct auth_wish wish = {.role = AUTH_ADMIN};
+    const struct auth_action wish = {.role = AUTH_ADMIN};
     char shown[AUTH_SHOWN_BYTES];
     struct auth_caller one = with_token("one");
     struct auth_caller cert = with_cert("a.workers\nb\n");
     struct auth_caller nobody = with_cert("");
-    auth_show(auth, &one, &wish, shown);
+    auth_format_caller(auth, &one, &wish, shown);
     assert_string_equal(shown, "token 7692c3ad");
-    auth_show(auth, &cert, &wish, shown);
+    auth_format_caller(auth, &cert, &wish, shown);
     assert_string_equal(shown, "a.workers");
-    auth_show(auth, &nobody, &wish, shown);
+    auth_format_caller(auth, &nobody, &wish, shown);
     assert_string_equal(shown, "nobody");
     one.names = STR("other\nboss\n");
-    auth_show(auth, &one, &wish, shown);
+    auth_format_caller(auth, &one, &wish, shown);
     assert_string_equal(shown, "boss");
     auth_release(auth);
 }
@@ -199,10 +199,10 @@ static void a_label_is_shown_before_the_identity(void **state)
                                   " candidate billing\ncert:a admin * label=by-name\n");
     struct auth_caller one = with_token("one");
     struct auth_caller cert = with_cert("a\n");
-    const struct auth_wish wish = {.role = AUTH_CANDIDATE, .kind = STR("orders"), .election = STR("e")};
-    auth_show(auth, &one, &wish, shown);
+    const struct auth_action wish = {.role = AUTH_CANDIDATE, .kind = STR("orders"), .election = STR("e")};
+    auth_format_caller(auth, &one, &wish, shown);
     assert_string_equal(shown, "ops (token 7692c3ad)");
-    auth_show(auth, &cert, &wish, shown);
+    auth_format_caller(auth, &cert, &wish, shown);
     assert_string_equal(shown, "by-name (a)");
     auth_release(auth);
     assert_int_equal(auth_new(&auth, STR(ONE " admin * label="), "tokens", NULL), EA_CONFIG);

@@ -11,7 +11,7 @@ static bool same_token(const char *field)
 {
     static const unsigned char one[] = {0x76, 0x92, 0xc3, 0xad, 0x35, 0x40, 0xbb, 0x80};
     struct auth_caller caller = {.has_token = false};
-    bool taken = auth_take_token(&caller, str_of(field));
+    bool taken = auth_read_token(&caller, str_of(field));
     assert_int_equal(taken, caller.has_token);
     return taken && memcmp(caller.digest, one, sizeof one) == 0;
 }
@@ -33,7 +33,7 @@ static void what_is_no_token_is_none(void **state)
         "Basic ", "Basic eDpvb", "Basic ===", "Basic eHl6eA==", "Basic ****", "Basic ===="};
     for (size_t i = 0; i < sizeof fields / sizeof fields[0]; i++) {
         struct auth_caller caller = {.has_token = false};
-        assert_false(auth_take_token(&caller, str_of(fields[i])));
+        assert_false(auth_read_token(&caller, str_of(fields[i])));
         assert_false(caller.has_token);
     }
 }
@@ -50,7 +50,7 @@ static void a_new_token_is_let_in_by_its_line(void **state)
         assert_int_equal(strlen(tokens[i]), AUTH_TOKEN_BYTES - 2);
         assert_int_equal(auth_new(&auth, buf_str(&line), "tokens", NULL), EA_OK);
         buf_format(&field, "Bearer %s", tokens[i]);
-        assert_true(auth_take_token(&caller, buf_str(&field)));
+        assert_true(auth_read_token(&caller, buf_str(&field)));
         assert_true(auth_identify(auth, &caller));
         auth_release(auth);
         buf_fini(&line);

@@ -64,7 +64,7 @@ static void check_full(int reader, int writer)
 {
     static char line[PIPE_BUF];
     size_t taken = 0;
-    while (fd_offer(writer, line, sizeof line, 0)) {
+    while (fd_write_timeout(writer, line, sizeof line, 0)) {
         taken++;
         assert_true(taken < 10000);
     }
@@ -75,7 +75,7 @@ static void check_full(int reader, int writer)
         assert_true(n > 0);
         left -= (size_t)n;
     }
-    assert_true(fd_offer(writer, line, sizeof line, 0));
+    assert_true(fd_write_timeout(writer, line, sizeof line, 0));
     close(reader);
     close(writer);
 }
@@ -91,7 +91,7 @@ static void whoever_does_not_read_is_not_waited_for(void **state)
 
 static void a_bad_descriptor_takes_nothing(void **state)
 {
-    assert_false(fd_offer(-1, "x", 1, 0));
+    assert_false(fd_write_timeout(-1, "x", 1, 0));
 }
 
 int main(void)

@@ -14,7 +14,7 @@ static enum err keep_unsupported(void *arg, const struct config_unsupported *uns
     return EA_OK;
 }
 
-/* `settings` NULL: the error is expected to be `words`. */
+/* `settings` NULL: the error is expected to be `choices`. */
 static void check(const char *const *arguments, const char *settings, enum config_action action,
                   const char *words)
 {

@@ -71,7 +71,7 @@ static void a_variable_stands_in_and_an_option_wins(void **state)
 static void what_is_wrong_is_told_what_would_be_right(void **state)
 {
     static const struct {
-        const char *word;
+        const char *name;
         const char *text;
     } wrong[] = {
         {"--term=10",
@@ -86,7 +86,7 @@ static void what_is_wrong_is_told_what_would_be_right(void **state)
         struct error error;
         char word[32];
         char *words[] = {word, NULL};
-        snprintf(word, sizeof word, "%s", wrong[i].word);
+        snprintf(word, sizeof word, "%s", wrong[i].name);
         assert_int_equal(read_all(&target, words, NULL, &error), EA_CONFIG);
         assert_string_equal(error.text, wrong[i].text);
         option_free(&target);

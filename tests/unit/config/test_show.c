@@ -108,10 +108,10 @@ static void random_flag(const struct config_row *row, struct buf *out)
     }
     case CONFIG_TYPE_CHOICE: {
         size_t n = 0;
-        while (row->words[n].word != NULL) {
+        while (row->choices[n].name != NULL) {
             n++;
         }
-        buf_format(out, "%s", row->words[random_below(n)].word);
+        buf_format(out, "%s", row->choices[random_below(n)].name);
         break;
     }
     case CONFIG_TYPE_LIST:
@@ -278,7 +278,7 @@ static void what_can_change_while_running_is_taken_over(void **state)
     buf_clear(&out);
     config_diff(a.config, a.config, keep_difference, &out);
     assert_int_equal(out.n, 0);
-    config_take(a.config, b.config);
+    config_apply_reload(a.config, b.config);
     buf_clear(&out);
     config_diff(a.config, b.config, keep_difference, &out);
     buf_add(&out, "", 1);

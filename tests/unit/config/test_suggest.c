@@ -42,35 +42,35 @@ static void words_too_long_for_the_table_are_never_near(void **state)
 
 static void nearest_word_wins_and_strangers_never_do(void **state)
 {
-    struct near near = {.wanted = STR("http.prt")};
-    near_try(&near, "grpc.enable");
-    assert_null(near.word);
-    near_try(&near, "http.part");
-    near_try(&near, "http.port");
-    assert_string_equal(near.word, "http.part");
-    near_try(&near, "http.prt");
-    assert_string_equal(near.word, "http.prt");
-    near_try(&near, "http.port");
-    assert_string_equal(near.word, "http.prt");
+    struct suggestion suggestion = {.wanted = STR("http.prt")};
+    suggestion_consider(&suggestion, "grpc.enable");
+    assert_null(suggestion.name);
+    suggestion_consider(&suggestion, "http.part");
+    suggestion_consider(&suggestion, "http.port");
+    assert_string_equal(suggestion.name, "http.part");
+    suggestion_consider(&suggestion, "http.prt");
+    assert_string_equal(suggestion.name, "http.prt");
+    suggestion_consider(&suggestion, "http.port");
+    assert_string_equal(suggestion.name, "http.prt");
 }
 
 static void the_first_part_of_a_word_is_near_if_nothing_is_nearer(void **state)
 {
-    struct near near = {.wanted = STR("config")};
-    near_try(&near, "configure");
-    assert_null(near.word);
-    near_try(&near, "config_file");
-    near_try(&near, "config_path");
-    assert_string_equal(near.word, "config_file");
-    near_try(&near, "confik");
-    assert_string_equal(near.word, "confik");
+    struct suggestion suggestion = {.wanted = STR("config")};
+    suggestion_consider(&suggestion, "configure");
+    assert_null(suggestion.name);
+    suggestion_consider(&suggestion, "config_file");
+    suggestion_consider(&suggestion, "config_path");
+    assert_string_equal(suggestion.name, "config_file");
+    suggestion_consider(&suggestion, "confik");
+    assert_string_equal(suggestion.name, "confik");
 }
 
 static void short_words_have_no_neighbours_by_chance(void **state)
 {
-    struct near near = {.wanted = STR("ab")};
-    near_try(&near, "ac");
-    assert_null(near.word);
+    struct suggestion suggestion = {.wanted = STR("ab")};
+    suggestion_consider(&suggestion, "ac");
+    assert_null(suggestion.name);
 }
 
 int main(void)

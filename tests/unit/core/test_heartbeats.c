@@ -32,8 +32,8 @@ static const char *heartbeat(const char *election, const char *candidate, int32_
                                                    .election = str_of(election),
                                                    .candidate = str_of(candidate),
                                                    .priority = priority,
-                                                   .stands = stands,
-                                                   .live_us = 1000 * MS,
+                                                   .is_candidate = stands,
+                                                   .max_age_us = 1000 * MS,
                                                    .seen = seen},
                       now);
     return told;

@@ -9,14 +9,14 @@
 #include "core/peer_message.h"
 
 static const struct peer_message message = {
-    .what = PEER_STEP_DOWN,
+    .type = PEER_STEP_DOWN,
     .kind = {"default", 7},
     .election = {"a b", 3},
     .token = 1234567890123,
     .candidate = {"m\xc3\xa4x", 4},
     .priority = 3,
-    .named = true,
-    .alive_ms = 4000,
+    .by_handover = true,
+    .waited_ms = 4000,
     .drain_ms = 500,
 };
 
@@ -27,11 +27,11 @@ static void what_is_written_is_read(void **state)
     struct peer_message out;
     peer_message_format(&message, &text);
     assert_true(peer_message_parse(buf_str(&text), &out));
-    assert_int_equal(out.what, message.what);
+    assert_int_equal(out.type, message.type);
     assert_true(str_eq(out.kind, message.kind) && str_eq(out.election, message.election) &&
                 str_eq(out.candidate, message.candidate));
-    assert_true(out.token == message.token && out.priority == 3 && out.named);
-    assert_int_equal(out.alive_ms, 4000);
+    assert_true(out.token == message.token && out.priority == 3 && out.by_handover);
+    assert_int_equal(out.waited_ms, 4000);
     assert_int_equal(out.drain_ms, 500);
     for (size_t n = 0; n < text.n; n++) { /* the last number may be shorter */
         assert_true(!peer_message_parse(str_from(text.p, n), &out) || n > text.n - 3);
@@ -48,7 +48,7 @@ static void a_version_goes_with_it(void **state)
     bound.version = (struct lease_version){.at = 1234567890123456, .by = UINT64_MAX};
     peer_message_format(&bound, &text);
     assert_true(peer_message_parse(buf_str(&text), &out));
-    assert_true(lease_version_is(out.version, bound.version) && out.drain_ms == 500);
+    assert_true(lease_version_equal(out.version, bound.version) && out.drain_ms == 500);
     assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7"), &out));
     assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t0"), &out));
     assert_true(!peer_message_parse(STR("plea\ttake\t5\tdefault\te\ta\t1\t0\t0\t0\t7\t8\t9"), &out));
@@ -67,7 +67,7 @@ static void every_word_is_read(void **state)
         const char *candidate = i == PEER_LEADER_PRIORITY ? "" : "a";
         buf_format(&text, "plea\t%s\t5\tdefault\te\t%s\t1\t0\t0\t0", words[i], candidate);
         assert_true(peer_message_parse(buf_str(&text), &out));
-        assert_int_equal(out.what, i);
+        assert_int_equal(out.type, i);
         buf_fini(&text);
     }
 }

@@ -48,7 +48,7 @@ static void no_option_hides_another(void **state)
 {
     for (const struct command *command = commands; command->name != NULL; command++) {
         for (const struct option *options = command->options; options->value.key != NULL; options++) {
-            for (const struct option *other = options_shared; other->value.key != NULL; other++) {
+            for (const struct option *other = options_global; other->value.key != NULL; other++) {
                 assert_true(options->letter == '\0' || options->letter != other->letter);
                 assert_string_not_equal(options->value.key, other->value.key);
             }

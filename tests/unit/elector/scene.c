@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-void scene_init(struct scene *s, enum contest_strategy strategy)
+void scene_init(struct scene *s, enum lease_election_strategy strategy)
 {
     *s = (struct scene){.now = {SECOND}, .wall = {1700000000 * SECOND}};
     lease_election_init(&s->election, &(struct lease_election_settings){.strategy = strategy,
@@ -24,7 +24,7 @@ void pass(struct scene *s, int64_t us)
 enum lease_election_action next(struct scene *s)
 {
     enum lease_election_action want = lease_election_next_action(&s->election, &s->write, s->now, s->wall);
-    if (want != LEASE_ELECTION_GET_POD || s->election.settings.strategy != CONTEST_RENEW) {
+    if (want != LEASE_ELECTION_GET_POD || s->election.settings.strategy != LEASE_ELECTION_RENEW) {
         return want;
     }
     lease_election_complete_pod(&s->election, LEASE_ELECTION_DONE, "pod-1", s->now);
@@ -55,7 +55,7 @@ struct lease_snapshot written(const struct scene *s, const char *uid, const char
     l.transitions = s->write.transitions;
     l.acquired = s->write.acquired;
     l.renewed = s->write.renewed;
-    if (s->election.settings.strategy == CONTEST_OWNER) {
+    if (s->election.settings.strategy == LEASE_ELECTION_OWNER) {
         l.duration_us = 0;
         snprintf(l.owner, sizeof l.owner, "%s", s->election.pod);
     }

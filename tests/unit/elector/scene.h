@@ -21,7 +21,7 @@ struct scene {
     struct wall wall;
 };
 
-void scene_init(struct scene *s, enum contest_strategy strategy);
+void scene_init(struct scene *s, enum lease_election_strategy strategy);
 void pass(struct scene *s, int64_t us);
 enum lease_election_action next(struct scene *s);
 struct lease_snapshot lease(const char *uid, const char *version, const char *holder);

@@ -125,7 +125,7 @@ static void what_was_perhaps_granted_is_resigned_and_its_name_never_used_again(v
     begin();
     wants(CANDIDACY_CAMPAIGN);
     strcpy(name, c.name);
-    assert_int_equal(strlen(name), strlen("pod-a") + CANDIDACY_ENDING);
+    assert_int_equal(strlen(name), strlen("pod-a") + CANDIDACY_SUFFIX_BYTES);
     answer(CANDIDACY_FAILED, "", 0, 0); /* nobody heard of it */
     wants(CANDIDACY_NOTHING);
     pass(300);

@@ -266,8 +266,8 @@ static void stop(void)
 }
 
 /* Runs it through all steps; `shown` is who subscribers heard of, * where it was us. */
-static struct http_api_view run(enum contest_strategy strategy, const char *health, const struct step *steps,
-                                const char *shown)
+static struct http_api_view run(enum lease_election_strategy strategy, const char *health,
+                                const struct step *steps, const char *shown)
 {
     static struct options options;
     struct elector *elector;
@@ -300,7 +300,8 @@ static void an_owner_creates_the_lease_in_the_name_of_its_pod_and_leaves_it_ther
         {"POST " LEASES, "'ownerReferences':[{'apiVersion':'v1','kind':'Pod','name':'me','uid':'pod-1'", 201,
          WRITTEN, stop},
     };
-    struct http_api_view view = run(CONTEST_OWNER, "", steps, "me* - "); /* it says no more of itself */
+    struct http_api_view view =
+        run(LEASE_ELECTION_OWNER, "", steps, "me* - "); /* it says no more of itself */
     assert_int_equal(view.won, 1);
     assert_int_equal(view.written, 1);
     assert_false(view.ready); /* it stops */
@@ -314,7 +315,7 @@ static void a_renewer_creates_the_lease_and_releases_it_at_its_end(void **state)
         {"POST " LEASES, "'holderIdentity':'me','leaseDurationSeconds':16,", 201, WRITTEN, stop},
         {"PUT " LEASES "/e", "'spec':{'leaseDurationSeconds':15,", 200, WRITTEN, NULL}, /* without a holder */
     };
-    struct http_api_view view = run(CONTEST_RENEW, "", steps, "me* - ");
+    struct http_api_view view = run(LEASE_ELECTION_RENEW, "", steps, "me* - ");
     assert_int_equal(view.won, 1);
     assert_int_equal(view.lost, 1);
     assert_int_equal(view.written, 2);
@@ -330,8 +331,8 @@ static void a_pod_that_is_being_deleted_does_not_stand(void **state)
         {"GET " LEASES "/e", NULL, 404, "not found", NULL},
         {"GET " POD, NULL, 404, "pods \"me\" not found", stop},
     };
-    assert_int_equal(run(CONTEST_OWNER, "", dying, "").written, 0);
-    assert_int_equal(run(CONTEST_OWNER, "", gone, "").written, 0);
+    assert_int_equal(run(LEASE_ELECTION_OWNER, "", dying, "").written, 0);
+    assert_int_equal(run(LEASE_ELECTION_OWNER, "", gone, "").written, 0);
 }
 
 static void news_of_the_watch(void)
@@ -352,7 +353,7 @@ static void a_follower_shows_whom_the_watch_names_and_writes_nothing(void **stat
     static const struct step steps[STEPS + 1] = {
         {"GET " LEASES "/e", NULL, 200, OTHERS("5"), news_of_the_watch},
     };
-    assert_int_equal(run(CONTEST_RENEW, "", steps, "other third ").written, 0);
+    assert_int_equal(run(LEASE_ELECTION_RENEW, "", steps, "other third ").written, 0);
 }
 
 static void a_list_that_does_not_name_it(void)
@@ -367,7 +368,7 @@ static void a_lease_that_a_list_does_not_name_is_read(void **state)
         {"GET " LEASES "/e", NULL, 200, OTHERS("5"), a_list_that_does_not_name_it},
         {"GET " LEASES "/e", NULL, 200, OTHERS("5"), stop}, /* the list was older */
     };
-    (void)run(CONTEST_RENEW, "", steps, "other ");
+    (void)run(LEASE_ELECTION_RENEW, "", steps, "other ");
 }
 
 static void the_lease_is_deleted(void)
@@ -389,7 +390,7 @@ static void an_owner_campaigns_when_the_watch_says_that_the_lease_is_gone(void *
          NULL},
         {"GET " PODS "/quick", NULL, 200, LIVING_POD, stop},
     };
-    assert_int_equal(run(CONTEST_OWNER, "", steps, "other quick ").won, 0);
+    assert_int_equal(run(LEASE_ELECTION_OWNER, "", steps, "other quick ").won, 0);
 }
 
 static void a_namespace_that_is_not_there_is_no_lost_election(void **state)
@@ -402,7 +403,7 @@ static void a_namespace_that_is_not_there_is_no_lost_election(void **state)
         {"POST " LEASES, NULL, 201, WRITTEN, stop}, /* after a pause, it was made */
         {"PUT " LEASES "/e", NULL, 200, WRITTEN, NULL},
     };
-    assert_int_equal(run(CONTEST_RENEW, "", steps, "me* - ").won, 1);
+    assert_int_equal(run(LEASE_ELECTION_RENEW, "", steps, "me* - ").won, 1);
 }
 
 static void be_well(void)
@@ -423,7 +424,7 @@ static void a_sick_application_does_not_lead(void **state)
         {"POST " LEASES, "'holderIdentity':'me'", 201, WRITTEN, fall_sick},
         {"PUT " LEASES "/e", "'spec':{'leaseDurationSeconds':15,", 200, WRITTEN, stop},
     };
-    assert_int_equal(run(CONTEST_RENEW, "a file", steps, "me* - ").lost, 1);
+    assert_int_equal(run(LEASE_ELECTION_RENEW, "a file", steps, "me* - ").lost, 1);
 }
 
 int main(void)

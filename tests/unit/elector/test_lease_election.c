@@ -14,7 +14,7 @@ static void the_table_of_states_makes_sense(void **state)
 static void a_renewer_leads_until_its_validity_is_over_and_no_longer(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     int64_t valid = 15 * SECOND - 150 * MS - 2 * MS;
     pass(&s, valid - 1);
@@ -29,7 +29,7 @@ static void a_renewer_leads_until_its_validity_is_over_and_no_longer(void **stat
 static void validity_counts_from_the_sending(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     pass(&s, 5 * SECOND);
     assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
@@ -44,7 +44,7 @@ static void validity_counts_from_the_sending(void **state)
 static void an_answer_that_comes_too_late_does_not_make_a_leader(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     find_nothing(&s);
     assert_int_equal(next(&s), LEASE_ELECTION_CREATE);
     pass(&s, 20 * SECOND);
@@ -58,7 +58,7 @@ static void an_answer_that_comes_too_late_does_not_make_a_leader(void **state)
 static void a_follower_takes_a_lease_that_it_saw_unchanged_for_its_duration(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     pass(&s, 14 * SECOND);
     see(&s, lease("l1", "11", "other"));
@@ -74,7 +74,7 @@ static void a_follower_takes_a_lease_that_it_saw_unchanged_for_its_duration(void
 static void the_same_version_again_is_no_change(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     pass(&s, 10 * SECOND);
     see(&s, lease("l1", "10", "other"));
@@ -87,7 +87,7 @@ static void who_writes_annotations_does_not_renew(void **state)
 {
     struct scene s;
     struct lease_snapshot l = lease("l1", "11", "other");
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     l.renewed = s.wall;
     see(&s, l);
@@ -103,7 +103,7 @@ static void who_writes_annotations_does_not_renew(void **state)
 static void a_released_lease_is_taken_at_once(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     see(&s, lease("l1", "11", ""));
     assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
@@ -112,7 +112,7 @@ static void a_released_lease_is_taken_at_once(void **state)
 static void a_lease_without_duration_is_its_owners_until_it_is_deleted(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = owned("l1", "10", "other", "pod-2");
     answer(&s, LEASE_ELECTION_DONE, &l);
@@ -131,7 +131,7 @@ static void a_lease_without_duration_is_its_owners_until_it_is_deleted(void **st
 static void what_is_read_is_true_though_it_is_older(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     struct lease_snapshot past = s.election.lease;
     pass(&s, 5 * SECOND);
@@ -152,7 +152,7 @@ static void what_is_read_is_true_though_it_is_older(void **state)
 static void what_was_read_before_the_news_is_old(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     pass(&s, MS);
     see(&s, lease("l1", "11", "new"));
@@ -165,7 +165,7 @@ static void what_was_read_before_the_news_is_old(void **state)
 static void who_led_before_the_restore_is_given_time_to_hear_of_it(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = lease("l1", "100", "other");
     answer(&s, LEASE_ELECTION_DONE, &l);
@@ -185,7 +185,7 @@ static void conflicts_without_end_are_no_storm(void **state)
 {
     struct scene s;
     unsigned writes = 0;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = lease("l1", "10", "");
     answer(&s, LEASE_ELECTION_DONE, &l);
@@ -205,7 +205,7 @@ static void conflicts_without_end_are_no_storm(void **state)
 static void who_is_told_to_wait_waits(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     answer(&s, LEASE_ELECTION_FAILED, NULL);
     lease_election_back_off(&s.election, 5 * SECOND, s.now);
@@ -218,7 +218,7 @@ static void who_is_told_to_wait_waits(void **state)
 static void a_conflict_is_read_and_the_renewal_repeated(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     pass(&s, 5 * SECOND);
     assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
@@ -235,7 +235,7 @@ static void a_conflict_is_read_and_the_renewal_repeated(void **state)
 static void a_renewal_of_unknown_outcome_extends_only_if_it_is_there(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     struct mono valid_until = s.election.valid_until;
     pass(&s, 5 * SECOND);
@@ -264,7 +264,7 @@ static void a_renewal_of_unknown_outcome_extends_only_if_it_is_there(void **stat
 static void our_name_in_a_lease_of_a_former_process_is_waited_for(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = lease("l1", "10", "me");
     answer(&s, LEASE_ELECTION_DONE, &l);
@@ -277,7 +277,7 @@ static void our_name_in_a_lease_of_a_former_process_is_waited_for(void **state)
 static void a_lease_deleted_by_hand_is_waited_for_unless_it_was_ours(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     lease_election_observe_deleted(&s.election, "l1", s.now);
     assert_int_equal(next(&s), LEASE_ELECTION_NOTHING);
@@ -286,7 +286,7 @@ static void a_lease_deleted_by_hand_is_waited_for_unless_it_was_ours(void **stat
     assert_int_equal(next(&s), LEASE_ELECTION_CREATE);
     assert_int_equal(s.write.transitions, 4); /* goes on counting */
 
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     lease_election_observe_deleted(&s.election, "l1", s.now);
     assert_false(lease_election_leads(&s.election));
@@ -296,7 +296,7 @@ static void a_lease_deleted_by_hand_is_waited_for_unless_it_was_ours(void **stat
 static void a_sick_leader_lets_go_and_stands_again_when_it_is_well(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     lease_election_set_health(&s.election, false, s.now);
     expect_leader(&s, "");
@@ -314,7 +314,7 @@ static void a_sick_leader_lets_go_and_stands_again_when_it_is_well(void **state)
 static void who_is_well_again_during_the_release_does_not_lead_on(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     lease_election_set_health(&s.election, false, s.now);
     assert_int_equal(next(&s), LEASE_ELECTION_UPDATE);
@@ -330,7 +330,7 @@ static void who_is_well_again_during_the_release_does_not_lead_on(void **state)
 static void a_stopped_leader_releases_and_is_over(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     win_by_renewing(&s);
     lease_election_stop(&s.election, s.now);
     expect_leader(&s, "");
@@ -346,7 +346,7 @@ static void a_stopped_leader_releases_and_is_over(void **state)
 static void a_win_that_is_answered_after_the_stop_is_released(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     find_nothing(&s);
     assert_int_equal(next(&s), LEASE_ELECTION_CREATE);
     lease_election_stop(&s.election, s.now);
@@ -361,11 +361,11 @@ static void a_win_that_is_answered_after_the_stop_is_released(void **state)
 static void a_stopped_owner_and_a_follower_have_nothing_to_release(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     win_as_owner(&s);
     lease_election_stop(&s.election, s.now);
     assert_true(lease_election_is_finished(&s.election));
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     follow(&s);
     lease_election_stop(&s.election, s.now);
     assert_true(lease_election_is_finished(&s.election));
@@ -374,7 +374,7 @@ static void a_stopped_owner_and_a_follower_have_nothing_to_release(void **state)
 static void failures_are_retried_with_growing_pauses(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_RENEW);
+    scene_init(&s, LEASE_ELECTION_RENEW);
     int64_t pauses[8];
     for (size_t i = 0; i < ARRAY_LENGTH(pauses); i++) {
         assert_int_equal(next(&s), LEASE_ELECTION_READ);

@@ -6,7 +6,7 @@
 static void an_owner_that_creates_the_lease_leads_for_ever(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     assert_false(s.election.known);
     win_as_owner(&s);
     expect_leader(&s, "me");
@@ -19,7 +19,7 @@ static void an_owner_that_creates_the_lease_leads_for_ever(void **state)
 static void an_owner_that_comes_second_follows_who_holds_it(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     find_nothing(&s);
     next(&s);
     lease_election_complete_pod(&s.election, LEASE_ELECTION_DONE, "pod-1", s.now);
@@ -43,7 +43,7 @@ static void an_owner_that_comes_second_follows_who_holds_it(void **state)
 /* As an owner, with its pod known, follows `l`. */
 static void follow_an_owner(struct scene *s, const struct lease_snapshot *l)
 {
-    scene_init(s, CONTEST_OWNER);
+    scene_init(s, LEASE_ELECTION_OWNER);
     assert_int_equal(next(s), LEASE_ELECTION_READ);
     answer(s, LEASE_ELECTION_DONE, l);
     assert_int_equal(next(s), LEASE_ELECTION_GET_POD);
@@ -124,7 +124,7 @@ static void a_lease_that_nobody_holds_is_an_owners_for_the_taking(void **state)
 {
     struct scene s;
     struct lease_snapshot l = lease("l1", "10", ""); /* released by renew or client-go, or made by hand */
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     answer(&s, LEASE_ELECTION_DONE, &l);
     expect_taken(&s);
@@ -159,7 +159,7 @@ static void who_may_not_look_at_pods_believes_the_lease(void **state)
 static void a_deleted_lease_is_campaigned_for_by_a_living_pod_alone(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     win_as_owner(&s);
     lease_election_observe_deleted(&s.election, "l1", s.now);
     expect_leader(&s, ""); /* at once: others may be elected now */
@@ -179,7 +179,7 @@ static void a_deleted_lease_is_campaigned_for_by_a_living_pod_alone(void **state
 static void a_lease_of_a_former_pod_of_our_name_is_not_ours(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = owned("l0", "5", "me", "pod-0");
     answer(&s, LEASE_ELECTION_DONE, &l);
@@ -193,7 +193,7 @@ static void a_lease_of_a_former_pod_of_our_name_is_not_ours(void **state)
 
 static void start_release(struct scene *s)
 {
-    scene_init(s, CONTEST_OWNER);
+    scene_init(s, LEASE_ELECTION_OWNER);
     win_as_owner(s);
     lease_election_set_health(&s->election, false, s->now);
     expect_leader(s, "");
@@ -238,7 +238,7 @@ static void an_owner_writes_the_lease_again_after_a_release_with_an_unknown_outc
 static void a_restarted_owner_finds_its_own_lease(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     assert_int_equal(next(&s), LEASE_ELECTION_READ);
     struct lease_snapshot l = lease("l0", "5", "me");
     snprintf(l.owner, sizeof l.owner, "pod-1");
@@ -252,7 +252,7 @@ static void a_restarted_owner_finds_its_own_lease(void **state)
 static void a_create_without_answer_is_found_by_reading(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     find_nothing(&s);
     next(&s);
     lease_election_complete_pod(&s.election, LEASE_ELECTION_DONE, "pod-1", s.now);
@@ -271,7 +271,7 @@ static void a_create_without_answer_is_found_by_reading(void **state)
 static void old_news_of_a_deleted_lease_are_no_news(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     win_as_owner(&s);
     lease_election_observe_deleted(&s.election, "l1", s.now);
     struct lease_snapshot old = s.election.lease;
@@ -285,7 +285,7 @@ static void old_news_of_a_deleted_lease_are_no_news(void **state)
 static void a_list_that_is_older_than_our_win_does_not_end_it(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     win_as_owner(&s);
     lease_election_request_read(&s.election, s.now);
     assert_true(lease_election_leads(&s.election));
@@ -299,7 +299,7 @@ static void a_list_that_is_older_than_our_win_does_not_end_it(void **state)
 static void a_quick_succession_is_one_change_and_a_long_vacancy_is_shown(void **state)
 {
     struct scene s;
-    scene_init(&s, CONTEST_OWNER);
+    scene_init(&s, LEASE_ELECTION_OWNER);
     follow(&s);
     next(&s);
     lease_election_complete_pod(&s.election, LEASE_ELECTION_DONE, "pod-1", s.now);

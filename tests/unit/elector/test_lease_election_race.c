@@ -60,7 +60,7 @@ struct elector {
 };
 
 struct race {
-    enum contest_strategy strategy;
+    enum lease_election_strategy strategy;
     struct rng rng;
     struct mono now;
     struct server server;
@@ -98,8 +98,8 @@ static void write_lease(struct race *r, const struct elector *e)
     l->transitions = e->write.transitions;
     l->acquired = e->write.acquired;
     l->renewed = e->write.renewed;
-    l->duration_us = r->strategy == CONTEST_RENEW ? e->election.settings.duration_us : 0;
-    if (r->strategy == CONTEST_OWNER) {
+    l->duration_us = r->strategy == LEASE_ELECTION_RENEW ? e->election.settings.duration_us : 0;
+    if (r->strategy == LEASE_ELECTION_OWNER) {
         snprintf(l->owner, sizeof l->owner, "%s", e->write.holder[0] != '\0' ? e->uid : "");
     }
     commit(r, false);
@@ -279,7 +279,7 @@ static void trouble(struct race *r, unsigned step)
         break;
     case 4:
     case 5:
-        if (r->strategy == CONTEST_OWNER) {
+        if (r->strategy == LEASE_ELECTION_OWNER) {
             /* A pod goes, and with it its process, before its object does, if that does. */
             lease_election_stop(&e->election, clock_of(r, e));
             e->pod_gone = chance(r, 50);
@@ -325,7 +325,7 @@ static void check(struct race *r, uint64_t seed)
     }
 }
 
-static struct race *race_new(enum contest_strategy strategy, uint64_t seed)
+static struct race *race_new(enum lease_election_strategy strategy, uint64_t seed)
 {
     struct race *r = calloc(1, sizeof *r);
     assert_non_null(r);
@@ -349,7 +349,7 @@ static void run_step(struct race *r, uint64_t seed)
     }
 }
 
-static void run(enum contest_strategy strategy, uint64_t seed, uint64_t *won)
+static void run(enum lease_election_strategy strategy, uint64_t seed, uint64_t *won)
 {
     struct race *r = race_new(strategy, seed);
     for (unsigned step = 1; step < 120 * SECOND / STEP_US; step++) {
@@ -398,7 +398,7 @@ static int await_leader(struct race *r, uint64_t seed)
  * The server goes away for ten minutes. What was written last is at most as old as that moment, so everybody who watches
  * the Lease may take it a duration later: then the renewer has stopped. An owner has nothing to fear, and leads on.
  */
-static void be_gone_for_minutes(enum contest_strategy strategy, uint64_t seed)
+static void be_gone_for_minutes(enum lease_election_strategy strategy, uint64_t seed)
 {
     struct race *r = race_new(strategy, seed);
     int leader = await_leader(r, seed);
@@ -407,7 +407,7 @@ static void be_gone_for_minutes(enum contest_strategy strategy, uint64_t seed)
     while (mono_before(r->now, r->server.away_until)) {
         r->now = mono_add_us(r->now, STEP_US);
         run_step(r, seed);
-        if (strategy == CONTEST_OWNER) {
+        if (strategy == LEASE_ELECTION_OWNER) {
             assert_int_equal(leader_of(r), leader);
         } else if (!mono_before(r->now, lapsed)) {
             assert_int_equal(leader_of(r), -1);
@@ -415,19 +415,19 @@ static void be_gone_for_minutes(enum contest_strategy strategy, uint64_t seed)
     }
     uint64_t before = r->server.version;
     leader = await_leader(r, seed); /* it is back */
-    assert_true(leader >= 0 && (strategy == CONTEST_OWNER || r->server.version > before));
+    assert_true(leader >= 0 && (strategy == LEASE_ELECTION_OWNER || r->server.version > before));
     free(r);
 }
 
 static void renewers_stop_and_owners_stay_when_the_api_server_is_gone_for_minutes(void **state)
 {
     for (uint64_t seed = 1; seed <= 1 + seeds / 16; seed++) {
-        be_gone_for_minutes(CONTEST_RENEW, seed);
-        be_gone_for_minutes(CONTEST_OWNER, seed);
+        be_gone_for_minutes(LEASE_ELECTION_RENEW, seed);
+        be_gone_for_minutes(LEASE_ELECTION_OWNER, seed);
     }
 }
 
-static void race(enum contest_strategy strategy)
+static void race(enum lease_election_strategy strategy)
 {
     uint64_t won = 0;
     for (uint64_t seed = 1; seed <= seeds; seed++) {
@@ -438,12 +438,12 @@ static void race(enum contest_strategy strategy)
 
 static void at_most_one_renewer_leads_whatever_goes_wrong(void **state)
 {
-    race(CONTEST_RENEW);
+    race(LEASE_ELECTION_RENEW);
 }
 
 static void at_most_one_owner_leads_whatever_goes_wrong(void **state)
 {
-    race(CONTEST_OWNER);
+    race(LEASE_ELECTION_OWNER);
 }
 
 int main(int argc, char **argv)

@@ -34,7 +34,7 @@ static char *no_env[] = {NULL};
 static void what_is_not_given_has_its_default(void **state)
 {
     assert_int_equal(read_words(no_env, REQUIRED, NULL), EA_OK);
-    assert_int_equal(options.strategy, CONTEST_OWNER);
+    assert_int_equal(options.strategy, LEASE_ELECTION_OWNER);
     assert_int_equal(options.lease_duration, 15000000);
     assert_string_equal(options.http.host, "0.0.0.0");
     assert_int_equal(options.http.port, 6060);
@@ -57,7 +57,7 @@ static void variables_work_and_flags_win(void **state)
     assert_string_equal(options.election, "from-env");
     assert_string_equal(options.http.host, "::1");
     assert_string_equal(options.pod_name, "pod-1");
-    assert_int_equal(options.strategy, CONTEST_RENEW);
+    assert_int_equal(options.strategy, LEASE_ELECTION_RENEW);
     assert_int_equal(read_words(env, "--election", "other", "--pod-name=pod-2", NULL), EA_OK);
     assert_string_equal(options.election, "other");
     assert_string_equal(options.pod_name, "pod-2");
@@ -86,7 +86,7 @@ static void values_are_read_as_the_agents_are(void **state)
     assert_int_equal(options.http.port, 7000);
     assert_string_equal(options.metrics_address.host, "");
     assert_int_equal(options.log_level, LOG_DEBUG);
-    assert_int_equal(options.strategy, CONTEST_RENEW);
+    assert_int_equal(options.strategy, LEASE_ELECTION_RENEW);
     assert_string_equal(options.health_file, "/tmp/well ");
     assert_string_equal(options.warnings,
                         "ELECTOR_HEALTH_FILE begins or ends with a space, which becomes part of the value\n");
@@ -194,7 +194,7 @@ static void at_an_agent_names_are_freer_and_a_leader_renews(void **state)
     assert_string_equal(options.pod_name, "My_Mac");
     assert_string_equal(options.agent, "a:1,b");
     assert_string_equal(options.election_namespace, "");
-    assert_int_equal(options.strategy, CONTEST_RENEW);
+    assert_int_equal(options.strategy, LEASE_ELECTION_RENEW);
     assert_string_equal(options.warnings, "");
     assert_int_equal(read_words(no_env, "--election=e", "--health-file=/x", "--kubeconfig=x", AT_AGENT, NULL),
                      EA_OK);

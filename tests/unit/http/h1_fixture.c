@@ -107,7 +107,7 @@ static const struct http_handler handler = {
 
 static void on_leave(void *user, const struct http_caller *guest)
 {
-    ((struct fixture *)user)->left += guest->counted;
+    ((struct fixture *)user)->left += guest->accounting;
 }
 
 void fixture_init(struct fixture *f, const struct http_limits *limits)

@@ -37,7 +37,7 @@ static enum http_intake on_head(struct exchange *ex, void *user)
     struct peer *peer = user;
     ex->user = peer;
     ex->no_date = true;
-    if (grpc_is(ex)) {
+    if (grpc_is_request(ex)) {
         return grpc_on_head(peer->grpc, ex);
     }
     ex->on_gone = on_gone;

@@ -58,7 +58,7 @@ static void op_released(struct exchange *ex)
 
 static const struct exchange_ops ops = {
     .start = op_start,
-    .answer = op_answer,
+    .respond = op_answer,
     .write = op_write,
     .finish = op_finish,
     .consumed = op_consumed,
@@ -70,7 +70,7 @@ struct one {
     struct loop *loop;
     struct http_server *server;
     struct exchange ex;
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
 };
 
 static int setup(void **state)
@@ -234,10 +234,10 @@ static void header_names_are_found(void **state)
 #define H(id, name) assert_int_equal(http_header_find(STR(name)), HTTP_##id);
 #include "http/headers.def"
 #undef H
-    assert_int_equal(http_header_find(STR("")), HTTP_HEADERS);
-    assert_int_equal(http_header_find(STR("accepT")), HTTP_HEADERS);
-    assert_int_equal(http_header_find(STR("authorizatiom")), HTTP_HEADERS);
-    assert_int_equal(http_header_find(STR("a-name-that-is-much-longer-than-any-of-ours")), HTTP_HEADERS);
+    assert_int_equal(http_header_find(STR("")), HTTP_HEADER_COUNT);
+    assert_int_equal(http_header_find(STR("accepT")), HTTP_HEADER_COUNT);
+    assert_int_equal(http_header_find(STR("authorizatiom")), HTTP_HEADER_COUNT);
+    assert_int_equal(http_header_find(STR("a-name-that-is-much-longer-than-any-of-ours")), HTTP_HEADER_COUNT);
 }
 
 int main(void)

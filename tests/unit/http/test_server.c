@@ -253,7 +253,7 @@ static void a_stream_that_lasts_outlives_the_age(void **state)
 {
     struct one *one = *state;
     say(one, "GET /hold HTTP/1.1\r\nHost: a\r\n\r\n");
-    one->f.held->lasts = true;
+    one->f.held->long_lived = true;
     exchange_start(one->f.held, 200, NULL, 0);
     fixture_advance_ms(&one->f, 700000);
     assert_int_equal(one->f.gone, 0);
@@ -392,8 +392,9 @@ static void client_open_over(struct fixture *f, struct client *client)
     struct stream *server_side;
     memstream_pair(f->loop, NULL, &client->stream, &server_side);
     client_start(client);
-    http_server_accept_guest(f->server, server_side,
-                             &(struct http_caller){.who = 1, .over = "limits.some", .counted = 3});
+    http_server_accept_caller(
+        f->server, server_side,
+        &(struct http_caller){.key = 1, .exceeded_limit = "limits.some", .accounting = 3});
 }
 
 static void who_comes_over_a_limit_has_one_answer(void **state)

@@ -40,7 +40,7 @@ static void what_looks_like_a_field_stays_data(void **state)
 
 struct record {
     struct exchange ex;
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     int status;
     struct buf fields;
     struct buf written;
@@ -82,7 +82,7 @@ static void writes_say_how_much_waits(void **state)
 {
     record = (struct record){.ex = {.ops = &ops, .started = true}};
     assert_int_equal(sse_send(&record.ex, &(struct sse_event){.data = STR("x")}), 9);
-    assert_int_equal(sse_keep_awake(&record.ex), 11);
+    assert_int_equal(sse_send_keepalive(&record.ex), 11);
     buf_add(&record.written, "", 1);
     assert_string_equal(record.written.p, "data: x\n\n:\n");
     buf_fini(&record.written);

@@ -18,7 +18,7 @@
 
 /* --- certificates --- */
 
-struct identity {
+struct tls_identity {
     EVP_PKEY *key;
     X509 *cert;
 };
@@ -37,9 +37,9 @@ static void extend(X509 *cert, X509 *issuer, int nid, const char *value)
 }
 
 /* Signed by `by`, or by itself. */
-static struct identity issue(const char *name, const struct identity *by, long serial)
+static struct tls_identity issue(const char *name, const struct tls_identity *by, long serial)
 {
-    struct identity made = {EVP_EC_gen("P-256"), X509_new()};
+    struct tls_identity made = {EVP_EC_gen("P-256"), X509_new()};
     X509 *issuer = by != NULL ? by->cert : made.cert;
     X509_NAME *subject = X509_get_subject_name(made.cert);
 
@@ -60,7 +60,7 @@ static struct identity issue(const char *name, const struct identity *by, long s
     return made;
 }
 
-static void save(const struct certificates *c, const struct identity *identity, const char *name,
+static void save(const struct certificates *c, const struct tls_identity *identity, const char *name,
                  char cert[96], char key[96])
 {
     FILE *file;
@@ -79,7 +79,7 @@ static void save(const struct certificates *c, const struct identity *identity, 
     }
 }
 
-static void forget(struct identity *identity)
+static void forget(struct tls_identity *identity)
 {
     X509_free(identity->cert);
     EVP_PKEY_free(identity->key);
@@ -87,10 +87,10 @@ static void forget(struct identity *identity)
 
 void certificates_make(struct certificates *c)
 {
-    struct identity ca = issue("test authority", NULL, 1);
-    struct identity other = issue("other authority", NULL, 2);
-    struct identity server = issue("server", &ca, 3);
-    struct identity client = issue("client", &ca, 4);
+    struct tls_identity ca = issue("test authority", NULL, 1);
+    struct tls_identity other = issue("other authority", NULL, 2);
+    struct tls_identity server = issue("server", &ca, 3);
+    struct tls_identity client = issue("client", &ca, 4);
 
     (void)snprintf(c->folder, sizeof c->folder, "/tmp/ea-test-net-XXXXXX");
     assert_non_null(mkdtemp(c->folder));

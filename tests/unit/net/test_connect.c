@@ -65,7 +65,7 @@ static void on_accept(struct stream *stream, void *user)
     end_start(&((struct fixture *)user)->far, stream);
 }
 
-static struct listener *listen_at(struct fixture *f, const char *address, struct identity *tls)
+static struct listener *listen_at(struct fixture *f, const char *address, struct tls_identity *tls)
 {
     struct listener_options options = {
         .address = str_of(address), .tls = tls, .on_accept = on_accept, .user = f};
@@ -188,7 +188,7 @@ static void tls_verifies_the_host(void **state)
     struct tls_options server = {.server = true};
     struct tls_options client = {.server = false};
     struct tls_context *context;
-    struct identity *identity;
+    struct tls_identity *identity;
     struct listener *l;
 
     certificates_make(&certificates);
@@ -196,7 +196,7 @@ static void tls_verifies_the_host(void **state)
     server.key_file = certificates.server_key;
     client.ca_file = certificates.ca;
     assert_int_equal(tls_context_new(&context, &client, NULL), EA_OK);
-    assert_int_equal(identity_new(&identity, &server, "tls", NULL), EA_OK);
+    assert_int_equal(tls_identity_new(&identity, &server, "tls", NULL), EA_OK);
     l = listen_at(f, "127.0.0.1", identity);
     (void)dial(f, "127.0.0.1", listener_port(l), context);
     tls_context_release(context);
@@ -206,7 +206,7 @@ static void tls_verifies_the_host(void **state)
     assert_true(stream_is_tls(f->near.stream));
     assert_carries(f);
     listener_close(l);
-    identity_free(identity);
+    tls_identity_free(identity);
     certificates_remove(&certificates);
 }
 

@@ -71,17 +71,17 @@ static int setup(void **state)
     return 0;
 }
 
-static bool is_over(const struct lookup *lookup, int timeout_ms)
+static bool is_over(const struct dns_lookup *lookup, int timeout_ms)
 {
-    struct pollfd fd = {.fd = lookup_fd(lookup), .events = POLLIN};
+    struct pollfd fd = {.fd = dns_lookup_fd(lookup), .events = POLLIN};
     return poll(&fd, 1, timeout_ms) == 1;
 }
 
-static struct lookup *open_lookup(const char *host)
+static struct dns_lookup *open_lookup(const char *host)
 {
-    struct lookup *lookup;
+    struct dns_lookup *lookup;
     struct error error = ERROR_NONE;
-    assert_int_equal(lookup_open(&lookup, host, &error), EA_OK);
+    assert_int_equal(dns_lookup_open(&lookup, host, &error), EA_OK);
     await(&asked);
     assert_true(signals_blocked);
     assert_false(is_over(lookup, 0));
@@ -91,22 +91,22 @@ static struct lookup *open_lookup(const char *host)
 static void addresses_come_by_the_descriptor_and_are_the_callers(void **state)
 {
     struct error error = ERROR_NONE;
-    struct lookup *lookup = open_lookup("somewhere.test");
+    struct dns_lookup *lookup = open_lookup("somewhere.test");
     (void)sem_post(&go_on);
     assert_true(is_over(lookup, -1));
-    struct addrinfo *found = lookup_take(lookup, &error);
+    struct addrinfo *found = dns_lookup_take(lookup, &error);
     assert_non_null(found);
-    lookup_close(lookup);
+    dns_lookup_close(lookup);
     assert_int_equal(living, 1);
     freeaddrinfo(found);
 }
 
 static void addresses_that_nobody_takes_are_freed(void **state)
 {
-    struct lookup *lookup = open_lookup("somewhere.test");
+    struct dns_lookup *lookup = open_lookup("somewhere.test");
     (void)sem_post(&go_on);
     assert_true(is_over(lookup, -1));
-    lookup_close(lookup);
+    dns_lookup_close(lookup);
     await(&answered);
     /* By the thread, if it was the last to let go: a sanitizer would tell if by nobody. */
 }
@@ -118,19 +118,19 @@ static void what_fails_is_told_with_the_name(void **state)
     for (size_t i = 0; i < 2; i++) {
         char expected[100];
         struct error error = ERROR_NONE;
-        struct lookup *lookup = open_lookup(hosts[i][0]);
+        struct dns_lookup *lookup = open_lookup(hosts[i][0]);
         (void)sem_post(&go_on);
         assert_true(is_over(lookup, -1));
-        assert_null(lookup_take(lookup, &error));
+        assert_null(dns_lookup_take(lookup, &error));
         (void)snprintf(expected, sizeof expected, "cannot resolve host %s: %s", hosts[i][0], hosts[i][1]);
         assert_string_equal(error.text, expected);
-        lookup_close(lookup);
+        dns_lookup_close(lookup);
     }
 }
 
 static void closing_does_not_wait_for_who_does_not_answer(void **state)
 {
-    lookup_close(open_lookup("slow.test")); /* returns, or the test would never end */
+    dns_lookup_close(open_lookup("slow.test")); /* returns, or the test would never end */
     assert_int_equal(sem_trywait(&answered), -1);
     (void)sem_post(&go_on);
     await(&answered);
@@ -140,11 +140,11 @@ static void without_a_descriptor_it_is_an_error(void **state)
 {
     struct rlimit before;
     struct error error = ERROR_NONE;
-    struct lookup *lookup;
+    struct dns_lookup *lookup;
     (void)getrlimit(RLIMIT_NOFILE, &before);
     struct rlimit none = {.rlim_cur = 0, .rlim_max = before.rlim_max};
     (void)setrlimit(RLIMIT_NOFILE, &none);
-    enum err err = lookup_open(&lookup, "somewhere.test", &error);
+    enum err err = dns_lookup_open(&lookup, "somewhere.test", &error);
     (void)setrlimit(RLIMIT_NOFILE, &before);
     assert_int_equal(err, EA_IO);
     assert_null(lookup);

@@ -379,14 +379,14 @@ static void a_running_loop_wakes_for_its_timers_on_the_real_clock(void **state)
 /* --- lateness, facts, memory --- */
 
 struct late_seen {
-    struct loop_late watcher;
+    struct loop_pause_watcher watcher;
     int64_t late_us;
     unsigned times;
     const struct counted_timer *timer;
     unsigned fired_before;
 };
 
-static void note_late(struct loop *loop, struct loop_late *self, int64_t late_us)
+static void note_late(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us)
 {
     struct late_seen *seen = CONTAINER_OF(self, struct late_seen, watcher);
 
@@ -401,7 +401,7 @@ static void a_late_turn_is_told_before_its_timers_fire(void **state)
     struct counted_timer t = {.timer.fire = count_fire};
     struct late_seen seen = {.watcher.late = note_late, .timer = &t};
 
-    loop_on_late(f->loop, &seen.watcher);
+    loop_watch_pauses(f->loop, &seen.watcher);
     loop_timer_start(f->loop, &t.timer, mono_add_ms(loop_now(f->loop), 20));
     settle(f->loop);
     clock_fake_advance_us(&f->clock, 20000 + LOOP_LATE_MS * 1000);
@@ -424,7 +424,7 @@ static void take_long(struct loop *loop, struct loop_task *task)
     clock_fake_advance_us((struct clock_fake *)loop_clock(loop)->arg, 5000000);
 }
 
-static void stop_after_late(struct loop *loop, struct loop_late *self, int64_t late_us)
+static void stop_after_late(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us)
 {
     note_late(loop, self, late_us);
     loop_stop(loop);
@@ -437,7 +437,7 @@ static void a_running_loop_that_is_watched_tells_of_a_turn_that_took_too_long(vo
     struct late_seen seen = {.watcher.late = stop_after_late, .timer = &none};
     struct loop_task task = {.run = take_long};
 
-    loop_on_late(f->loop, &seen.watcher);
+    loop_watch_pauses(f->loop, &seen.watcher);
     loop_at_start(f->loop, &task);
     loop_run(f->loop);
     assert_int_equal(seen.times, 1);

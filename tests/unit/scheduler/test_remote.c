@@ -13,7 +13,7 @@
 static void put(struct remote_table *table, enum peer_message_type what, const char *election,
                 const char *candidate, int32_t priority, uint64_t token)
 {
-    struct peer_message message = {.what = what,
+    struct peer_message message = {.type = what,
                                    .kind = STR("k"),
                                    .election = str_of(election),
                                    .candidate = str_of(candidate),

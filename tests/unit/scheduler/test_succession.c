@@ -387,7 +387,7 @@ static void who_cannot_answer_leads_until_the_deadline(void **state)
         heartbeat(a, i, false);
     }
     assert_string_equal(last_event(shell), "standing");
-    shell->ex.left = true;
+    shell->ex.closed_by_client = true;
     exchange_leave(shell);
     END(fx, store, a);
 }
@@ -437,7 +437,7 @@ static void hear(struct fixture *fx, const char *word, unsigned long long token,
 {
     char text[200];
     snprintf(text, sizeof text, "plea\t%s\t%llu\tdefault\te\t%s", word, token, rest);
-    api_said(fx->api, str_of(text));
+    api_peer_message(fx->api, str_of(text));
     fixture_advance_ms(fx, 0);
 }
 
@@ -546,7 +546,7 @@ static void what_a_leader_extends_at_another_agent_is_waited_for(void **state)
     assert_string_equal(actions(a), "standing");
     pass_ms(fx, store, 100);
     assert_string_equal(actions(a), "standing; elected");
-    shell->ex.left = true;
+    shell->ex.closed_by_client = true;
     exchange_leave(shell);
     END(fx, store, a);
     buf_fini(&said);
@@ -570,7 +570,7 @@ static void who_extends_nowhere_is_replaced_in_one_step(void **state)
     assert_non_null(strstr(info->body.p, "handed_over"));
     assert_null(strstr(info->body.p, "expired"));
     info->body.n--;
-    shell->ex.left = true;
+    shell->ex.closed_by_client = true;
     exchange_leave(shell);
     END(fx, store, a);
     buf_fini(&said);
@@ -611,7 +611,7 @@ static void a_disconnect_releases_only_a_lease_that_the_client_never_renewed(voi
             renew_as_client(fx, store, (i & 2) != 0);
         }
         pass_ms(fx, store, (i & 4) != 0 ? 2500 : 0); /* the session's renewals overwrite the version */
-        x->ex.left = true;
+        x->ex.closed_by_client = true;
         exchange_leave(x);
         assert_int_equal(rest_call(fx, HTTP_METHOD_GET, "/election/e", NULL)->status, renews ? 200 : 404);
         leave_memory(fx, store);

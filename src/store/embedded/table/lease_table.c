@@ -391,7 +391,7 @@ static bool is_lock_delayed(const struct table_decision *d)
 {
     const struct table_entry *lease = d->lease;
     return lease != NULL && lease->extras != NULL && mono_before(d->now.mono, lease->extras->locked_until) &&
-           !d->request->named && !str_eq(lease_leader(lease), d->request->candidate);
+           !d->request->by_handover && !str_eq(lease_leader(lease), d->request->candidate);
 }
 
 static void decide_campaign(struct table_decision *d)
@@ -465,7 +465,7 @@ static void decide_resign(struct table_decision *d)
     struct election_request *request = d->request;
     if (!is_held_by(d->lease, request->candidate) ||
         (request->token != 0 && request->token != d->lease->token) ||
-        (request->version.by != 0 && !lease_version_is(request->version, version_of(d->lease)))) {
+        (request->version.by != 0 && !lease_version_equal(request->version, version_of(d->lease)))) {
         request->err = EA_NOT_FOUND; /* a delayed resignation must not end a newer lease (E5) */
         return;
     }
@@ -517,7 +517,8 @@ static void decide_handover(struct table_decision *d)
     bool active = is_active(d->lease);
     if ((request->from.n > 0 && !is_held_by(d->lease, request->from)) ||
         (request->token != 0 && !(active && d->lease->token == request->token)) ||
-        (request->version.by != 0 && !(active && lease_version_is(request->version, version_of(d->lease))))) {
+        (request->version.by != 0 &&
+         !(active && lease_version_equal(request->version, version_of(d->lease))))) {
         request->err = EA_HELD;
         if (active) {
             request->lease = describe_lease(d->lease);

@@ -596,7 +596,7 @@ static void open_connection(struct redis_conn *conn)
     if (address == NULL) {
         return;
     }
-    struct tls_context *tls = conn->options.tls != NULL ? identity_now(conn->options.tls) : NULL;
+    struct tls_context *tls = conn->options.tls != NULL ? tls_identity_acquire(conn->options.tls) : NULL;
     sm_move(&conn->sm, CONNECTING);
     conn->permanent = false;
     conn->connect = connect_open(loop, &(struct connect_options){

@@ -49,7 +49,7 @@ struct redis_conn_options {
     struct loop *loop;
     const struct redis_address *address;
     const struct redis_url *url;   /* supplies the user, password and database */
-    struct identity *tls;          /* NULL for a connection without TLS */
+    struct tls_identity *tls;      /* NULL for a connection without TLS */
     struct str server_name;        /* the expected name in the certificate; if empty, the host is used */
     int64_t timeout_ms;            /* how long the server may be silent while a reply is due */
     bool cluster;                  /* whether the server must be part of a Redis Cluster */

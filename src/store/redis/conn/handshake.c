@@ -231,7 +231,7 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
     copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
     conn->hello.master = str_eq(handshake_info_field(value->str, "role"), STR("master"));
     read_eviction(value->str, &conn->hello);
-    conn->hello.original = is_original(value->str);
+    conn->hello.never_promoted = is_original(value->str);
     handshake_read_replication(conn, value->str);
     return EA_OK;
 }
@@ -253,7 +253,7 @@ bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_
                    is_id(id) && !str_eq(id, str_of(conn->hello.replication_id)) && is_original(info);
     if (changed) {
         copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, id);
-        conn->hello.original = true;
+        conn->hello.never_promoted = true;
     }
     return changed;
 }

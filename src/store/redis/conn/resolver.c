@@ -79,7 +79,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
     }
 }
 
-struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct identity *tls,
+struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct tls_identity *tls,
                                     struct str server_name)
 {
     if (url->master_name == NULL) {

@@ -11,7 +11,7 @@
 #include "store/redis/conn/sentinel.h"
 
 /* Returns NULL unless `url` is a Sentinel URL. The arguments must outlive the resolver. */
-struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct identity *tls,
+struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct tls_identity *tls,
                                     struct str server_name);
 
 /* Closing takes several loop iterations, so free a resolver only once it is closed. All three accept NULL. */

@@ -148,8 +148,8 @@ static void read_node(struct examined_server *server, const struct resp_value *v
     struct quorum_reply reply;
     const struct redis_error *failure;
     if (wire_read(&wire, &node_read, server->conn.edition, 0, value, &first, &reply, &failure) == EA_OK &&
-        reply.marker.there && facts->hello.master) {
-        facts->recovering = reply.evicted || !quorum_marker_is_of(&reply.marker, facts->hello.run_id, 0);
+        reply.marker.exists && facts->hello.master) {
+        facts->recovering = reply.evicted || !quorum_marker_matches(&reply.marker, facts->hello.run_id, 0);
         facts->holdoff_ms = quorum_holdoff_left_ms(&reply.holdoff, 0, reply.node_us / 1000);
     }
 }

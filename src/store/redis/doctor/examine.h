@@ -23,7 +23,7 @@ struct redis_examine_options {
      * Reports one finding. `server` is "host:port", or NULL if the finding concerns the whole deployment. The
      * strings are printable, and valid only during the call.
      */
-    void (*tell)(void *user, enum redis_grade grade, const char *server, const char *text);
+    void (*on_finding)(void *user, enum redis_grade grade, const char *server, const char *text);
     /* Called after the last finding, a few seconds after the start. */
     void (*done)(void *user);
     void *user;

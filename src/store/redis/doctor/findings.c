@@ -67,7 +67,7 @@ emit_formatted(const struct redis_examine_options *options, enum redis_grade gra
 {
     char text[TEXT_BYTES];
     (void)vsnprintf(text, sizeof text, format, args);
-    options->tell(options->user, grade, about, text);
+    options->on_finding(options->user, grade, about, text);
 }
 
 void findings_emit(const struct redis_examine_options *options, enum redis_grade grade, const char *about,

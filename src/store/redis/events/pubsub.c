@@ -145,7 +145,7 @@ static bool start_read(void *arg, struct merge_item *item, struct str kind, stru
 static struct mono lease_valid_until(void *arg, struct str kind, struct str election, uint64_t token)
 {
     const struct redis_pubsub *pubsub = arg;
-    return quorum_runs(group_of(pubsub->worker, kind, election)->quorum, kind, election, token);
+    return quorum_lease_deadline(group_of(pubsub->worker, kind, election)->quorum, kind, election, token);
 }
 
 /* --- Subscriptions --- */

@@ -156,7 +156,7 @@ static void send_heartbeat(struct redis_server *server, const struct election_he
                   redis_key_str(&server->worker->store->deployment.keys, REDIS_KEY_CANDIDATES,
                                 heartbeat->kind, heartbeat->election, key),
                   heartbeat->candidate, RESP_I64(heartbeat->priority),
-                  heartbeat->stands ? STR("1") : STR("0"), RESP_I64(heartbeat->live_us));
+                  heartbeat->is_candidate ? STR("1") : STR("0"), RESP_I64(heartbeat->max_age_us));
     if (server_command(server, script, on_heartbeat_reply, round)) {
         round->pending++;
     }

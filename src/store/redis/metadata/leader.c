@@ -155,7 +155,7 @@ void leader_metadata_store(struct redis_server *server, const struct quorum_comm
     const struct redis_keys *keys = &server->worker->store->deployment.keys;
     char grant[REDIS_KEY_BYTES_MAX];
     char meta[REDIS_KEY_BYTES_MAX];
-    if (begins_lease(command) || command->verb == QUORUM_LOOK) {
+    if (begins_lease(command) || command->verb == QUORUM_RENEW) {
         struct resp_argv script = RESP_ARGV(
             STR("EVAL"), redis_script_source(REDIS_SCRIPT_METADATA), STR("2"),
             redis_key_str(keys, REDIS_KEY_GRANT, names->kind, names->election, grant),

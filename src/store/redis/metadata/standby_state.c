@@ -22,7 +22,7 @@ static void on_exchanged(void *user, bool ok)
         return;
     }
     self->request = NULL;
-    request->again_ms = POLL_MS;
+    request->poll_ms = POLL_MS;
     if (ok) {
         request->err = EA_OK;
         memcpy(request->text, self->field.text, sizeof request->text);

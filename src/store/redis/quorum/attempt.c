@@ -331,7 +331,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
 {
     struct node *node = &q->nodes[s->cmd.node];
     s->in_flight = false;
-    if (reply->answer == QUORUM_AMNESIAC && !s->was_recovering) {
+    if (reply->result == QUORUM_RECOVERING && !s->was_recovering) {
         node_suspect(q, node);
     }
     if (s->cmd.verb == QUORUM_TERM) {
@@ -339,7 +339,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
     } else {
         a->ops->record(q, a, s, reply);
     }
-    s->repair_accepted = s->repair_accepted || (s->cmd.verb == QUORUM_REPAIR && reply->answer == QUORUM_OK);
+    s->repair_accepted = s->repair_accepted || (s->cmd.verb == QUORUM_REPAIR && reply->result == QUORUM_OK);
     if (a->won || (a->request == NULL && q->faults.undo_before_reply)) {
         s->written = WRITE_NONE;
     }
@@ -348,7 +348,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
      * that rejects writes.
      */
     bool undo_failed =
-        (s->cmd.verb == QUORUM_UNDO || s->cmd.verb == QUORUM_RESTORE) && s->written != WRITE_NONE;
+        (s->cmd.verb == QUORUM_UNDO || s->cmd.verb == QUORUM_UNDO_HANDOVER) && s->written != WRITE_NONE;
     if (a->request != NULL && !undo_failed && needs_command(q, a, s)) {
         a->ops->send(q, a, s);
     }
@@ -520,7 +520,7 @@ static unsigned count_holders(const struct quorum *q, const struct attempt *a, u
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool holds = slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token == token &&
-                     quorum_owner_is(s->seen.owner, a->claim.owner);
+                     quorum_owner_equal(s->seen.owner, a->claim.owner);
         n += holds || s->refill == REFILL_DONE ? 1 : 0;
     }
     return n;

@@ -47,7 +47,7 @@ struct attempt_slot {
     bool repair_sent; /* A repair was sent to this node. restore.c clears the flag if the repair fails. */
     bool repair_accepted;
     bool released; /* a resignation has deleted the lease on this node */
-    enum quorum_answer result;
+    enum quorum_result result;
     enum write_state written;
     /* the value of `written` before the latest command, restored if that command wrote nothing */
     enum write_state written_before;
@@ -55,7 +55,7 @@ struct attempt_slot {
     uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
     /* the election's highest token on the node; unlike `fence`, it excludes the node-wide floor */
-    uint64_t fence_alone;
+    uint64_t raw_fence;
     struct quorum_claim seen; /* the token and owner of the node's lease, according to its last reply */
     /* the token and owner that a CLAIM must find on the node, or that a HANDOVER replaced */
     struct quorum_claim expect;

@@ -114,7 +114,7 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
 static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
-    bool has_other_owner = s->expect.token != 0 && !quorum_owner_is(s->expect.owner, a->claim.owner);
+    bool has_other_owner = s->expect.token != 0 && !quorum_owner_equal(s->expect.owner, a->claim.owner);
     /* true if another attempt has meanwhile given the node a token at least as high as this one's */
     bool has_higher_token = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
@@ -175,7 +175,7 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
 {
     bool is_valid = quorum_observe(q, reply->fence) && quorum_observe(q, reply->token);
     s->has_reply = true;
-    s->result = reply->answer;
+    s->result = reply->result;
     s->fence = reply->fence;
     s->seen = (struct quorum_claim){.token = is_valid ? reply->token : 0};
     s->expect = (struct quorum_claim){0};
@@ -183,7 +183,7 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
     s->left_ms = reply->left_ms;
     s->has_own_lease = false;
     bool set = s->cmd.verb == QUORUM_SET;
-    switch (reply->answer) {
+    switch (reply->result) {
     case QUORUM_NEW:
         s->written = WRITE_CONFIRMED;
         s->has_own_lease = true;
@@ -215,8 +215,8 @@ static void record_claim(struct quorum *q, struct attempt *a, struct attempt_slo
                          const struct quorum_reply *reply)
 {
     s->has_reply = true;
-    s->result = reply->answer;
-    switch (reply->answer) {
+    s->result = reply->result;
+    switch (reply->result) {
     case QUORUM_OK:
         s->expect = (struct quorum_claim){s->cmd.token, s->cmd.owner};
         s->seen = s->expect;
@@ -253,14 +253,14 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
     case QUORUM_PEEK:
         record_set(q, a, s, reply);
         break;
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         renew_round_record(q, a, s, reply);
         break;
     case QUORUM_CLAIM:
         record_claim(q, a, s, reply);
         break;
     case QUORUM_UNDO:
-        if (reply->answer == QUORUM_OK) {
+        if (reply->result == QUORUM_OK) {
             s->written = WRITE_NONE;
             s->has_own_lease = false;
         }

@@ -42,11 +42,11 @@ static enum absence_proof prove_absent(const struct quorum *q, const struct atte
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool is_reliable = slot_is_current(a, s) && (!s->was_recovering || q->faults.count_recovering);
-        without +=
-            is_reliable && (s->result == QUORUM_MISSING || s->result == QUORUM_OTHER ||
-                            s->result == QUORUM_BARE || (s->result == QUORUM_OK && s->seen.token != token))
-                ? 1
-                : 0;
+        without += is_reliable && (s->result == QUORUM_MISSING || s->result == QUORUM_OTHER ||
+                                   s->result == QUORUM_UNCOMMITTED ||
+                                   (s->result == QUORUM_OK && s->seen.token != token))
+                       ? 1
+                       : 0;
     }
     return without >= q->majority                           ? PROOF_COMPLETE
            : without + attempt_pending(q, a) >= q->majority ? PROOF_PENDING
@@ -74,8 +74,8 @@ unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool ready = slot_is_current(a, s) && !s->was_recovering;
-        n += ready && (s->result == QUORUM_BARE ||
-                       (s->result == QUORUM_OK && quorum_owner_is(s->seen.owner, a->claim.owner)))
+        n += ready && (s->result == QUORUM_UNCOMMITTED ||
+                       (s->result == QUORUM_OK && quorum_owner_equal(s->seen.owner, a->claim.owner)))
                  ? 1
                  : 0;
     }

@@ -6,18 +6,18 @@
 
 #include "store/redis/quorum/quorum.h"
 
-bool quorum_marker_is(const struct quorum_marker *a, const struct quorum_marker *b)
+bool quorum_marker_equal(const struct quorum_marker *a, const struct quorum_marker *b)
 {
-    return a->there == b->there && a->blank == b->blank && a->nonce == b->nonce &&
+    return a->exists == b->exists && a->blank == b->blank && a->nonce == b->nonce &&
            strcmp(a->run_id, b->run_id) == 0 && strcmp(a->replication_id, b->replication_id) == 0;
 }
 
-bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id, uint64_t nonce)
+bool quorum_marker_matches(const struct quorum_marker *marker, const char *run_id, uint64_t nonce)
 {
-    return marker->there && marker->nonce == nonce && strcmp(marker->run_id, run_id) == 0;
+    return marker->exists && marker->nonce == nonce && strcmp(marker->run_id, run_id) == 0;
 }
 
-const char *quorum_verb_word(enum quorum_verb verb)
+const char *quorum_verb_name(enum quorum_verb verb)
 {
     static const char *const names[] = {
 #define VERB(name, text, script) text,
@@ -28,7 +28,7 @@ const char *quorum_verb_word(enum quorum_verb verb)
     return names[verb];
 }
 
-const char *quorum_answer_word(enum quorum_answer result)
+const char *quorum_result_name(enum quorum_result result)
 {
     static const char *const names[] = {"ok",      "new",   "name", "none",     "no",     "changed", "low",
                                         "missing", "other", "bare", "amnesiac", "failed", "dropped", "lost"};
@@ -37,7 +37,7 @@ const char *quorum_answer_word(enum quorum_answer result)
     return names[result];
 }
 
-const char *quorum_node_state_word(enum quorum_node_state state)
+const char *quorum_node_state_name(enum quorum_node_state state)
 {
     static const char *const names[] = {
 #define NODE_STATE(name, text) text,

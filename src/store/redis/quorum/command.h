@@ -39,7 +39,7 @@ struct quorum_owner {
     uint64_t agent;
 };
 
-static inline bool quorum_owner_is(struct quorum_owner a, struct quorum_owner b)
+static inline bool quorum_owner_equal(struct quorum_owner a, struct quorum_owner b)
 {
     return a.clock == b.clock && a.agent == b.agent;
 }
@@ -70,20 +70,20 @@ struct quorum_claim {
 #define QUORUM_ID_BYTES 41 /* 40 characters and a terminator */
 
 struct quorum_marker {
-    bool there; /* false if the marker key is missing; the other fields are then zero */
+    bool exists; /* false if the marker key is missing; the other fields are then zero */
     bool blank;
     uint64_t nonce;
     char run_id[QUORUM_ID_BYTES]; /* the server's run_id; in cluster mode, that of the slot's primary */
     char replication_id[QUORUM_ID_BYTES]; /* the server's master_replid */
 };
 
-bool quorum_marker_is(const struct quorum_marker *a, const struct quorum_marker *b);
+bool quorum_marker_equal(const struct quorum_marker *a, const struct quorum_marker *b);
 
 /*
  * Returns true if the marker exists and has this run ID and nonce. Pass a nonce of 0 to test for a final
  * marker.
  */
-bool quorum_marker_is_of(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
+bool quorum_marker_matches(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
 
 /*
  * A record of the last time that a deployment's only node may have lost data. It determines how long new
@@ -133,22 +133,22 @@ struct quorum_names {
  *               Sets the lease and the grant. Their TTL is term_ms, or the remaining TTL of this name's
  *               existing lease if that is longer.
  */
-#define QUORUM_VERBS(VERB)                       \
-    VERB(SET, "set", false)                      \
-    VERB(PEEK, "peek", false)                    \
-    VERB(CLAIM, "claim", true)                   \
-    VERB(LOOK, "look", true)                     \
-    VERB(REPAIR, "repair", true)                 \
-    VERB(UNDO, "undo", true)                     \
-    VERB(RESIGN, "resign", true)                 \
-    VERB(HANDOVER, "handover", true)             \
-    VERB(RESTORE, "restore", true)               \
-    VERB(RESTORE_EXPIRY, "restore_expiry", true) \
-    VERB(READ, "read", false)                    \
-    VERB(TERM, "term", true)                     \
-    VERB(NODE_READ, "node_read", true)           \
-    VERB(NODE_MARK, "node_mark", true)           \
-    VERB(NODE_RAISE, "node_raise", true)         \
+#define QUORUM_VERBS(VERB)                   \
+    VERB(SET, "set", false)                  \
+    VERB(PEEK, "peek", false)                \
+    VERB(CLAIM, "claim", true)               \
+    VERB(RENEW, "look", true)                \
+    VERB(REPAIR, "repair", true)             \
+    VERB(UNDO, "undo", true)                 \
+    VERB(RESIGN, "resign", true)             \
+    VERB(HANDOVER, "handover", true)         \
+    VERB(UNDO_HANDOVER, "restore", true)     \
+    VERB(UNDO_RENEW, "restore_expiry", true) \
+    VERB(READ, "read", false)                \
+    VERB(TERM, "term", true)                 \
+    VERB(NODE_READ, "node_read", true)       \
+    VERB(NODE_MARK, "node_mark", true)       \
+    VERB(NODE_RAISE, "node_raise", true)     \
     VERB(NODE_SCAN, "node_scan", false)
 
 enum quorum_verb {
@@ -158,7 +158,7 @@ enum quorum_verb {
         QUORUM_VERB_COUNT
 };
 
-const char *quorum_verb_word(enum quorum_verb verb); /* returns the metric label, such as "claim" */
+const char *quorum_verb_name(enum quorum_verb verb); /* returns the metric label, such as "claim" */
 
 /*
  * The specification of each command. `->` lists its results and the reply fields that each result sets. Any
@@ -248,9 +248,9 @@ const char *quorum_verb_word(enum quorum_verb verb); /* returns the metric label
  *
  * READ: Reads the lease and the grant. Plain reads may be batched, and report `token` as SET does. With
  * `exact`, the token and owner are T's, and the fences are reported too.
- *   -> NONE fence, fence_alone
- *   -> NAME name, token, left_ms (-1 if unknown), owner, fence, fence_alone
- *   -> RECOVERING fence, fence_alone: `exact` is set, and a recovering node has no T. An uncommitted
+ *   -> NONE fence, raw_fence
+ *   -> NAME name, token, left_ms (-1 if unknown), owner, fence, raw_fence
+ *   -> RECOVERING fence, raw_fence: `exact` is set, and a recovering node has no T. An uncommitted
  *      lease there proves nothing, because it may have been set after the data loss.
  *
  * TERM: Reads what a hold-off needs to know about the election.
@@ -327,7 +327,7 @@ struct quorum_command {
     unsigned redirects; /* how often a Redis cluster has redirected the command */
 };
 
-enum quorum_answer {
+enum quorum_result {
     QUORUM_OK,
     QUORUM_NEW,
     QUORUM_NAME,
@@ -337,8 +337,8 @@ enum quorum_answer {
     QUORUM_LOW,
     QUORUM_MISSING,
     QUORUM_OTHER,
-    QUORUM_BARE,
-    QUORUM_AMNESIAC,
+    QUORUM_UNCOMMITTED,
+    QUORUM_RECOVERING,
     QUORUM_FAILED,  /* the server returned an error, such as READONLY or OOM, and changed nothing */
     QUORUM_DROPPED, /* the command was not sent, and never will be */
     QUORUM_LOST,    /* the connection closed after sending, so the command may have run or may still run */
@@ -346,7 +346,7 @@ enum quorum_answer {
 };
 
 /* Returns the result's name as the scripts spell it, such as "missing". */
-const char *quorum_answer_word(enum quorum_answer result);
+const char *quorum_result_name(enum quorum_result result);
 
 struct quorum_election {
     struct str kind;
@@ -358,12 +358,12 @@ struct quorum_election {
  * `name` and `elections` need to stay valid only during quorum_reply().
  */
 struct quorum_reply {
-    enum quorum_answer answer;
+    enum quorum_result result;
     bool committed;
     struct str name;
     uint64_t token;
     uint64_t fence;
-    uint64_t fence_alone;
+    uint64_t raw_fence;
     struct quorum_owner owner;
     struct quorum_owner replaced; /* for RENEW, the operation that owned the lease before this command */
     /*

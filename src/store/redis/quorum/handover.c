@@ -53,7 +53,7 @@ static void roll_back(struct quorum *q, struct attempt *a, struct attempt_slot *
         return;
     }
     HOLDS(q, I13, !a->won && s->handover_sent.token != 0);
-    struct quorum_command *cmd = attempt_command(a, s, QUORUM_RESTORE, MONO_NEVER);
+    struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO_HANDOVER, MONO_NEVER);
     cmd->token = s->handover_sent.token;
     cmd->owner = s->handover_sent.owner;
     attempt_send_uncounted(q, a, s);
@@ -89,8 +89,8 @@ static void handover_send(struct quorum *q, struct attempt *a, struct attempt_sl
 static void handover_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                             const struct quorum_reply *reply)
 {
-    if (s->cmd.verb == QUORUM_RESTORE) {
-        if (reply->answer == QUORUM_OK) {
+    if (s->cmd.verb == QUORUM_UNDO_HANDOVER) {
+        if (reply->result == QUORUM_OK) {
             s->written = WRITE_NONE;
         }
         return;
@@ -100,14 +100,14 @@ static void handover_record(struct quorum *q, struct attempt *a, struct attempt_
     }
     bool is_valid = quorum_observe(q, reply->token) && quorum_observe(q, reply->fence);
     s->has_reply = true;
-    s->result = reply->answer;
+    s->result = reply->result;
     s->name_hash = reply->name.n > 0 ? attempt_hash_name(q, reply->name) : 0;
     s->seen.token = is_valid ? reply->token : 0;
-    if (reply->answer == QUORUM_OK) {
+    if (reply->result == QUORUM_OK) {
         s->written = WRITE_CONFIRMED;
         s->expect = s->seen;
         s->seen = s->handover_sent;
-    } else if (reply->answer != QUORUM_LOST) {
+    } else if (reply->result != QUORUM_LOST) {
         s->written = WRITE_NONE;
     }
 }

@@ -65,7 +65,7 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
         /*
          * After a failover, wait two terms, because the former primary may keep renewing leases for one term.
          */
-        .factor = node->hello.original || q->faults.holdoff_one_term ? 1 : 2,
+        .factor = node->hello.never_promoted || q->faults.holdoff_one_term ? 1 : 2,
     };
     if (quorum_holdoff_left_ms(previous, node->max_term_ms, now_ms) > 0 && !q->faults.holdoff_not_carried) {
         next.synced_ms = previous->synced_ms;
@@ -194,7 +194,7 @@ bool holdoff_admits(struct quorum *q, struct attempt *a)
 
 void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quorum_reply *reply)
 {
-    if (reply->answer != QUORUM_OK) {
+    if (reply->result != QUORUM_OK) {
         /* the attempt stays blocked until the node's state changes or its deadline passes */
         a->awaits_term = false;
         return;

@@ -16,7 +16,8 @@ void known_leases_init(struct quorum *q)
     map_init(&q->known_leases);
     list_init(&q->under_replicated);
     wheel_init(&q->known_lease_timers, q->now.mono);
-    q->known_leases_max = q->options.running_max != 0 ? q->options.running_max : KNOWN_LEASES_DEFAULT;
+    q->known_leases_max =
+        q->options.known_leases_max != 0 ? q->options.known_leases_max : KNOWN_LEASES_DEFAULT;
 }
 
 static uint64_t hash_of(const struct quorum *q, const struct quorum_names *names)
@@ -135,7 +136,8 @@ uint64_t known_leases_token(const struct quorum *q, const struct quorum_names *n
     return lease != NULL && str_eq(lease->names.candidate, names->candidate) ? lease->claim.token : 0;
 }
 
-struct mono quorum_runs(const struct quorum *q, struct str kind, struct str election, uint64_t token)
+struct mono quorum_lease_deadline(const struct quorum *q, struct str kind, struct str election,
+                                  uint64_t token)
 {
     const struct quorum_names names = {
         .kind = kind, .election = election, .hash = str_hash(election, str_hash(kind, 0))};

@@ -68,7 +68,7 @@ static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *other = &a->slots[i];
         bool same = slot_is_current(a, other) && other->name_hash == s->name_hash;
-        n_extended += same && other->was_extended && q->options.shared ? 1 : 0;
+        n_extended += same && other->was_extended && q->options.has_foreign_agents ? 1 : 0;
     }
     return expires.us != 0 && mono_sub(expires, q->now.mono) <= q->options.operation_timeout_ms * 1000 &&
            n_extended < q->majority;
@@ -133,5 +133,6 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
     if (max_count > 0 && max_count + attempt_pending(q, a) >= q->majority) {
         return LEADER_PENDING;
     }
-    return q->options.shared && n_uncommitted >= q->majority ? LEADER_CONFIRMED : LEADER_UNVERIFIABLE;
+    return q->options.has_foreign_agents && n_uncommitted >= q->majority ? LEADER_CONFIRMED
+                                                                         : LEADER_UNVERIFIABLE;
 }

@@ -250,12 +250,12 @@ void node_reply(struct quorum *q, struct node *node, const struct quorum_reply *
     }
     node->last_read_seq = node->cmd.verb != QUORUM_NODE_RAISE ? node->cmd_seq : 0;
     bool has_reply =
-        reply->answer != QUORUM_LOST && reply->answer != QUORUM_DROPPED && reply->answer != QUORUM_FAILED;
+        reply->result != QUORUM_LOST && reply->result != QUORUM_DROPPED && reply->result != QUORUM_FAILED;
     if (!has_reply) {
         return; /* the next poll or reconnect reads the node again */
     }
     if (node->cmd.verb == QUORUM_NODE_RAISE) {
-        if (reply->answer == QUORUM_OK) {
+        if (reply->result == QUORUM_OK) {
             bounds_confirm(q, node, reply->ceiling, reply->max_term_ms);
         } else {
             node_suspect(q, node);

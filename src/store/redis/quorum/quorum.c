@@ -232,7 +232,7 @@ void quorum_reply(struct quorum *q, struct quorum_now now, struct quorum_command
                   const struct quorum_reply *reply)
 {
     enter_call(q, now);
-    assert(command->node < q->n && reply->answer < QUORUM_RESULT_COUNT);
+    assert(command->node < q->n && reply->result < QUORUM_RESULT_COUNT);
     struct node *node = &q->nodes[command->node];
     if (command == &node->cmd) {
         node_reply(q, node, reply);
@@ -263,12 +263,12 @@ void quorum_node_moved(struct quorum *q, struct quorum_now now, unsigned index,
     leave_call(q);
 }
 
-void quorum_node_renewed(struct quorum *q, struct quorum_now now, unsigned index,
-                         const struct quorum_hello *hello)
+void quorum_node_update_replication_id(struct quorum *q, struct quorum_now now, unsigned index,
+                                       const struct quorum_hello *hello)
 {
     enter_call(q, now);
     struct node *node = &q->nodes[index];
-    assert(index < q->n && hello->original && strcmp(node->hello.run_id, hello->run_id) == 0);
+    assert(index < q->n && hello->never_promoted && strcmp(node->hello.run_id, hello->run_id) == 0);
     node->hello = *hello;
     leave_call(q);
 }
@@ -302,7 +302,7 @@ void quorum_timer(struct quorum *q, struct quorum_now now)
     leave_call(q);
 }
 
-struct mono quorum_next(const struct quorum *q)
+struct mono quorum_next_timer(const struct quorum *q)
 {
     return wheel_next(&q->wheel);
 }
@@ -344,7 +344,7 @@ void quorum_status(const struct quorum *q, struct quorum_status *out)
         .retries = q->retries,
         .claims_low = q->claims_low,
         .repairs = q->repairs,
-        .thin = q->n_under_replicated,
+        .under_replicated = q->n_under_replicated,
         .holding_off = holdoff_is_active(q),
         .wait_ms =
             mono_before(q->now.mono, q->holdoff_until) ? mono_sub(q->holdoff_until, q->now.mono) / 1000 : 0,

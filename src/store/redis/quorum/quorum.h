@@ -9,7 +9,7 @@
  * its own ID, hybrid clock and view of the nodes. State that agents must agree on is stored on the nodes.
  *
  * The caller owns the requests, and the quorum owns the commands. Calls take the current time, which must
- * never decrease. Call quorum_timer() at the time that quorum_next() returns; earlier calls are harmless.
+ * never decrease. Call quorum_timer() at the time that quorum_next_timer() returns; earlier calls are harmless.
  *
  * hooks.send must only queue the command, and must not call back into the quorum. A request's `done` callback
  * runs at the end of the quorum call that completed it, and may submit new requests.
@@ -60,7 +60,7 @@ enum quorum_node_state {
         QUORUM_NODE_STATE_COUNT
 };
 
-const char *quorum_node_state_word(enum quorum_node_state state);
+const char *quorum_node_state_name(enum quorum_node_state state);
 /* The reason that hooks.node receives when one of several nodes starts recovering. */
 extern const char quorum_reason_recovering[];
 
@@ -77,7 +77,7 @@ struct quorum_hello {
      * replication ID then does not mean data loss. The ID also changes when the first replica or backup
      * attaches, and long after the last one has left.
      */
-    bool original;
+    bool never_promoted;
     /* When the connection to the server became ready, which can be before this quorum was created. */
     struct mono since;
 };
@@ -121,9 +121,10 @@ struct quorum_options {
     int64_t max_term_ms;          /* lease.max_term */
     int64_t holdoff_ms;           /* store.holdoff */
     bool allow_eviction;          /* redis.allow_eviction */
-    bool shared; /* true if another implementation uses the same lease keys, without writing tokens */
+    bool
+        has_foreign_agents; /* true if another implementation uses the same lease keys, without writing tokens */
     /* the maximum number of leases that the agent remembers; 0 selects about a million */
-    unsigned running_max;
+    unsigned known_leases_max;
     /* the maximum number of failed operations kept to retry their rollback; 0 selects 65,536 */
     unsigned undos_max;
     struct quorum_hooks hooks;
@@ -175,8 +176,8 @@ void quorum_node_moved(struct quorum *quorum, struct quorum_now now, unsigned in
 /*
  * Reports a new replication ID for a server that is still connected, was never promoted and has lost no data.
  */
-void quorum_node_renewed(struct quorum *quorum, struct quorum_now now, unsigned index,
-                         const struct quorum_hello *hello);
+void quorum_node_update_replication_id(struct quorum *quorum, struct quorum_now now, unsigned index,
+                                       const struct quorum_hello *hello);
 
 /*
  * Reports that a node's connection has closed. The caller must first complete all its commands with
@@ -194,10 +195,11 @@ void quorum_set_rejecting(struct quorum *quorum, bool rejecting);
  * Returns the deadline of the lease with this token, as last granted or renewed through this quorum. Returns
  * 0 if the lease is unknown or has expired. This does not contact Redis.
  */
-struct mono quorum_runs(const struct quorum *quorum, struct str kind, struct str election, uint64_t token);
+struct mono quorum_lease_deadline(const struct quorum *quorum, struct str kind, struct str election,
+                                  uint64_t token);
 
 void quorum_timer(struct quorum *quorum, struct quorum_now now);
-struct mono quorum_next(const struct quorum *quorum); /* returns MONO_NEVER if no timer is running */
+struct mono quorum_next_timer(const struct quorum *quorum); /* returns MONO_NEVER if no timer is running */
 
 /* --- Status and metrics --- */
 
@@ -214,7 +216,7 @@ struct quorum_status {
     uint64_t claims_low;  /* total claims and handovers that were repeated with a higher token */
     uint64_t repairs;     /* total REPAIR commands sent */
     int64_t wait_ms;      /* estimated time until all recovering nodes rejoin, or 0 if none is recovering */
-    uint64_t thin;        /* the number of this agent's leases that at least one node may lack */
+    uint64_t under_replicated; /* the number of this agent's leases that at least one node may lack */
 };
 
 void quorum_status(const struct quorum *quorum, struct quorum_status *out);

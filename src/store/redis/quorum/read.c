@@ -36,11 +36,11 @@ static void read_record(struct quorum *q, struct attempt *a, struct attempt_slot
 {
     bool is_valid = quorum_observe(q, reply->token);
     s->has_reply = true;
-    s->result = reply->answer;
-    s->was_recovering = s->was_recovering || reply->answer == QUORUM_AMNESIAC;
-    s->name_hash = reply->answer == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
-    s->seen.token = is_valid && reply->answer == QUORUM_NAME ? reply->token : 0;
-    s->left_ms = reply->answer == QUORUM_NAME ? reply->left_ms : -1;
+    s->result = reply->result;
+    s->was_recovering = s->was_recovering || reply->result == QUORUM_RECOVERING;
+    s->name_hash = reply->result == QUORUM_NAME ? attempt_hash_name(q, reply->name) : 0;
+    s->seen.token = is_valid && reply->result == QUORUM_NAME ? reply->token : 0;
+    s->left_ms = reply->result == QUORUM_NAME ? reply->left_ms : -1;
     leader_track_expiry(q, a, s);
 }
 

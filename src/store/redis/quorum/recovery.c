@@ -52,13 +52,13 @@ static bool has_current_replication_id(const struct node *node, const struct quo
 
 static bool is_for_this_server(const struct node *node, const struct quorum_marker *marker)
 {
-    return quorum_marker_is_of(marker, node->hello.run_id, marker->nonce) &&
-           (has_current_replication_id(node, marker) || node->hello.original);
+    return quorum_marker_matches(marker, node->hello.run_id, marker->nonce) &&
+           (has_current_replication_id(node, marker) || node->hello.never_promoted);
 }
 
 static struct quorum_marker make_marker(const struct node *node, uint64_t nonce, bool blank)
 {
-    struct quorum_marker marker = {.there = true, .blank = blank, .nonce = nonce};
+    struct quorum_marker marker = {.exists = true, .blank = blank, .nonce = nonce};
     memcpy(marker.run_id, node->hello.run_id, sizeof(marker.run_id));
     memcpy(marker.replication_id, node->hello.replication_id, sizeof(marker.replication_id));
     marker.run_id[QUORUM_ID_BYTES - 1] = '\0';
@@ -90,7 +90,7 @@ static void write_marker(struct quorum *q, struct node *node, struct quorum_mark
 static void start_recovery(struct quorum *q, struct node *node, const char *reason)
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
-                 (!node->marker.there || node->marker.blank);
+                 (!node->marker.exists || node->marker.blank);
     /*
      * `blank` means that the node may simply be new. Never set it for a single node that was in use, because
      * an agent that starts later would then skip the hold-off.
@@ -226,7 +226,7 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
         return; /* ignore invalid values; the next poll reads the node again */
     }
     bool stepped = clock_stepped(q, node, reply->node_us);
-    bool same_marker = quorum_marker_is(&node->marker, &reply->marker);
+    bool same_marker = quorum_marker_equal(&node->marker, &reply->marker);
     node->marker = reply->marker;
     node->floor = reply->floor;
     node->ceiling = reply->ceiling;
@@ -247,8 +247,9 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     bool final = is_this_server && reply->marker.nonce == 0;
     node->evicted = is_this_server && (reply->evicted || (node->evicted && !final));
     if (!is_this_server) {
-        start_recovery(
-            q, node, reply->marker.there ? "server restarted or failed over" : "server has no election data");
+        start_recovery(q, node,
+                       reply->marker.exists ? "server restarted or failed over"
+                                            : "server has no election data");
     } else if (stepped && (final || same_marker)) {
         start_recovery(q, node, "server clock jumped; leases may have expired early");
     } else if (reply->evicted) {

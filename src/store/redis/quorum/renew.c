@@ -43,16 +43,16 @@ static void renew_start(struct quorum *q, struct attempt *a)
 static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                          const struct quorum_reply *reply)
 {
-    if (s->cmd.verb == QUORUM_LOOK) {
+    if (s->cmd.verb == QUORUM_RENEW) {
         renew_round_record(q, a, s, reply);
     } else if (s->cmd.verb == QUORUM_CLAIM) {
         s->has_reply = true;
-        s->result = reply->answer;
-        if (reply->answer == QUORUM_OK) {
+        s->result = reply->result;
+        if (reply->result == QUORUM_OK) {
             s->seen = (struct quorum_claim){s->cmd.token, s->cmd.owner};
         }
     } else if (s->cmd.verb == QUORUM_REPAIR && s->refill == REFILL_SENT) {
-        s->refill = reply->answer == QUORUM_OK ? REFILL_DONE : REFILL_REJECTED;
+        s->refill = reply->result == QUORUM_OK ? REFILL_DONE : REFILL_REJECTED;
     }
 }
 
@@ -88,7 +88,7 @@ static struct renew_counts count_replies(const struct quorum *q, const struct at
         counts.holding +=
             s->refill == REFILL_DONE ||
                     (slot_is_current(a, s) && ready && s->result == QUORUM_OK &&
-                     s->seen.token == a->expected_token && quorum_owner_is(s->seen.owner, a->claim.owner))
+                     s->seen.token == a->expected_token && quorum_owner_equal(s->seen.owner, a->claim.owner))
                 ? 1
                 : 0;
     }
@@ -238,7 +238,7 @@ static bool held_by_other(struct quorum *q, struct attempt *a, const struct atte
 static bool lacks_own_lease(const struct attempt *a, const struct attempt_slot *s)
 {
     bool has_result =
-        s->result == QUORUM_MISSING || s->result == QUORUM_AMNESIAC || s->result == QUORUM_OTHER;
+        s->result == QUORUM_MISSING || s->result == QUORUM_RECOVERING || s->result == QUORUM_OTHER;
     return slot_is_current(a, s) && has_result && !s->has_own_lease;
 }
 
@@ -282,7 +282,7 @@ static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const
             attempt_fail(q, a, EA_UNAVAILABLE, leader_reason_unknown);
         } else {
             bool has_name =
-                latest != NULL && latest->name_hash == s->name_hash && reply->answer == QUORUM_OTHER;
+                latest != NULL && latest->name_hash == s->name_hash && reply->result == QUORUM_OTHER;
             known_leases_remove(q, &a->names, a->names.candidate);
             attempt_fail_held(q, a, has_name ? reply->name : (struct str){NULL, 0}, 0);
         }
@@ -349,7 +349,7 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
      * If the only node turns out to be recovering, send RENEW again in the form that is allowed during a
      * hold-off.
      */
-    if (latest != NULL && latest->cmd.exact && reply->answer == QUORUM_AMNESIAC) {
+    if (latest != NULL && latest->cmd.exact && reply->result == QUORUM_RECOVERING) {
         if (node_usable(&q->nodes[0])) {
             attempt_start_round(q, a, PHASE_RENEW);
         } else {

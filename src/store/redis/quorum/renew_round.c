@@ -9,7 +9,7 @@
 
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
-    struct quorum_command *cmd = attempt_command(a, s, QUORUM_LOOK, a->deadline);
+    struct quorum_command *cmd = attempt_command(a, s, QUORUM_RENEW, a->deadline);
     cmd->token = 0;
     /*
      * With a single node, `exact` makes RENEW fail if the node is recovering. Another agent may have started
@@ -52,14 +52,14 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
     bool is_valid = quorum_observe(q, reply->token) && quorum_is_in_range(reply->fence) &&
                     quorum_observe(q, reply->owner.clock);
     s->has_reply = true;
-    s->result = is_valid ? reply->answer : QUORUM_FAILED;
+    s->result = is_valid ? reply->result : QUORUM_FAILED;
     s->fence = reply->fence;
     s->seen = (struct quorum_claim){.token = reply->token};
     switch (s->result) {
     case QUORUM_OK:
         record_grant(q, a, s, reply);
         break;
-    case QUORUM_BARE:
+    case QUORUM_UNCOMMITTED:
         s->has_own_lease = true;
         s->committed = false;
         /*
@@ -70,7 +70,7 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
         s->expect = (struct quorum_claim){0};
         break;
     case QUORUM_MISSING:
-    case QUORUM_AMNESIAC:
+    case QUORUM_RECOVERING:
         s->has_own_lease = false;
         s->name_hash = 0;
         s->written = WRITE_NONE; /* there is nothing to undo on this node */
@@ -95,7 +95,7 @@ static bool holds_token(const struct quorum *q, const struct attempt *a, const s
         return true;
     }
     return slot_is_current(a, s) && s->result == QUORUM_OK && s->seen.token == token &&
-           (quorum_owner_is(s->seen.owner, a->claim.owner) || q->faults.any_owner_counts);
+           (quorum_owner_equal(s->seen.owner, a->claim.owner) || q->faults.any_owner_counts);
 }
 
 unsigned renew_round_count(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -158,12 +158,13 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
      * (I11, scenario 22). It does so only while it owns the grant, because a newer owner may have returned
      * the longer expiry to a client.
      */
-    bool owns_grant = s->renewed_grant.token != 0 && quorum_owner_is(s->renewed_grant.owner, a->claim.owner);
+    bool owns_grant =
+        s->renewed_grant.token != 0 && quorum_owner_equal(s->renewed_grant.owner, a->claim.owner);
     if (!owns_grant || q->faults.renew_not_undone) {
         return;
     }
     HOLDS(q, I11, !a->won);
-    struct quorum_command *cmd = attempt_command(a, s, QUORUM_RESTORE_EXPIRY, MONO_NEVER);
+    struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO_RENEW, MONO_NEVER);
     cmd->token = s->renewed_grant.token;
     cmd->owner = s->renewed_grant.owner;
     cmd->expires_ms = s->previous_expires_ms;
@@ -182,12 +183,12 @@ static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
     }
     switch (s->result) {
     case QUORUM_MISSING:
-    case QUORUM_AMNESIAC:
+    case QUORUM_RECOVERING:
     case QUORUM_NONE:
     case QUORUM_NO:
     case QUORUM_CHANGED:
-    case QUORUM_LOW:  /* a recovered node rejected the token as too low, but may accept it as a repair */
-    case QUORUM_BARE: /* the node has the candidate's lease, but without a token */
+    case QUORUM_LOW: /* a recovered node rejected the token as too low, but may accept it as a repair */
+    case QUORUM_UNCOMMITTED: /* the node has the candidate's lease, but without a token */
     case QUORUM_NAME:
         return true;
     case QUORUM_OTHER:

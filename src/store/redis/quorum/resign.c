@@ -51,7 +51,7 @@ static void prepare_command(const struct quorum *q, struct attempt *a, struct at
 
 static bool targets_requested_grant(const struct attempt *a, const struct quorum_command *cmd)
 {
-    return cmd->token >= a->request->token && quorum_owner_is(cmd->owner, owner_of(a));
+    return cmd->token >= a->request->token && quorum_owner_equal(cmd->owner, owner_of(a));
 }
 
 static void send_resign(struct quorum *q, struct attempt *a, struct attempt_slot *s, bool force)
@@ -71,14 +71,14 @@ static void resign_record(struct quorum *q, struct attempt *a, struct attempt_sl
 {
     bool is_valid = quorum_observe(q, reply->token);
     s->has_reply = true;
-    s->result = reply->answer;
+    s->result = reply->result;
     s->seen.token = reply->token;
-    s->released = s->released || reply->answer == QUORUM_OK;
-    if (reply->answer == QUORUM_OK && is_valid && reply->token > 0) {
+    s->released = s->released || reply->result == QUORUM_OK;
+    if (reply->result == QUORUM_OK && is_valid && reply->token > 0) {
         a->expected_token = max_u64(a->expected_token, reply->token);
         a->token_confirmed = true;
     }
-    s->has_own_lease = reply->answer == QUORUM_NO && str_eq(reply->name, a->names.candidate);
+    s->has_own_lease = reply->result == QUORUM_NO && str_eq(reply->name, a->names.candidate);
 }
 
 /*

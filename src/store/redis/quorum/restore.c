@@ -101,16 +101,16 @@ static void restore_record(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     if (s->cmd.verb != QUORUM_READ) {
-        s->repair_sent = s->repair_sent && reply->answer == QUORUM_OK;
+        s->repair_sent = s->repair_sent && reply->result == QUORUM_OK;
         return;
     }
     bool is_valid = quorum_observe(q, reply->token) && quorum_is_in_range(reply->fence) &&
                     quorum_observe(q, reply->owner.clock);
     s->has_reply = true;
-    s->result = is_valid ? reply->answer : QUORUM_FAILED;
+    s->result = is_valid ? reply->result : QUORUM_FAILED;
     s->fence = reply->fence;
-    s->fence_alone = reply->fence_alone;
-    s->was_recovering = s->was_recovering || reply->answer == QUORUM_AMNESIAC;
+    s->raw_fence = reply->raw_fence;
+    s->was_recovering = s->was_recovering || reply->result == QUORUM_RECOVERING;
     s->left_ms = reply->left_ms;
     s->seen = (struct quorum_claim){0};
     if (s->result != QUORUM_NAME || reply->token == 0) {
@@ -147,7 +147,7 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         bool has_result = slot_is_current(a, s) && (s->result == QUORUM_NAME || s->result == QUORUM_NONE ||
-                                                    s->result == QUORUM_AMNESIAC);
+                                                    s->result == QUORUM_RECOVERING);
         if (!has_result) {
             counts.may_hold++;
             continue;
@@ -159,7 +159,7 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
          * A recovering node may have held this token and lost it, unless it has another token or a higher
          * fence.
          */
-        bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->fence_alone <= token;
+        bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->raw_fence <= token;
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
@@ -169,7 +169,7 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
          */
         counts.may_know_later =
             counts.may_know_later ||
-            (!holds && (s->was_recovering || q->n == 1 ? s->fence_alone : s->fence) > token);
+            (!holds && (s->was_recovering || q->n == 1 ? s->raw_fence : s->fence) > token);
         if (holds && s->left_ms > counts.left_ms) {
             counts.left_ms = s->left_ms;
         }

@@ -107,14 +107,14 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     if (!resync->is_active) {
         return;
     }
-    resync->failed = resync->failed || reply->answer != QUORUM_OK;
-    resync->cursor = reply->answer == QUORUM_OK ? reply->cursor : 0;
+    resync->failed = resync->failed || reply->result != QUORUM_OK;
+    resync->cursor = reply->result == QUORUM_OK ? reply->cursor : 0;
     /*
      * Start the count at 1, so that it cannot reach 0 and advance the scan before all restores for this page
      * have started.
      */
     resync->n_pending = 1;
-    for (size_t i = 0; reply->answer == QUORUM_OK && i < reply->n_elections; i++) {
+    for (size_t i = 0; reply->result == QUORUM_OK && i < reply->n_elections; i++) {
         if (mark_seen(q, &reply->elections[i])) {
             resync->n_pending++;
             restore_for_resync(q, reply->elections[i].kind, reply->elections[i].election);

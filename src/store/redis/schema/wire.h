@@ -74,8 +74,8 @@ const struct resp_value *wire_read_scan(const struct resp_value *value, uint64_t
 
 /* Holds the earlier replies of a call until its last reply arrives. */
 struct wire_partial {
-    bool there;
-    enum quorum_answer answer;
+    bool exists;
+    enum quorum_result result;
     const struct redis_error *failure;
     char name[NAME_BYTES_MAX];
     size_t n;
@@ -92,7 +92,7 @@ void wire_add_ttl(struct wire_partial *partial, const struct resp_value *value);
 /* Discards the earlier replies when the call or the connection has ended. */
 static inline void wire_partial_reset(struct wire_partial *partial)
 {
-    partial->there = false;
+    partial->exists = false;
     partial->n_ttls = 0;
 }
 

@@ -15,7 +15,7 @@
 static enum err read_error(const struct resp_value *value, struct quorum_reply *reply,
                            const struct redis_error **failure)
 {
-    reply->answer = QUORUM_FAILED;
+    reply->result = QUORUM_FAILED;
     *failure = redis_error_of(value->str);
     return EA_OK;
 }
@@ -26,7 +26,7 @@ static enum err read_error(const struct resp_value *value, struct quorum_reply *
  */
 static enum err reject_invalid_name(struct quorum_reply *reply, const struct redis_error **failure)
 {
-    reply->answer = QUORUM_FAILED;
+    reply->result = QUORUM_FAILED;
     *failure = redis_error_of(STR("WRONGTYPE"));
     return EA_OK;
 }
@@ -70,15 +70,15 @@ static uint64_t token_of(const struct resp_value *grant, struct str name)
 /* A status string with which a script's reply can begin. */
 struct script_status {
     struct str text;
-    enum quorum_answer answer;
+    enum quorum_result result;
     size_t n; /* the minimum number of items in the reply, including the status */
 };
 
 static const struct script_status statuses[] = {
     {STR_INIT("no"), QUORUM_NO, 1},       {STR_INIT("changed"), QUORUM_CHANGED, 1},
     {STR_INIT("low"), QUORUM_LOW, 2},     {STR_INIT("missing"), QUORUM_MISSING, 2},
-    {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_BARE, 2},
-    {STR_INIT("none"), QUORUM_NONE, 1},   {STR_INIT("amnesiac"), QUORUM_AMNESIAC, 1},
+    {STR_INIT("other"), QUORUM_OTHER, 1}, {STR_INIT("bare"), QUORUM_UNCOMMITTED, 2},
+    {STR_INIT("none"), QUORUM_NONE, 1},   {STR_INIT("amnesiac"), QUORUM_RECOVERING, 1},
     {STR_INIT("name"), QUORUM_NAME, 4},   {STR_INIT("ok"), QUORUM_OK, 1},
 };
 
@@ -146,7 +146,7 @@ static bool is_renewed(const struct resp_value *value)
 static enum err read_renewed(const struct resp_value *value, struct quorum_owner requester,
                              struct quorum_reply *reply)
 {
-    reply->answer = QUORUM_OK;
+    reply->result = QUORUM_OK;
     if (!resp_to_u64(&value->items[0], &reply->token) || reply->token == 0 || reply->token >= HLC_LIMIT ||
         !resp_to_i64(&value->items[1], &reply->expires_ms)) {
         return EA_PROTOCOL;
@@ -169,7 +169,7 @@ static enum err read_renewed(const struct resp_value *value, struct quorum_owner
 static enum err read_not_renewed(const struct resp_value *value, struct quorum_reply *reply,
                                  const struct redis_error **failure)
 {
-    switch (reply->answer) {
+    switch (reply->result) {
     case QUORUM_OTHER:
         if (value->n < 5 || !resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < -1) {
             return EA_PROTOCOL;
@@ -177,10 +177,10 @@ static enum err read_not_renewed(const struct resp_value *value, struct quorum_r
         reply->fence = number_of(&value->items[4]);
         return read_holder(value, reply, failure);
     case QUORUM_MISSING:
-    case QUORUM_BARE:
+    case QUORUM_UNCOMMITTED:
         reply->fence = number_of(&value->items[1]);
         return EA_OK;
-    case QUORUM_AMNESIAC:
+    case QUORUM_RECOVERING:
         return EA_OK;
     default:
         return EA_PROTOCOL;
@@ -213,7 +213,7 @@ static enum err read_term(const struct resp_value *value, struct quorum_reply *r
 
 static enum err read_node(const struct resp_value *value, struct quorum_reply *reply)
 {
-    if (reply->answer == QUORUM_AMNESIAC) {
+    if (reply->result == QUORUM_RECOVERING) {
         return EA_OK;
     }
     if ((value->n != 6 && value->n != 10) || value->items[1].type != RESP_STRING ||
@@ -229,32 +229,32 @@ static enum err read_node(const struct resp_value *value, struct quorum_reply *r
 /* A bit mask of the results that each verb's script may return. */
 static const uint32_t allowed[QUORUM_VERB_COUNT] = {
 #define A(result) (UINT32_C(1) << QUORUM_##result)
-    [QUORUM_CLAIM] = A(OK) | A(NO) | A(CHANGED) | A(LOW) | A(AMNESIAC),
-    [QUORUM_LOOK] = A(MISSING) | A(OTHER) | A(BARE) | A(AMNESIAC),
-    [QUORUM_REPAIR] = A(OK) | A(LOW) | A(OTHER) | A(AMNESIAC),
+    [QUORUM_CLAIM] = A(OK) | A(NO) | A(CHANGED) | A(LOW) | A(RECOVERING),
+    [QUORUM_RENEW] = A(MISSING) | A(OTHER) | A(UNCOMMITTED) | A(RECOVERING),
+    [QUORUM_REPAIR] = A(OK) | A(LOW) | A(OTHER) | A(RECOVERING),
     [QUORUM_UNDO] = A(OK),
     [QUORUM_RESIGN] = A(OK) | A(NONE) | A(NO),
-    [QUORUM_HANDOVER] = A(OK) | A(NO) | A(LOW) | A(AMNESIAC),
-    [QUORUM_RESTORE] = A(OK),
-    [QUORUM_RESTORE_EXPIRY] = A(OK),
-    [QUORUM_READ] = A(NONE) | A(NAME) | A(AMNESIAC),
+    [QUORUM_HANDOVER] = A(OK) | A(NO) | A(LOW) | A(RECOVERING),
+    [QUORUM_UNDO_HANDOVER] = A(OK),
+    [QUORUM_UNDO_RENEW] = A(OK),
+    [QUORUM_READ] = A(NONE) | A(NAME) | A(RECOVERING),
     [QUORUM_TERM] = A(OK),
     [QUORUM_NODE_READ] = A(OK),
     [QUORUM_NODE_MARK] = A(OK) | A(CHANGED),
-    [QUORUM_NODE_RAISE] = A(OK) | A(AMNESIAC),
+    [QUORUM_NODE_RAISE] = A(OK) | A(RECOVERING),
 #undef A
 };
 
 static enum err read_exact(const struct resp_value *value, struct quorum_reply *reply,
                            const struct redis_error **failure)
 {
-    size_t fences = reply->answer == QUORUM_NAME ? 5 : 1;
+    size_t fences = reply->result == QUORUM_NAME ? 5 : 1;
     if (value->n != fences + 2) {
         return EA_PROTOCOL;
     }
     reply->fence = number_of(&value->items[fences]);
-    reply->fence_alone = number_of(&value->items[fences + 1]);
-    if (reply->answer != QUORUM_NAME) {
+    reply->raw_fence = number_of(&value->items[fences + 1]);
+    if (reply->result != QUORUM_NAME) {
         return EA_OK;
     }
     const struct resp_value *owner = &value->items[4];
@@ -273,12 +273,12 @@ static enum err read_script_reply(enum quorum_verb verb, const struct resp_value
         return read_error(value, reply, failure);
     }
     const struct script_status *status = status_of(value);
-    if (status == NULL || (allowed[verb] >> status->answer & 1) == 0) {
+    if (status == NULL || (allowed[verb] >> status->result & 1) == 0) {
         return EA_PROTOCOL;
     }
-    reply->answer = status->answer;
+    reply->result = status->result;
     switch (verb) {
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         return read_not_renewed(value, reply, failure);
     case QUORUM_NODE_READ:
     case QUORUM_NODE_MARK:
@@ -289,22 +289,22 @@ static enum err read_script_reply(enum quorum_verb verb, const struct resp_value
     case QUORUM_READ:
         return read_exact(value, reply, failure);
     case QUORUM_HANDOVER:
-        if (status->answer == QUORUM_OK || status->answer == QUORUM_NO) {
+        if (status->result == QUORUM_OK || status->result == QUORUM_NO) {
             return read_holder(value, reply, failure);
         }
         break;
     case QUORUM_RESIGN:
-        if (status->answer == QUORUM_NO) {
+        if (status->result == QUORUM_NO) {
             return read_holder(value, reply, failure);
         }
-        if (status->answer == QUORUM_OK) {
+        if (status->result == QUORUM_OK) {
             return value->n == 2 && resp_to_u64(&value->items[1], &reply->token) ? EA_OK : EA_PROTOCOL;
         }
         break;
     default:
         break;
     }
-    if (status->answer == QUORUM_LOW) {
+    if (status->result == QUORUM_LOW) {
         reply->fence = number_of(&value->items[1]);
     }
     return EA_OK;
@@ -312,17 +312,17 @@ static enum err read_script_reply(enum quorum_verb verb, const struct resp_value
 
 /* --- Replies from native commands --- */
 
-static enum err read_lease(const struct resp_value *lease, enum quorum_answer if_absent,
+static enum err read_lease(const struct resp_value *lease, enum quorum_result if_absent,
                            struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (lease->type == RESP_NIL) {
-        reply->answer = if_absent;
+        reply->result = if_absent;
         return EA_OK;
     }
     if (lease->type != RESP_STRING) {
         return EA_PROTOCOL;
     }
-    reply->answer = QUORUM_NAME;
+    reply->result = QUORUM_NAME;
     reply->name = lease->str;
     return is_name(lease->str) ? EA_OK : reject_invalid_name(reply, failure);
 }
@@ -331,7 +331,7 @@ static enum err read_lease(const struct resp_value *lease, enum quorum_answer if
  * Reads [lease, fence, grant]. The SET script for older servers adds the lease's remaining time as a fourth
  * item.
  */
-static enum err read_lease_fence_grant(const struct resp_value *value, enum quorum_answer if_absent,
+static enum err read_lease_fence_grant(const struct resp_value *value, enum quorum_result if_absent,
                                        struct quorum_reply *reply, const struct redis_error **failure)
 {
     if (value->type == RESP_ERROR) {
@@ -342,7 +342,7 @@ static enum err read_lease_fence_grant(const struct resp_value *value, enum quor
     }
     enum err err = read_lease(&value->items[0], if_absent, reply, failure);
     reply->fence = number_of(&value->items[1]);
-    reply->token = reply->answer == QUORUM_NAME ? token_of(&value->items[2], reply->name) : 0;
+    reply->token = reply->result == QUORUM_NAME ? token_of(&value->items[2], reply->name) : 0;
     if (value->n > 3 && (!resp_to_i64(&value->items[3], &reply->left_ms) || reply->left_ms < 0)) {
         reply->left_ms = -1;
     }
@@ -355,14 +355,14 @@ static enum err read_lease_fence_grant(const struct resp_value *value, enum quor
  */
 static enum err read_set_reply(const struct resp_value *value, struct wire_partial *partial)
 {
-    struct quorum_reply reply = {.answer = QUORUM_FAILED};
-    partial->there = true;
+    struct quorum_reply reply = {.result = QUORUM_FAILED};
+    partial->exists = true;
     partial->failure = NULL;
     partial->n = 0;
     enum err err = value->type == RESP_ERROR ? read_error(value, &reply, &partial->failure)
                                              : read_lease(value, QUORUM_NEW, &reply, &partial->failure);
-    partial->answer = reply.answer;
-    if (err == EA_OK && reply.answer == QUORUM_NAME) {
+    partial->result = reply.result;
+    if (err == EA_OK && reply.result == QUORUM_NAME) {
         memcpy(partial->name, reply.name.p, reply.name.n);
         partial->n = reply.name.n;
     }
@@ -376,11 +376,11 @@ static enum err read_set_reply(const struct resp_value *value, struct wire_parti
 static enum err read_fence_and_grant(const struct resp_value *value, struct wire_partial *partial,
                                      struct quorum_reply *reply, const struct redis_error **failure)
 {
-    if (!partial->there) {
+    if (!partial->exists) {
         return EA_PROTOCOL;
     }
-    partial->there = false;
-    reply->answer = partial->answer;
+    partial->exists = false;
+    reply->result = partial->result;
     *failure = partial->failure;
     reply->name = (struct str){partial->name, partial->n};
     if (value->type == RESP_ERROR) {
@@ -391,7 +391,7 @@ static enum err read_fence_and_grant(const struct resp_value *value, struct wire
         return EA_PROTOCOL;
     }
     reply->fence = number_of(&value->items[0]);
-    reply->token = reply->answer == QUORUM_NAME ? token_of(&value->items[1], reply->name) : 0;
+    reply->token = reply->result == QUORUM_NAME ? token_of(&value->items[1], reply->name) : 0;
     return EA_OK;
 }
 
@@ -439,7 +439,7 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
         reply->n_elections += is_election ? 1 : 0;
     }
     reply->elections = partial->elections;
-    reply->answer = QUORUM_OK;
+    reply->result = QUORUM_OK;
     return EA_OK;
 }
 
@@ -465,7 +465,7 @@ static enum err read_last_reply(const struct quorum_command *command, enum redis
                    ? wire_read_item(command->verb, command->owner, value, 0, 1, partial, reply, failure)
                    : read_script_reply(command->verb, value, reply, failure);
     }
-    reply->left_ms = reply->answer == QUORUM_NAME ? ttl_of(partial, 0) : -1;
+    reply->left_ms = reply->result == QUORUM_NAME ? ttl_of(partial, 0) : -1;
     return err;
 }
 
@@ -473,10 +473,10 @@ enum err wire_read(const struct wire *wire, const struct quorum_command *command
                    unsigned remaining, const struct resp_value *value, struct wire_partial *partial,
                    struct quorum_reply *reply, const struct redis_error **failure)
 {
-    *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
+    *reply = (struct quorum_reply){.result = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
     if (remaining > 0) {
-        if (command->verb == QUORUM_SET && !partial->there) {
+        if (command->verb == QUORUM_SET && !partial->exists) {
             return read_set_reply(value, partial);
         }
         wire_add_ttl(partial, value);
@@ -494,7 +494,7 @@ enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, co
                         const struct redis_error **failure)
 {
     bool plain = verb == QUORUM_READ; /* MGET returns two values per election: the lease and the grant */
-    *reply = (struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1};
+    *reply = (struct quorum_reply){.result = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
     if (value->type == RESP_ERROR) {
         return read_error(value, reply, failure);
@@ -502,14 +502,14 @@ enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, co
     if (value->type != RESP_ARRAY || value->n != (plain ? 2 * n : n)) {
         return EA_PROTOCOL;
     }
-    if (verb == QUORUM_LOOK && is_renewed(&value->items[i])) {
+    if (verb == QUORUM_RENEW && is_renewed(&value->items[i])) {
         return read_renewed(&value->items[i], requester, reply);
     }
     if (!plain) {
         return read_script_reply(verb, &value->items[i], reply, failure);
     }
     enum err err = read_lease(&value->items[2 * i], QUORUM_NONE, reply, failure);
-    if (reply->answer == QUORUM_NAME) {
+    if (reply->result == QUORUM_NAME) {
         reply->token = token_of(&value->items[2 * i + 1], reply->name);
         reply->left_ms = ttl_of(partial, i);
     }

@@ -8,7 +8,7 @@
 /* The format is "RUN_ID REPLICATION_ID NONCE BLANK". */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES])
 {
-    if (!marker->there) {
+    if (!marker->exists) {
         out[0] = '\0';
         return 0;
     }
@@ -34,13 +34,13 @@ void wire_marker_read(struct str text, struct quorum_marker *marker)
     struct str rest = text;
     struct str nonce;
     struct str blank;
-    *marker = (struct quorum_marker){.there = text.n > 0};
+    *marker = (struct quorum_marker){.exists = text.n > 0};
     bool valid = read_id(&rest, marker->run_id) && read_id(&rest, marker->replication_id) &&
                  str_split(&rest, ' ', &nonce) && str_to_u64(nonce, &marker->nonce) &&
                  str_split(&rest, ' ', &blank) && (str_eq(blank, STR("0")) || str_eq(blank, STR("1"))) &&
                  rest.p == NULL;
     if (!valid) {
-        *marker = (struct quorum_marker){.there = text.n > 0};
+        *marker = (struct quorum_marker){.exists = text.n > 0};
         return;
     }
     marker->blank = blank.p[0] == '1';
@@ -117,7 +117,7 @@ bool wire_owner_read(struct str text, struct quorum_owner *owner)
 void wire_node_init(struct wire_node *node, enum redis_edition edition, const struct quorum_hello *hello,
                     uint32_t tag)
 {
-    struct quorum_marker marker = {.there = true};
+    struct quorum_marker marker = {.exists = true};
     memcpy(marker.run_id, hello->run_id, sizeof marker.run_id);
     memcpy(marker.replication_id, hello->replication_id, sizeof marker.replication_id);
     node->edition = edition;

@@ -224,7 +224,7 @@ static void write_claims(const struct wire *wire, const struct wire_node *node,
 size_t wire_batch_max(const struct quorum_command *command)
 {
     switch (command->verb) {
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         return WIRE_RENEWALS_MAX;
     case QUORUM_CLAIM:
         return WIRE_CLAIMS_MAX;
@@ -240,7 +240,7 @@ unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
 {
     assert(n > 0 && n <= wire_batch_max(commands[0]));
     switch (commands[0]->verb) {
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         write_renewals(wire, node, commands, n, out);
         return 1;
     case QUORUM_CLAIM:
@@ -306,7 +306,7 @@ static void write_handover(const struct wire *wire, const struct wire_node *node
 static void write_restore(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *command, struct buf *out)
 {
-    bool expiry = command->verb == QUORUM_RESTORE_EXPIRY;
+    bool expiry = command->verb == QUORUM_UNDO_RENEW;
     begin_election(wire, node, expiry ? REDIS_SCRIPT_RESTORE_EXPIRY : REDIS_SCRIPT_RESTORE, command, false,
                    expiry ? 4 : 3, out);
     resp_add(out, command->names->candidate);
@@ -400,7 +400,7 @@ unsigned wire_write(const struct wire *wire, const struct wire_node *node,
     case QUORUM_PEEK:
         return write_peek(wire, command, out);
     case QUORUM_CLAIM:
-    case QUORUM_LOOK:
+    case QUORUM_RENEW:
         return wire_write_batch(wire, node, &command, 1, out);
     case QUORUM_REPAIR:
         write_repair(wire, node, command, out);
@@ -414,8 +414,8 @@ unsigned wire_write(const struct wire *wire, const struct wire_node *node,
     case QUORUM_HANDOVER:
         write_handover(wire, node, command, out);
         break;
-    case QUORUM_RESTORE:
-    case QUORUM_RESTORE_EXPIRY:
+    case QUORUM_UNDO_HANDOVER:
+    case QUORUM_UNDO_RENEW:
         write_restore(wire, node, command, out);
         break;
     case QUORUM_READ:

@@ -27,7 +27,7 @@ static enum err load_tls(struct redis_deployment *deployment, const struct redis
                                       .key_file = options->tls_key,
                                       .skip_verify =
                                           redis_urls_skip_verify(deployment->urls, deployment->n_nodes)};
-    return identity_new(&deployment->tls, &files, "redis.tls", error);
+    return tls_identity_new(&deployment->tls, &files, "redis.tls", error);
 }
 
 enum err deployment_init(struct redis_deployment *deployment, const struct redis_options *options,
@@ -65,7 +65,7 @@ void deployment_fini(struct redis_deployment *deployment)
     mem_free(deployment->channel);
     mem_free(deployment->prefix);
     if (deployment->tls != NULL) {
-        identity_free(deployment->tls);
+        tls_identity_free(deployment->tls);
     }
     redis_urls_fini(deployment->urls, deployment->n_nodes);
 }

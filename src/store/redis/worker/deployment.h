@@ -13,8 +13,8 @@
 struct redis_deployment {
     struct redis_url urls[REDIS_NODES_MAX];
     size_t n_nodes;
-    unsigned shards;      /* 1 unless the mode is sharding */
-    struct identity *tls; /* NULL if no URL uses TLS */
+    unsigned shards;          /* 1 unless the mode is sharding */
+    struct tls_identity *tls; /* NULL if no URL uses TLS */
     struct redis_keys keys;
     char *prefix;
     char *channel; /* the pub/sub channel for notices and messages between agents */

@@ -150,7 +150,7 @@ static void drop_unrouted(struct redis_group *group)
     struct quorum_command *command = queue_take(&group->unrouted);
     while (command != NULL) {
         struct quorum_command *next = command->next;
-        group_reply(command->user, command, &(struct quorum_reply){.answer = QUORUM_DROPPED});
+        group_reply(command->user, command, &(struct quorum_reply){.result = QUORUM_DROPPED});
         command = next;
     }
 }
@@ -163,7 +163,7 @@ bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
         struct quorum_command *next = command->next;
         if (command->user == member) {
             any = true;
-            group_reply(member, command, &(struct quorum_reply){.answer = QUORUM_DROPPED, .left_ms = -1});
+            group_reply(member, command, &(struct quorum_reply){.result = QUORUM_DROPPED, .left_ms = -1});
         } else {
             queue_put(queue, command);
         }
@@ -217,7 +217,7 @@ static void retire(struct redis_group *group)
 
 static void schedule_timer(struct redis_group *group, bool unused)
 {
-    struct mono next = quorum_next(group->quorum);
+    struct mono next = quorum_next_timer(group->quorum);
     struct mono slow_poll_at = mono_add_ms(group->fired_at, UNUSED_POLL_MS);
     if (unused && mono_before(next, slow_poll_at)) {
         next = slow_poll_at;
@@ -301,7 +301,7 @@ static void update_group(struct loop *loop, struct loop_task *task)
     }
     schedule_timer(group, unused);
     quorum_status(group->quorum, &status);
-    publish_counts(group, status.claims_low, status.undos, status.thin);
+    publish_counts(group, status.claims_low, status.undos, status.under_replicated);
     publish_recovery_wait(group, status.wait_ms);
     bool up = check_quorum(group, &status);
     if (up != group->is_up) {
@@ -340,8 +340,8 @@ void member_replication_changed(struct redis_member *member)
 {
     struct redis_group *group = member->group;
     if (member->up && !member->moving) {
-        quorum_node_renewed(group->quorum, redis_now(group->worker), member->node,
-                            &member->server->conn.hello);
+        quorum_node_update_replication_id(group->quorum, redis_now(group->worker), member->node,
+                                          &member->server->conn.hello);
         group_schedule_update(group);
     }
 }
@@ -413,8 +413,8 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
         .max_term_ms = store->options.max_term_ms,
         .holdoff_ms = store->redis.holdoff_ms,
         .allow_eviction = store->redis.allow_eviction,
-        .shared = store->deployment.keys.layout != REDIS_FLAT,
-        .running_max = is_cluster ? CLUSTER_KNOWN_LEASES : 0,
+        .has_foreign_agents = store->deployment.keys.layout != REDIS_FLAT,
+        .known_leases_max = is_cluster ? CLUSTER_KNOWN_LEASES : 0,
         .undos_max = is_cluster ? CLUSTER_UNDOS : 0,
         .hooks = {.send = send_command,
                   .event = event,

@@ -45,13 +45,13 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     if (!changed || store->closing) {
         return;
     }
-    const char *state_name = quorum_node_state_word(state);
+    const char *state_name = quorum_node_state_name(state);
     if (state == QUORUM_NODE_READY && rejects_writes) {
         return; /* health_set_rejects_writes() logs that the node is ready once it accepts writes again */
     }
     if (state == QUORUM_NODE_READY) {
         log_info("redis", "node is ready", LOG_TEXT("node", name),
-                 LOG_TEXT("was", quorum_node_state_word(before)));
+                 LOG_TEXT("was", quorum_node_state_name(before)));
     } else if (state == QUORUM_NODE_CHECKING) {
         log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
     } else if (holdoff_ms > 0) {
@@ -211,7 +211,7 @@ static size_t explain(const struct redis_store *store, char *out, size_t cap)
         bool connected = health->state != QUORUM_NODE_DOWN && health->state != QUORUM_NODE_UNFIT;
         if (health->state != QUORUM_NODE_READY) {
             at += snprintf(out + at, cap - (size_t)at, "; %s %s: %s", health->name,
-                           quorum_node_state_word(health->state), health->reason);
+                           quorum_node_state_name(health->state), health->reason);
         }
         if (connected && !is_usable(health) && health->failure != NULL && at > 0 && (size_t)at < cap) {
             const char *subject = health->state == QUORUM_NODE_READY ? health->name : "and it";

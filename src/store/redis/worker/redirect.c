@@ -72,7 +72,7 @@ void redirect_hold(struct redis_member *member, struct quorum_command *command, 
 /* QUORUM_FAILED reports to the quorum that the command was not executed. */
 static void fail_command(struct redis_member *member, struct quorum_command *command)
 {
-    group_reply(member, command, &(struct quorum_reply){.answer = QUORUM_FAILED, .left_ms = -1});
+    group_reply(member, command, &(struct quorum_reply){.result = QUORUM_FAILED, .left_ms = -1});
 }
 
 /* Sends, fails or keeps each held command, depending on the quorum's check of the member's current server. */

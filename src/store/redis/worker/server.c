@@ -72,9 +72,9 @@ struct send_plan {
 
 /* --- Completing commands --- */
 
-static void complete_unsent(struct quorum_command *command, enum quorum_answer result)
+static void complete_unsent(struct quorum_command *command, enum quorum_result result)
 {
-    group_reply(command->user, command, &(struct quorum_reply){.answer = result, .left_ms = -1});
+    group_reply(command->user, command, &(struct quorum_reply){.result = result, .left_ms = -1});
 }
 
 static void free_entry(struct pipeline_entry *entry)
@@ -91,7 +91,7 @@ static void report_operation(const struct pipeline_entry *entry, enum quorum_ver
     const struct store_options *options = &worker->store->options;
     if (options->on_operation != NULL) {
         options->on_operation(options->user, worker->index, worker->store->health[entry->server->node].name,
-                              quorum_verb_word(verb), ok, mono_sub(loop_now(worker->loop), entry->sent));
+                              quorum_verb_name(verb), ok, mono_sub(loop_now(worker->loop), entry->sent));
     }
 }
 
@@ -99,7 +99,7 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
                            const struct redis_error *failure)
 {
     if (failure == NULL) {
-        write_probe_note_accepted(server, quorum_verb_word(verb));
+        write_probe_note_accepted(server, quorum_verb_name(verb));
         return;
     }
     server->worker->store->topology->on_error(server, failure);
@@ -111,7 +111,7 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
      * text.
      */
     bool has_message = !redis_error_is(failure, "WRONGTYPE");
-    write_probe_note_rejected(server, quorum_verb_word(verb), failure, has_message ? server->last_error : "");
+    write_probe_note_rejected(server, quorum_verb_name(verb), failure, has_message ? server->last_error : "");
 }
 
 /*
@@ -138,7 +138,7 @@ static bool retry_elsewhere(struct pipeline_entry *entry, struct call_item *item
                             const struct quorum_reply *reply, const struct redis_error *failure)
 {
     struct quorum_command *command = item->command;
-    if (command == NULL || failure == NULL || reply->answer != QUORUM_FAILED ||
+    if (command == NULL || failure == NULL || reply->result != QUORUM_FAILED ||
         (!retry_after_noscript(entry->server, command, failure) &&
          !redirect(entry->server, command, failure, entry->target))) {
         return false;
@@ -154,7 +154,7 @@ static void complete_item(struct pipeline_entry *entry, struct call_item *item,
     struct quorum_command *command = item->command;
     item->command = NULL;
     if (command != NULL) {
-        if (command->verb == QUORUM_LOOK && reply->answer == QUORUM_OK) {
+        if (command->verb == QUORUM_RENEW && reply->result == QUORUM_OK) {
             entry->server->worker->store->hooks.renewed(entry->server, command);
         }
         group_reply(command->user, command, reply);
@@ -206,16 +206,16 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
     enum err err = wire_read(&server->worker->store->wire, entry->one.command, entry->edition, remaining,
                              value, &server->partial, &reply, &failure);
     if (err != EA_OK) {
-        reply = (struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1}; /* the outcome is unknown */
+        reply = (struct quorum_reply){.result = QUORUM_LOST, .left_ms = -1}; /* the outcome is unknown */
     } else if (remaining == 0 && retry_elsewhere(entry, &entry->one, &reply, failure)) {
         free_entry(entry);
         return EA_OK;
     } else if (remaining == 0) {
         handle_failure(server, verb, failure);
-        report_operation(entry, verb, reply.answer != QUORUM_FAILED);
+        report_operation(entry, verb, reply.result != QUORUM_FAILED);
     }
     if (remaining == 0) { /* the connection owns the call until its last reply */
-        if (reply.answer == QUORUM_OK) {
+        if (reply.result == QUORUM_OK) {
             pass_on_options(entry, entry->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
         complete_item(entry, &entry->one, &reply);
@@ -237,7 +237,7 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
         return EA_OK;
     }
     for (size_t i = 0; i < entry->n; i++) {
-        struct quorum_reply reply = {.answer = QUORUM_LOST, .left_ms = -1};
+        struct quorum_reply reply = {.result = QUORUM_LOST, .left_ms = -1};
         const struct redis_error *failure = NULL;
         const struct call_item *item = &entry->items[i];
         struct quorum_owner requester = {0, 0};
@@ -247,7 +247,7 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
         enum err e = wire_read_item(verb, requester, value, item->index, entry->n_distinct,
                                     &entry->server->partial, &reply, &failure);
         if (e != EA_OK) {
-            reply.answer = QUORUM_LOST;
+            reply.result = QUORUM_LOST;
             err = e;
         }
         if (e == EA_OK && retry_elsewhere(entry, &entry->items[i], &reply, failure)) {
@@ -256,7 +256,7 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
         if (failure != NULL) {
             batch_failure = failure;
         }
-        if (verb == QUORUM_CLAIM && reply.answer == QUORUM_OK) {
+        if (verb == QUORUM_CLAIM && reply.result == QUORUM_OK) {
             pass_on_options(entry, item->command, &value->items[item->index]);
         }
         complete_item(entry, &entry->items[i], &reply);
@@ -272,7 +272,7 @@ static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
 {
     struct pipeline_entry *entry = CONTAINER_OF(call, struct pipeline_entry, call);
     for (size_t i = 0; i < entry->n; i++) {
-        complete_item(entry, &entry->items[i], &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
+        complete_item(entry, &entry->items[i], &(struct quorum_reply){.result = QUORUM_LOST, .left_ms = -1});
     }
     free_entry(entry);
 }
@@ -281,7 +281,7 @@ static void on_call_lost(struct redis_conn *conn, struct redis_call *call)
 
 static void plan_init(struct send_plan *plan)
 {
-    *plan = (struct send_plan){.batches = {{QUORUM_LOOK}, {QUORUM_CLAIM}, {QUORUM_READ}}};
+    *plan = (struct send_plan){.batches = {{QUORUM_RENEW}, {QUORUM_CLAIM}, {QUORUM_READ}}};
 }
 
 /*
@@ -588,7 +588,7 @@ bool server_drop_commands(struct redis_server *server, struct redis_member *memb
             if (entry->items[i].command != NULL && entry->items[i].command->user == member) {
                 any = true;
                 complete_item(entry, &entry->items[i],
-                              &(struct quorum_reply){.answer = QUORUM_LOST, .left_ms = -1});
+                              &(struct quorum_reply){.result = QUORUM_LOST, .left_ms = -1});
             }
         }
     }

@@ -159,9 +159,9 @@ static void who_floods_is_refused_late_and_not_all_at_once(void **state)
 static struct fake_exchange *ask_as(struct fixture *fx, struct http_caller *guest, enum http_method method,
                                     const char *target, const char *body)
 {
-    fx->guest = guest;
+    fx->conn_caller = guest;
     struct fake_exchange *fake = rest_call(fx, method, target, body);
-    fx->guest = NULL;
+    fx->conn_caller = NULL;
     return fake;
 }
 
@@ -171,11 +171,11 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
     struct http_caller guests[5];
     api_set_limits(fx->api, &(struct api_limits){.connections = 1});
     for (int i = 0; i < 3; i++) {
-        assert_true(api_enter(fx->worker, 7, &guests[i]));
-        assert_int_equal(guests[i].over != NULL, i > 0);
+        assert_true(api_accept_connection(fx->worker, 7, &guests[i]));
+        assert_int_equal(guests[i].exceeded_limit != NULL, i > 0);
     }
-    assert_false(api_enter(fx->worker, 7, &guests[3])); /* two of one address are enough */
-    assert_true(api_enter(fx->worker, 8, &guests[3]));
+    assert_false(api_accept_connection(fx->worker, 7, &guests[3])); /* two of one address are enough */
+    assert_true(api_accept_connection(fx->worker, 8, &guests[3]));
     assert_int_equal(ask_as(fx, &guests[1], HTTP_METHOD_GET, "/livez", NULL)->status, 200);
     ask_as(fx, &guests[1], HTTP_METHOD_PATCH, "/election/e", "{\"leader\":\"a\",\"term\":1000}");
     fixture_decide(fixture_take(fx), EA_NOT_FOUND);
@@ -186,11 +186,11 @@ static void over_the_limit_of_connections_probes_and_leaders_are_served_and_othe
         refused, 503,
         "{\"code\":\"LEAVING\",\"message\":\"too many connections: limits.connections is reached\"}");
     for (int i = 0; i < 4; i++) {
-        api_leave(fx->worker, &guests[i]);
+        api_release_connection(fx->worker, &guests[i]);
     }
-    assert_true(api_enter(fx->worker, 7, &guests[0]));
-    assert_null(guests[0].over);
-    api_leave(fx->worker, &guests[0]);
+    assert_true(api_accept_connection(fx->worker, 7, &guests[0]));
+    assert_null(guests[0].exceeded_limit);
+    api_release_connection(fx->worker, &guests[0]);
 }
 
 static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
@@ -198,17 +198,17 @@ static void a_caller_has_a_limit_of_connections_of_its_own(void **state)
     struct fixture *fx = *state;
     struct http_caller guests[3];
     api_set_limits(fx->api, &(struct api_limits){.caller_connections = 1});
-    assert_true(api_enter(fx->worker, 7, &guests[0]));
-    assert_true(api_enter(fx->worker, 7, &guests[1]));
-    assert_true(api_enter(fx->worker, 8, &guests[2]));
-    assert_null(guests[2].over);
+    assert_true(api_accept_connection(fx->worker, 7, &guests[0]));
+    assert_true(api_accept_connection(fx->worker, 7, &guests[1]));
+    assert_true(api_accept_connection(fx->worker, 8, &guests[2]));
+    assert_null(guests[2].exceeded_limit);
     struct fake_exchange *refused = ask_as(fx, &guests[1], HTTP_METHOD_GET, "/election/e", NULL);
     fixture_advance_ms(fx, 150);
     assert_answer(refused, 429,
                   "{\"code\":\"EXHAUSTED\",\"message\":\"too many connections from one caller: "
                   "limits.caller_connections is reached\"}");
     for (int i = 0; i < 3; i++) {
-        api_leave(fx->worker, &guests[i]);
+        api_release_connection(fx->worker, &guests[i]);
     }
 }
 

@@ -295,7 +295,7 @@ static void a_tenure_moves_over_http_too(void **state)
     decide(fx, OP_RENEW, EA_OK, "a", 9);
     assert_string_equal(events(a), "renewed");
     assert_int_equal(fx->store.n, 0);
-    a->ex.left = true;
+    a->ex.closed_by_client = true;
     exchange_leave(a);
     assert_int_equal(fx->store.n, 0); /* it may have a deadline from the first stream */
     /* Who has resigned it stands like everybody, and never leads it again. */
@@ -314,7 +314,7 @@ static void what_is_closed_after_its_validity_resigns_nothing(void **state)
     struct fake_exchange *a = lead_rest(fx, 9);
     clock_fake_advance_us(&fx->clock, TERM * INT64_C(1000));
     (void)loop_refresh(fx->loop);
-    a->ex.left = true;
+    a->ex.closed_by_client = true;
     exchange_leave(a);
     assert_int_equal(fx->store.n, 0);
 }
@@ -520,7 +520,7 @@ static void lose_stream(struct weather *w, struct client *client)
         return;
     }
     bool closed = !client->heartbeats && rng_range(&w->rng, 0, 1) == 0;
-    client->fake->ex.left = closed;
+    client->fake->ex.closed_by_client = closed;
     client->leads = client->leads && !closed && !client->fast;
     struct fake_exchange *fake = client->fake;
     client->fake = NULL;

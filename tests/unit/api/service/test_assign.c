@@ -136,7 +136,7 @@ static void a_new_slot_is_resigned_if_the_client_has_disconnected(void **state)
             exchange_leave(call);
         }
         struct election_request *resign = take(fx, OP_RESIGN, "g.member-0");
-        assert_true(resign->token == 7 && lease_version_is(resign->version, (struct lease_version){5, 6}));
+        assert_true(resign->token == 7 && lease_version_equal(resign->version, (struct lease_version){5, 6}));
         fixture_decide(resign, EA_OK);
     }
 }

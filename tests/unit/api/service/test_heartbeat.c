@@ -58,7 +58,7 @@ static struct store_ops keeping;
 
 static void take_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *taken)
 {
-    assert_true(str_eq(taken->candidate, STR("a")) && taken->stands && taken->live_us == 1000000);
+    assert_true(str_eq(taken->candidate, STR("a")) && taken->is_candidate && taken->max_age_us == 1000000);
     sign = *taken;
 }
 

@@ -58,7 +58,7 @@ static void a_new_leader_gives_back_what_another_leads_under_the_other_name(void
         assert_int_equal(undo->op, OP_RESIGN);
         assert_true(str_eq(undo->candidate, STR("a")));
         assert_int_equal(undo->token, 7);
-        assert_true(lease_version_is(undo->version, (struct lease_version){3, 4}));
+        assert_true(lease_version_equal(undo->version, (struct lease_version){3, 4}));
         assert_false(answer->finished); /* nobody has heard of the tenure before it is over */
         fixture_decide(undo, EA_OK);
         assert_int_equal(answer->status, 409);

@@ -179,8 +179,8 @@ static void what_nobody_is_there_to_hear_of_is_given_back(void **state)
     fixture_advance_ms(fx, 0);
     request = asked(fx, OP_RESIGN, "a");
     assert_int_equal(request->token, 8);
-    assert_true(
-        lease_version_is(request->version, (struct lease_version){3, 4})); /* not if another agent tells it */
+    assert_true(lease_version_equal(request->version,
+                                    (struct lease_version){3, 4})); /* not if another agent tells it */
     fixture_decide(request, EA_OK);
 }
 
@@ -336,7 +336,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
     struct fixture *fx = *state;
     struct fake_exchange *b = wait_for(fx, "b", 1, 60000);
     struct election_request *request = asked(fx, OP_CAMPAIGN, "b");
-    assert_false(request->named);
+    assert_false(request->by_handover);
     election_request_clear(request, EA_OK, STR(""));
     request->lease.expires = mono_add_ms(loop_now(fx->loop), 50000); /* locked */
     fixture_decide(request, EA_OK);
@@ -344,7 +344,7 @@ static void who_is_named_by_a_handover_waits_for_no_lock_delay(void **state)
         rest_call(fx, HTTP_METHOD_PUT, "/election/default/e", "{\"leader\":\"b\",\"term\":5000}");
     decide(fx, asked(fx, OP_GET, "b"), "", 0, 0);
     request = asked(fx, OP_CAMPAIGN, "b");
-    assert_true(request->named);
+    assert_true(request->by_handover);
     decide(fx, request, "b", 2, 10000);
     assert_elected(b, "b", 2);
     while (!moves->finished) {
@@ -397,13 +397,13 @@ static void a_handover_completes_without_a_store_event_when_its_target_is_electe
 static void who_names_options_campaigns_not_while_the_election_moves(void **state)
 {
     struct fixture *fx = *state;
-    api_said(fx->api, STR("plea\tmove\t5\tdefault\te\tb\t0\t1\t0\t1000"));
+    api_peer_message(fx->api, STR("plea\tmove\t5\tdefault\te\tb\t0\t1\t0\t1000"));
     struct fake_exchange *a =
         rest_call(fx, HTTP_METHOD_POST, "/election/default/e",
                   "{\"candidate\":\"a\",\"term\":10000,\"wait\":60000,\"min_tenure\":5}");
     decide(fx, asked(fx, OP_GET, "a"), "x", 5, 9000);
     assert_int_equal(fx->store.n, 0);
-    api_said(fx->api, STR("plea\tdone\t1\tdefault\te\tb\t0\t0\t0\t0"));
+    api_peer_message(fx->api, STR("plea\tdone\t1\tdefault\te\tb\t0\t0\t0\t0"));
     fixture_advance_ms(fx, 0);
     decide(fx, asked(fx, OP_CAMPAIGN, "a"), "b", 6, 9000);
     decide(fx, asked(fx, OP_CAMPAIGN, "a"), "b", 6, 9000); /* the election has none yet */

@@ -653,7 +653,7 @@ static void offered_lease_is_used_only_after_a_successful_claim(void **state)
         struct scene s;
         init(&s, ELECTION_RACE, 1);
         failover_on_message(
-            &s.f, &(struct peer_message){.what = PEER_TAKE_OVER, .token = 5, .candidate = STR("me")}, s.now);
+            &s.f, &(struct peer_message){.type = PEER_TAKE_OVER, .token = 5, .candidate = STR("me")}, s.now);
         assert_int_equal(until_question(&s), FAILOVER_CLAIM);
         assert_int_equal(s.question.token, 5);
         answer(&s, wins ? FAILOVER_OK : FAILOVER_LOST, "me", 6);

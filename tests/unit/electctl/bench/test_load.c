@@ -17,11 +17,11 @@
 /* --- a server that has said everything beforehand --- */
 
 struct rig {
-    struct load *load;
+    struct load_generator *load;
     struct load_conn *conn;
     struct load_request request;
     struct error error;
-    unsigned answered;
+    unsigned on_response;
     unsigned failed;
     unsigned elected;
 };
@@ -32,17 +32,17 @@ static const struct load_request *next(void *user, unsigned client)
     return &rig->request;
 }
 
-static void answered(void *user, unsigned client, const struct load_answer *response)
+static void answered(void *user, unsigned client, const struct load_response *response)
 {
     struct rig *rig = user;
-    rig->answered++;
-    rig->failed += !response->good;
-    rig->elected += response->yes;
+    rig->on_response++;
+    rig->failed += !response->is_ok;
+    rig->elected += response->is_elected;
 }
 
 static void begin(struct rig *rig, bool grpc)
 {
-    *rig = (struct rig){.answered = 0};
+    *rig = (struct rig){.on_response = 0};
     if (grpc) {
         load_grpc(&rig->request, "/s/M", STR(""), NULL);
     } else {
@@ -54,7 +54,7 @@ static void begin(struct rig *rig, bool grpc)
                                                 .clients = CLIENTS,
                                                 .shared = CLIENTS,
                                                 .next = next,
-                                                .answered = answered,
+                                                .on_response = answered,
                                                 .user = rig},
                          &rig->error);
     rig->conn = load_conn_of(rig->load, 0);
@@ -83,7 +83,7 @@ static void expect_of_pieces(bool grpc, struct buf *text, struct rng *rng, unsig
     struct rig rig;
     begin(&rig, grpc);
     read_pieces(&rig, buf_str(text), rng);
-    assert_int_equal(rig.answered, ANSWERS);
+    assert_int_equal(rig.on_response, ANSWERS);
     assert_int_equal(rig.elected, elected);
     assert_int_equal(rig.failed, failed);
     end(&rig);
@@ -128,7 +128,7 @@ static void behind_the_last_answer_there_is_none(void **state)
     add_http(&text, 200, "", "{}");
     begin(&rig, false);
     assert_int_equal(load_read(rig.conn, buf_str(&text)), EA_OK);
-    assert_int_equal(rig.answered, 2);
+    assert_int_equal(rig.on_response, 2);
     assert_true(rig.conn->is_closing);
     end(&rig);
     buf_fini(&text);
@@ -193,7 +193,7 @@ static void what_is_no_agent_ends_the_run_with_words(void **state)
         begin(&rig, rows[i].grpc);
         assert_int_equal(load_read(rig.conn, str_of(rows[i].text)), EA_PROTOCOL);
         assert_string_equal(rig.error.text, rows[i].words);
-        assert_int_equal(rig.answered, 0);
+        assert_int_equal(rig.on_response, 0);
         end(&rig);
     }
 }

@@ -31,8 +31,8 @@ static void on_cancel(struct grpc_call *call)
 
 static void echo_call(struct grpc_call *call, struct str message)
 {
-    grpc_answer(call, message);
-    grpc_answer(call, STR("twice does nothing"));
+    grpc_respond(call, message);
+    grpc_respond(call, STR("twice does nothing"));
     grpc_finish(call, GRPC_INTERNAL, STR("neither does this"));
 }
 
@@ -51,7 +51,7 @@ static void error_call(struct grpc_call *call, struct str message)
 static void large_call(struct grpc_call *call, struct str message)
 {
     char *bytes = mem_zalloc(100000);
-    grpc_answer(call, str_from(bytes, 100000));
+    grpc_respond(call, str_from(bytes, 100000));
     mem_free(bytes);
 }
 
@@ -339,7 +339,7 @@ static void a_deadline_ends_the_call_and_tells_the_service(void **state)
     peer_wait_us(peer, 100000);
     assert_string_equal(peer_heard(peer), "cancelled;");
     assert_string_equal(peer_log(peer), ONLY(1, 4, "deadline exceeded"));
-    grpc_answer(call_held, STR("too late"));
+    grpc_respond(call_held, STR("too late"));
     exchange_release(call_held->ex);
     expect(peer, "");
 }
@@ -355,7 +355,7 @@ static void a_reset_cancels_the_call(void **state)
     peer_reset(peer, 1, NGHTTP2_CANCEL);
     peer_run(peer);
     assert_string_equal(peer_heard(peer), "held 0;cancelled;");
-    grpc_answer(call_held, STR("nobody hears"));
+    grpc_respond(call_held, STR("nobody hears"));
     exchange_release(call_held->ex);
     expect(peer, "");
 }
@@ -437,7 +437,7 @@ static void a_stream_ends_with_a_word_when_its_connection_is_too_old(void **stat
     assert_non_null(strstr(away, "HEADERS 1 grpc-status=14 "
                                  "grpc-message=connection is closing; reopen the stream END\n"));
     assert_string_equal(peer_heard(peer), "held 0;cancelled;");
-    grpc_answer(unary, STR("within the grace"));
+    grpc_respond(unary, STR("within the grace"));
     peer_run(peer);
     assert_non_null(strstr(peer_log(peer), OK(3)));
 }
@@ -448,7 +448,7 @@ static void a_stream_that_lasts_is_left_alone_by_the_age(void **state)
     call(peer, 1, "/t.S/Down");
     message(peer, 1, "", 0, 0, true);
     peer_run(peer);
-    held->ex->lasts = true;
+    held->ex->long_lived = true;
     peer_wait_us(peer, 400 * SECOND_US);
     assert_non_null(strstr(peer_log(peer), "GOAWAY 2147483647 0"));
     assert_string_equal(peer_heard(peer), "");
@@ -656,13 +656,13 @@ static void content_types_that_are_grpc(void **state)
         {"application/json", false},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct str header[HTTP_HEADERS] = {[HTTP_CONTENT_TYPE] = str_of(rows[i].type)};
+        struct str header[HTTP_HEADER_COUNT] = {[HTTP_CONTENT_TYPE] = str_of(rows[i].type)};
         const struct exchange ex = {.header = header};
-        assert_int_equal(grpc_is(&ex), rows[i].is);
+        assert_int_equal(grpc_is_request(&ex), rows[i].is);
     }
-    struct str header[HTTP_HEADERS] = {{NULL, 0}};
+    struct str header[HTTP_HEADER_COUNT] = {{NULL, 0}};
     const struct exchange none = {.header = header};
-    assert_false(grpc_is(&none));
+    assert_false(grpc_is_request(&none));
 }
 
 static void a_call_is_a_post(void **state)

@@ -27,7 +27,7 @@ static enum http_fault on_piece(void *user, struct str piece)
 static void begin(const char *text)
 {
     struct h1_head head;
-    struct str header[HTTP_HEADERS] = {{NULL, 0}};
+    struct str header[HTTP_HEADER_COUNT] = {{NULL, 0}};
     struct arena arena;
     arena_init(&arena, NULL, 0);
     assert_int_equal(h1_head_parse(&head, &t.parser, (const uint8_t *)text, strlen(text), header, &arena),

@@ -13,7 +13,7 @@ struct parsed {
     enum http_fault fault;
     struct h1_head head;
     llhttp_t parser;
-    struct str header[HTTP_HEADERS];
+    struct str header[HTTP_HEADER_COUNT];
     struct arena arena;
 };
 

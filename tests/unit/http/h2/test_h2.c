@@ -185,7 +185,7 @@ static void a_client_that_stops_sending_has_left_a_stream_that_lasts(void **stat
     struct peer *peer = *state;
     peer_get(peer, 1, "/late");
     peer_run(peer);
-    peer->ex->lasts = true;
+    peer->ex->long_lived = true;
     (void)peer_heard(peer);
     stream_close(peer->stream);
     peer_run(peer);

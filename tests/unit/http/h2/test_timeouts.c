@@ -240,7 +240,7 @@ static void the_age_ends_no_stream_that_lasts(void **state)
     peer_get(&peer, 1, "/late");
     peer_run(&peer);
     (void)peer_heard(&peer);
-    peer.ex->lasts = true;
+    peer.ex->long_lived = true;
     peer_wait_us(&peer, 300 * SECOND_US);
     assert_non_null(strstr(peer_log(&peer), "GOAWAY 1 0"));
     assert_string_equal(peer_heard(&peer), "");

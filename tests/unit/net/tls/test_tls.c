@@ -282,7 +282,7 @@ static void meet_raw(struct fixture *f)
     struct stream *a;
     struct stream *b;
 
-    options.plain = answer_plain;
+    options.plaintext_response = answer_plain;
     assert_int_equal(tls_context_new(&context, &options, NULL), EA_OK);
     memstream_pair(f->loop, NULL, &a, &b);
     b = tls_stream(b, context, STR(""));

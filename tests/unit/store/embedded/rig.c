@@ -58,7 +58,7 @@ enum err rig_open(struct rig *rig, struct error *error)
         .clock = &rig->clock.clock,
         .seed = 5,
         .max_term_ms = 3600000,
-        .own = &(struct embedded_options){.path = rig->directory, .sync_power = rig->power},
+        .driver_options = &(struct embedded_options){.path = rig->directory, .sync_power = rig->power},
     };
     struct embedded_seams seams = {.boot_id_file = rig->boot_id_file};
     return embedded_open(&rig->store, &options, &seams, error);

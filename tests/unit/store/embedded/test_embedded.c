@@ -187,7 +187,7 @@ static void memory_keeps_nothing_and_makes_no_file(void **state)
                                     .n_workers = 1,
                                     .clock = &rig->clock.clock,
                                     .max_term_ms = 3600000,
-                                    .own = &(struct embedded_options){.path = ":memory:"}};
+                                    .driver_options = &(struct embedded_options){.path = ":memory:"}};
     for (int i = 0; i < 2; i++) {
         assert_int_equal(store_embedded_ops.open(&rig->store, &options, NULL), EA_OK);
         assert_int_equal(rig_op(rig, OP_GET, "e", "")->err, EA_NOT_FOUND);
@@ -299,7 +299,7 @@ static void an_expiry_is_told_in_its_time_and_crowds_take_several_turns(void **s
                                     .max_term_ms = 3600000,
                                     .on_event = see_event,
                                     .user = &seen,
-                                    .own = &(struct embedded_options){.path = ":memory:"}};
+                                    .driver_options = &(struct embedded_options){.path = ":memory:"}};
     assert_int_equal(store_embedded_ops.open(&rig->store, &options, NULL), EA_OK);
     int crowd = 3 * EMBEDDED_EXPIRIES_PER_ITERATION;
     for (int i = 0; i < crowd; i++) {
@@ -386,7 +386,7 @@ static void the_real_store_records_the_boot_id_of_the_kernel(void **state)
                                     .n_workers = 1,
                                     .clock = &rig->clock.clock,
                                     .max_term_ms = 3600000,
-                                    .own = &(struct embedded_options){.path = rig->directory}};
+                                    .driver_options = &(struct embedded_options){.path = rig->directory}};
     assert_int_equal(store_embedded_ops.open(&rig->store, &options, NULL), EA_OK);
     assert_true(rig_op(rig, OP_CAMPAIGN, "e", "a")->elected);
     copy_of_a_running_store_replaces_it(rig);

@@ -179,7 +179,7 @@ static void crowd_init(struct crowd *crowd, const char *path)
                                     .on_event = on_event,
                                     .on_status = on_status,
                                     .user = crowd,
-                                    .own = &(struct embedded_options){.path = path}};
+                                    .driver_options = &(struct embedded_options){.path = path}};
     struct error error = ERROR_NONE;
     enum err err = store_embedded_ops.open(&crowd->store, &options, &error);
     assert_string_equal(error.text, "");
@@ -286,8 +286,8 @@ static void requests_under_way_are_answered_at_close(void **state)
 
 struct hand {
     struct crowd *crowd;
-    struct rig rig;   /* its directory, and requests */
-    struct loop *own; /* the rig's loop, while it has another */
+    struct rig rig;              /* its directory, and requests */
+    struct loop *driver_options; /* the rig's loop, while it has another */
 };
 
 static void hand_step(struct hand *hand)
@@ -323,7 +323,7 @@ static struct hand *hand_new(const char *path)
     rig_init(&hand->rig);
     hand->crowd = mem_alloc(sizeof *hand->crowd);
     crowd_init(hand->crowd, path != NULL ? path : hand->rig.directory);
-    hand->own = hand->rig.loop;
+    hand->driver_options = hand->rig.loop;
     hand->rig.loop = hand->crowd->threads[0].loop;
     hand->rig.store = hand->crowd->store;
     return hand;
@@ -332,7 +332,7 @@ static struct hand *hand_new(const char *path)
 static void hand_free(struct hand *hand)
 {
     hand->rig.store = NULL;
-    hand->rig.loop = hand->own;
+    hand->rig.loop = hand->driver_options;
     crowd_fini(hand->crowd);
     rig_fini(&hand->rig);
     mem_free(hand->crowd);

@@ -99,7 +99,7 @@ static enum err open_store(const char *lease_namespace, struct error *error)
         .seed = 1,
         .max_term_ms = 60000,
         .on_status = on_status,
-        .own = &kubernetes,
+        .driver_options = &kubernetes,
     };
     return store_kubernetes_ops.open(&scene.store, &options, error);
 }

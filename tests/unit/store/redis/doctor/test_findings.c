@@ -23,7 +23,7 @@ static void tell(void *user, enum redis_grade grade, const char *server, const c
     }
 }
 
-static const struct redis_examine_options options = {.redis = {.prefix = "ela"}, .tell = tell};
+static const struct redis_examine_options options = {.redis = {.prefix = "ela"}, .on_finding = tell};
 
 /* Three servers that are well. */
 static void well(struct server_facts facts[3])
@@ -33,7 +33,7 @@ static void well(struct server_facts facts[3])
     for (size_t i = 0; i < 3; i++) {
         facts[i] = (struct server_facts){
             .node = i, .name = names[i], .responds = true, .layout = LAYOUT_FLAT, .major = 7};
-        facts[i].hello = (struct quorum_hello){.master = true, .original = true};
+        facts[i].hello = (struct quorum_hello){.master = true, .never_promoted = true};
         memcpy(facts[i].hello.run_id, names[i], 2);
         facts[i].first =
             (struct clock_sample){.took_us = 1000, .at_us = S, .server_us = 100 * S, .local_us = 100 * S};

@@ -41,7 +41,7 @@ static void on_lost(void *arg, const struct quorum_names *names, int32_t priorit
 static void on_node(void *arg, unsigned node, enum quorum_node_state state, const char *reason)
 {
     struct rig *rig = arg;
-    snprintf(rig->reason[node], sizeof(rig->reason[node]), "%s: %s", quorum_node_state_word(state), reason);
+    snprintf(rig->reason[node], sizeof(rig->reason[node]), "%s: %s", quorum_node_state_name(state), reason);
 }
 
 struct rig *rig_bare(unsigned n)
@@ -62,7 +62,7 @@ struct rig *rig_bare(unsigned n)
         .seed = 1,
         .operation_timeout_ms = RIG_TIMEOUT_MS,
         .max_term_ms = RIG_MAX_TERM_MS,
-        .shared = true,
+        .has_foreign_agents = true,
         .hooks = {.explain = explain,
                   .send = on_send,
                   .event = on_event,
@@ -76,7 +76,7 @@ struct rig *rig_bare(unsigned n)
 
 static struct quorum_marker final_marker(const struct rig *rig, unsigned node)
 {
-    struct quorum_marker marker = {.there = true};
+    struct quorum_marker marker = {.exists = true};
     memcpy(marker.run_id, rig->hello[node].run_id, QUORUM_ID_BYTES);
     memcpy(marker.replication_id, rig->hello[node].replication_id, QUORUM_ID_BYTES);
     return marker;
@@ -214,12 +214,12 @@ void rig_read(struct rig *rig, struct ask *ask)
 struct quorum_command *rig_expect(struct rig *rig, unsigned node, enum quorum_verb verb)
 {
     if (rig->n_out[node] == 0) {
-        fail_msg("node %u: expected %s, nothing was sent", node, quorum_verb_word(verb));
+        fail_msg("node %u: expected %s, nothing was sent", node, quorum_verb_name(verb));
     }
     struct quorum_command *command = rig->out[node][0];
     if (command->verb != verb) {
-        fail_msg("node %u: expected %s, %s was sent", node, quorum_verb_word(verb),
-                 quorum_verb_word(command->verb));
+        fail_msg("node %u: expected %s, %s was sent", node, quorum_verb_name(verb),
+                 quorum_verb_name(command->verb));
     }
     command->sent = true;
     return command;
@@ -230,7 +230,7 @@ void rig_expect_nothing(struct rig *rig, unsigned node)
     for (unsigned i = 0; i < rig->n_out[node]; i++) {
         if (rig->out[node][i]->verb < QUORUM_NODE_READ) {
             fail_msg("node %u: %s was sent, expected nothing", node,
-                     quorum_verb_word(rig->out[node][i]->verb));
+                     quorum_verb_name(rig->out[node][i]->verb));
         }
     }
 }
@@ -264,7 +264,7 @@ void rig_cut(struct rig *rig, unsigned node)
 {
     while (rig->n_out[node] > 0) {
         bool sent = rig->out[node][0]->sent;
-        rig_reply(rig, node, (struct quorum_reply){.answer = sent ? QUORUM_LOST : QUORUM_DROPPED});
+        rig_reply(rig, node, (struct quorum_reply){.result = sent ? QUORUM_LOST : QUORUM_DROPPED});
     }
     quorum_node_down(rig->quorum, rig->now, node);
 }
@@ -274,13 +274,13 @@ void rig_node_reads(struct rig *rig, unsigned node, uint64_t floor, uint64_t cei
     struct quorum_command *command = rig->out[node][0];
     struct quorum_reply reply = R(OK, .floor = floor, .ceiling = ceiling, .max_term_ms = max_term_ms);
     if (command->verb == QUORUM_NODE_MARK) {
-        if (quorum_marker_is(&command->marker_old, &rig->marker[node])) {
+        if (quorum_marker_equal(&command->marker_old, &rig->marker[node])) {
             rig->marker[node] = command->marker;
             reply.floor = command->floor > floor ? command->floor : floor;
             reply.ceiling = command->ceiling > ceiling ? command->ceiling : ceiling;
             reply.max_term_ms = command->max_term_ms > max_term_ms ? command->max_term_ms : max_term_ms;
         } else {
-            reply.answer = QUORUM_CHANGED;
+            reply.result = QUORUM_CHANGED;
         }
     }
     reply.marker = rig->marker[node];
@@ -301,9 +301,9 @@ static bool serve_one(struct rig *rig, unsigned node)
         }
         struct quorum_command *command = take(rig, node, i);
         bool fits = command->verb == QUORUM_NODE_RAISE;
-        enum quorum_answer answer = QUORUM_OK;
+        enum quorum_result answer = QUORUM_OK;
         if (command->verb == QUORUM_NODE_MARK) {
-            fits = quorum_marker_is(&command->marker_old, &rig->marker[node]);
+            fits = quorum_marker_equal(&command->marker_old, &rig->marker[node]);
             rig->marker[node] = fits ? command->marker : rig->marker[node];
             rig->floor[node] = fits ? max_u64(command->floor, rig->floor[node]) : rig->floor[node];
             answer = fits ? QUORUM_OK : QUORUM_CHANGED;
@@ -313,7 +313,7 @@ static bool serve_one(struct rig *rig, unsigned node)
             rig->ceiling[node] = max_u64(command->ceiling, rig->ceiling[node]);
             rig->term_ms[node] = term_ms > rig->term_ms[node] ? term_ms : rig->term_ms[node];
         }
-        struct quorum_reply reply = {.answer = answer,
+        struct quorum_reply reply = {.result = answer,
                                      .left_ms = -1,
                                      .marker = rig->marker[node],
                                      .floor = rig->floor[node],

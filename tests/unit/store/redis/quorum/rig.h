@@ -87,6 +87,6 @@ void rig_node_reads(struct rig *rig, unsigned node, uint64_t floor, uint64_t cei
 /* Whatever NODE_* is under way is answered as ready nodes do. */
 void rig_serve_nodes(struct rig *rig);
 
-#define R(what, ...) ((struct quorum_reply){.answer = QUORUM_##what, __VA_ARGS__})
+#define R(what, ...) ((struct quorum_reply){.result = QUORUM_##what, __VA_ARGS__})
 
 #endif

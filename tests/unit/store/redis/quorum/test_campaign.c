@@ -243,7 +243,7 @@ static void an_undo_names_the_tokens_that_were_tried(void **state)
     struct quorum_command *undo = rig_expect(rig, 0, QUORUM_UNDO);
     assert_int_equal(undo->n_tried, 1);
     assert_int_equal(undo->tried[0].token, token);
-    assert_true(quorum_owner_is(undo->tried[0].owner, owner));
+    assert_true(quorum_owner_equal(undo->tried[0].owner, owner));
     rig_expect_nothing(rig, 1);
     rig_free(rig);
 }
@@ -262,7 +262,7 @@ static void a_claim_that_was_too_low_is_repeated_above_expecting_what_was_taken(
     claim = rig_expect(rig, 0, QUORUM_CLAIM);
     assert_true(claim->token > first + 50);
     assert_int_equal(claim->expect.token, first);
-    assert_true(quorum_owner_is(claim->expect.owner, owner));
+    assert_true(quorum_owner_equal(claim->expect.owner, owner));
     assert_int_equal(rig_expect(rig, 1, QUORUM_CLAIM)->expect.token, 0);
     rig_exchange(rig, 0, 1, QUORUM_CLAIM, R(OK, ));
     assert_true(a.request.elected);
@@ -278,7 +278,7 @@ static void a_claim_that_met_another_tenure_of_its_name_looks(void **state)
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NEW, ));
     struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_CLAIM));
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(CHANGED, ));
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_true(a.request.elected);
     assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
@@ -290,10 +290,10 @@ static void a_leader_that_campaigns_again_keeps_its_token(void **state)
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 1, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900, .fence = 900));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     rig_reply(rig, 0, R(OK, .token = 900, .owner = owner, .fence = 900));
     assert_int_equal(a.done, 0);
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900));
     assert_int_equal(a.done, 1);
     assert_true(a.request.elected);
     assert_int_equal(a.request.lease.token, 900);
@@ -308,7 +308,7 @@ static void an_own_name_on_a_quorum_is_no_tenure_until_it_was_looked_at(void **s
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .fence = 700));
     assert_int_equal(a.done, 0);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, .fence = 700));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 700));
     struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
     assert_true(claim->token > 700);
     assert_int_equal(claim->expect.token, 0);
@@ -333,12 +333,12 @@ static void what_was_given_up_is_not_adopted_but_claimed_anew(void **state)
     struct ask a = {.request.past = 900};
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900, .fence = 900));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900));
     struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
     assert_true(claim->token > 900);
     assert_int_equal(claim->expect.token, 900);
-    assert_true(quorum_owner_is(claim->expect.owner, owner));
+    assert_true(quorum_owner_equal(claim->expect.owner, owner));
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(OK, ));
     assert_true(a.request.lease.token > 900);
     rig_free(rig);
@@ -365,9 +365,9 @@ static void a_tenure_without_a_quorum_is_replaced_only_with_proof(void **state)
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900, .expires_ms = 5));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(BARE, .fence = 10));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900, .expires_ms = 5));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 10));
     rig_expect_nothing(rig, 0); /* another attempt may still complete it on node 1 or 2 */
     assert_int_equal(rig_expect(rig, 1, QUORUM_CLAIM)->expect.token, 0);
     rig_exchange(rig, 1, 1, QUORUM_CLAIM, R(OK, ));
@@ -384,10 +384,10 @@ static struct rig *one_of_a_tenure_and_one_closed_to_it(struct ask *a)
     struct rig *rig = rig_new(3);
     rig_campaign(rig, a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a")));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(BARE, .fence = 10));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(BARE, .fence = 950));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 10));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 950));
     rig_expect_nothing(rig, 0);
     return rig;
 }
@@ -409,8 +409,8 @@ static void a_tenure_that_was_completed_meanwhile_is_adopted(void **state)
     struct rig *rig = one_of_a_tenure_and_one_closed_to_it(&a);
     rig_exchange(rig, 2, 2, QUORUM_CLAIM, R(OK, ));
     rig_exchange(rig, 1, 1, QUORUM_CLAIM, R(CHANGED, )); /* another attempt's claim was faster */
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .fence = 900));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .fence = 900));
     assert_int_equal(a.request.err, EA_OK);
     assert_int_equal(a.request.lease.token, 900);
     rig_free(rig);
@@ -435,16 +435,16 @@ static void an_unprovable_tenure_keeps_its_old_expiry(void **state)
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 0, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900, .fence = 900));
     rig_exchange(rig, 1, 1, QUORUM_SET, R(NEW, ));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(BARE, ));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK,
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, ));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW,
                  R(OK, .token = 900, .owner = owner, .fence = 900, .expires_ms = 4711));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
-    struct quorum_command *back = rig_expect(rig, 0, QUORUM_RESTORE_EXPIRY);
+    struct quorum_command *back = rig_expect(rig, 0, QUORUM_UNDO_RENEW);
     assert_int_equal(back->expires_ms, 4711);
     assert_int_equal(back->token, 900);
-    assert_true(quorum_owner_is(back->owner, owner));
+    assert_true(quorum_owner_equal(back->owner, owner));
     rig_reply(rig, 0, R(OK, ));
     rig_exchange(rig, 1, 1, QUORUM_UNDO, R(OK, )); /* what it set, and only that */
     assert_true(quorum_idle(rig->quorum));
@@ -458,12 +458,12 @@ static void what_was_adopted_is_never_given_back(void **state)
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 0, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900));
     rig_exchange(rig, 1, 1, QUORUM_SET, R(NEW, ));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_expect(rig, 1, QUORUM_LOOK);
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_expect(rig, 1, QUORUM_RENEW);
     rig_advance_ms(rig, RIG_TIMEOUT_MS + 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
-    rig_exchange(rig, 0, 0, QUORUM_RESTORE_EXPIRY, R(OK, ));
+    rig_exchange(rig, 0, 0, QUORUM_UNDO_RENEW, R(OK, ));
     rig_expect_nothing(rig, 0); /* no undo */
     rig_free(rig);
 }
@@ -477,9 +477,9 @@ static void the_fault_undo_adopted_undoes_a_tenure_that_was_there_before(void **
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 0, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900));
     rig_exchange(rig, 1, 1, QUORUM_SET, R(NEW, ));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_expect(rig, 1, QUORUM_LOOK);
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_expect(rig, 1, QUORUM_RENEW);
     rig_advance_ms(rig, RIG_TIMEOUT_MS + 1);
     rig_expect(rig, 0, QUORUM_UNDO);
     rig_free(rig);
@@ -491,13 +491,13 @@ static void an_answer_with_a_greater_owner_is_not_counted_and_looked_at_once_mor
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NAME, .name = STR("a"), .token = 900));
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     struct quorum_owner greater = {owner.clock + 1000, 9};
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = greater));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = greater));
     assert_int_equal(a.done, 0);
-    struct quorum_owner second = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
+    struct quorum_owner second = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     assert_true(quorum_owner_cmp(second, greater) > 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = second));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = second));
     assert_true(a.request.elected);
     rig_free(rig);
 }
@@ -509,8 +509,8 @@ static void a_leader_known_here_needs_one_round_trip(void **state)
     uint64_t token = elect(rig, &first, "a");
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = token, .owner = owner));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = token, .owner = owner));
     assert_true(a.request.elected);
     assert_int_equal(a.request.lease.token, token);
     rig_free(rig);
@@ -523,7 +523,7 @@ static void a_known_leader_whose_tenure_is_gone_begins_as_everybody_does(void **
     elect(rig, &first, "a");
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(MISSING, ));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(MISSING, ));
     rig_exchange(rig, 0, 1, QUORUM_SET, R(NEW, ));
     rig_exchange(rig, 0, 1, QUORUM_CLAIM, R(OK, ));
     assert_true(a.request.elected);
@@ -601,16 +601,16 @@ static void equal_campaigns_of_a_leader_share_one_look(void **state)
     rig_campaign(rig, &longer, "a");
     rig_campaign(rig, &past, "a");
     rig_campaign(rig, &other, "b");
-    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_LOOK));
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
     rig_campaign(rig, &late, "a"); /* the look may have reached a node */
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = token, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = token, .owner = owner));
     assert_true(a.request.elected);
     assert_true(equal.request.elected);
     assert_int_equal(equal.request.lease.token, token);
     assert_int_equal(longer.done + past.done + other.done + late.done, 0);
     owner = owner_of(
-        rig_expect(rig, 0, QUORUM_LOOK)); /* that of the longer term, which serves the late one too */
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = token, .owner = owner));
+        rig_expect(rig, 0, QUORUM_RENEW)); /* that of the longer term, which serves the late one too */
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = token, .owner = owner));
     assert_true(longer.request.elected);
     assert_true(late.request.elected);
     assert_int_equal(past.done + other.done, 0);
@@ -710,7 +710,7 @@ static void an_amnesiac_answer_puts_the_node_under_suspicion(void **state)
     struct ask a = {0};
     rig_campaign(rig, &a, "a");
     rig_exchange(rig, 0, 2, QUORUM_SET, R(NEW, ));
-    rig_exchange(rig, 0, 0, QUORUM_CLAIM, R(AMNESIAC, ));
+    rig_exchange(rig, 0, 0, QUORUM_CLAIM, R(RECOVERING, ));
     assert_int_equal(quorum_node_state(rig->quorum, 0), QUORUM_NODE_CHECKING);
     rig_expect(rig, 0, QUORUM_NODE_READ);
     rig_exchange(rig, 1, 2, QUORUM_CLAIM, R(OK, ));

@@ -69,7 +69,7 @@ static void a_condition_that_does_not_hold_is_already_exists_with_the_holder(voi
     assert_int_equal(h.request.err, EA_HELD);
     assert_string_equal(h.leader, "c");
     assert_int_equal(h.request.lease.token, 950);
-    rig_exchange(rig, 0, 0, QUORUM_RESTORE, R(OK, ));
+    rig_exchange(rig, 0, 0, QUORUM_UNDO_HANDOVER, R(OK, ));
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
 }
@@ -86,14 +86,14 @@ static void a_handover_that_reached_a_minority_is_taken_back(void **state)
     rig_expect(rig, 2, QUORUM_HANDOVER);
     rig_advance_ms(rig, RIG_TIMEOUT_MS);
     assert_int_equal(h.request.err, EA_UNAVAILABLE);
-    command = rig_expect(rig, 0, QUORUM_RESTORE);
+    command = rig_expect(rig, 0, QUORUM_UNDO_HANDOVER);
     assert_int_equal(command->token, placed.token);
-    assert_true(quorum_owner_is(command->owner, placed.owner));
+    assert_true(quorum_owner_equal(command->owner, placed.owner));
     rig_reply(rig, 0, R(OK, ));
     /* The silent one is put back when its connection is back: its answer was lost. */
     rig_cut(rig, 2);
     rig_reconnect(rig, 2);
-    rig_exchange(rig, 2, 2, QUORUM_RESTORE, R(OK, ));
+    rig_exchange(rig, 2, 2, QUORUM_UNDO_HANDOVER, R(OK, ));
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
 }
@@ -106,7 +106,7 @@ static void a_token_too_low_is_put_back_and_handed_over_higher_once(void **state
     uint64_t first = rig_expect(rig, 0, QUORUM_HANDOVER)->token;
     rig_exchange(rig, 0, 0, QUORUM_HANDOVER, R(OK, .name = STR("a"), .token = 900));
     rig_exchange(rig, 1, 2, QUORUM_HANDOVER, R(LOW, .fence = first + 50));
-    assert_int_equal(rig_expect(rig, 0, QUORUM_RESTORE)->token, first);
+    assert_int_equal(rig_expect(rig, 0, QUORUM_UNDO_HANDOVER)->token, first);
     rig_reply(rig, 0, R(OK, )); /* then its condition holds again */
     assert_true(rig_expect(rig, 0, QUORUM_HANDOVER)->token > first + 50);
     assert_int_equal(rig_expect(rig, 0, QUORUM_HANDOVER)->expect.token, 900);
@@ -146,7 +146,7 @@ static void an_amnesiac_node_does_not_count(void **state)
     struct ask h = {0};
     rig_handover(rig, &h, "b", "a", 900);
     rig_exchange(rig, 0, 0, QUORUM_HANDOVER, R(OK, .name = STR("a"), .token = 900));
-    rig_exchange(rig, 1, 1, QUORUM_HANDOVER, R(AMNESIAC, ));
+    rig_exchange(rig, 1, 1, QUORUM_HANDOVER, R(RECOVERING, ));
     assert_int_equal(quorum_node_state(rig->quorum, 1), QUORUM_NODE_CHECKING);
     assert_int_equal(h.done, 0);
     rig_exchange(rig, 2, 2, QUORUM_HANDOVER, R(OK, .name = STR("a"), .token = 900));

@@ -133,7 +133,7 @@ static void a_node_that_says_it_is_amnesiac_is_no_evidence(void **state)
     struct rig *rig = rig_new(3);
     struct ask g = {0};
     rig_read(rig, &g);
-    rig_exchange(rig, 0, 0, QUORUM_READ, R(AMNESIAC, ));
+    rig_exchange(rig, 0, 0, QUORUM_READ, R(RECOVERING, ));
     rig_exchange(rig, 1, 1, QUORUM_READ, R(NONE, ));
     rig_exchange(rig, 2, 2, QUORUM_READ, R(NAME, .name = STR("a"), .token = 900, .left_ms = -1));
     assert_int_equal(g.request.err, EA_UNAVAILABLE);

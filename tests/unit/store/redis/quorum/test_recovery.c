@@ -40,8 +40,8 @@ static void serve(struct rig *rig, struct memory *memory)
                 rig_reply(rig, i, R(OK, .ceiling = m->ceiling, .max_term_ms = m->max_term_ms));
                 continue;
             }
-            bool mark =
-                command->verb == QUORUM_NODE_MARK && quorum_marker_is(&command->marker_old, &rig->marker[i]);
+            bool mark = command->verb == QUORUM_NODE_MARK &&
+                        quorum_marker_equal(&command->marker_old, &rig->marker[i]);
             struct memory raised = {command->floor, command->ceiling, command->max_term_ms, false};
             rig_node_reads(rig, i, m->floor, m->ceiling, m->max_term_ms);
             if (mark) {
@@ -85,7 +85,7 @@ static struct rig *rig_served(struct memory memory[3])
     rig->manual = true;
     for (unsigned i = 0; i < 3; i++) {
         memory[i] = (struct memory){.ceiling = 5000, .max_term_ms = 10000};
-        rig->marker[i] = (struct quorum_marker){.there = true};
+        rig->marker[i] = (struct quorum_marker){.exists = true};
         memcpy(rig->marker[i].run_id, rig->hello[i].run_id, QUORUM_ID_BYTES);
         memcpy(rig->marker[i].replication_id, rig->hello[i].replication_id, QUORUM_ID_BYTES);
         rig_connect(rig, i);
@@ -313,8 +313,8 @@ static void a_backup_or_a_first_replica_changes_nothing(void **state)
     struct memory memory[3];
     struct rig *rig = rig_served(memory);
     rig->hello[1].replication_id[0]++;
-    rig->hello[1].original = true;
-    quorum_node_renewed(rig->quorum, rig->now, 1, &rig->hello[1]);
+    rig->hello[1].never_promoted = true;
+    quorum_node_update_replication_id(rig->quorum, rig->now, 1, &rig->hello[1]);
     for (unsigned i = 0; i < 60; i++) {
         pass_ms(rig, memory, 50);
         assert_int_equal(state_of(rig, 1), QUORUM_NODE_READY);
@@ -580,7 +580,7 @@ static void what_a_majority_has_forgotten_without_our_noticing_is_proven_anew(vo
     rig_extend(rig, &a, "a", 900); /* needs a longest term, which stands on one node only */
     serve(rig, memory);
     for (unsigned i = 0; i < 3; i++) {
-        rig_expect(rig, i, QUORUM_LOOK);
+        rig_expect(rig, i, QUORUM_RENEW);
         assert_int_equal(memory[i].max_term_ms, RIG_TERM_MS);
     }
     rig_free(rig);

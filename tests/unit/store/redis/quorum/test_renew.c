@@ -7,7 +7,7 @@
 
 static struct quorum_owner looked(struct rig *rig, unsigned node)
 {
-    return rig_expect(rig, node, QUORUM_LOOK)->owner;
+    return rig_expect(rig, node, QUORUM_RENEW)->owner;
 }
 
 static void one_token_on_a_quorum_is_success(void **state)
@@ -16,14 +16,14 @@ static void one_token_on_a_quorum_is_success(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.done, 0);
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
     assert_int_equal(a.request.lease.token, 900);
     assert_string_equal(a.leader, "a");
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
 }
@@ -32,13 +32,13 @@ static void extend_on_all(struct rig *rig, uint64_t token)
 {
     struct ask a = {0};
     rig_extend(rig, &a, "a", token);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = token, .owner = looked(rig, 0)));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = token, .owner = looked(rig, 0)));
     assert_int_equal(a.request.err, EA_OK);
 }
 
 static int64_t runs_for_ms(const struct rig *rig, uint64_t token)
 {
-    struct mono until = quorum_runs(rig->quorum, STR(KIND_DEFAULT), STR("e"), token);
+    struct mono until = quorum_lease_deadline(rig->quorum, STR(KIND_DEFAULT), STR("e"), token);
     return until.us != 0 ? mono_sub(until, rig->now.mono) / 1000 : 0;
 }
 
@@ -79,7 +79,7 @@ static void equal_extensions_are_asked_once(void **state)
     struct quorum_owner owner = looked(rig, 0);
     rig_extend(rig, &late, "a", 900); /* the look may have reached a node */
     assert_int_equal(rig->n_out[0], 4);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.done + equal.done, 2);
     assert_int_equal(equal.request.err, EA_OK);
     assert_int_equal(equal.request.lease.token, 900);
@@ -94,12 +94,12 @@ static void a_node_that_lacks_the_lease_is_repaired_afterwards(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(MISSING, .fence = 3));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(MISSING, .fence = 3));
     struct quorum_command *repair = rig_expect(rig, 2, QUORUM_REPAIR);
     assert_true(repair->force);
     assert_int_equal(repair->token, 900);
-    assert_true(quorum_owner_is(repair->owner, owner));
+    assert_true(quorum_owner_equal(repair->owner, owner));
     rig_reply(rig, 2, R(OK, ));
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
@@ -111,8 +111,8 @@ static void a_late_repair_is_not_sent_when_the_validity_is_over(void **state)
     struct ask a = {.request.term_ms = 1000};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_expect(rig, 2, QUORUM_LOOK);
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_expect(rig, 2, QUORUM_RENEW);
     rig_advance_ms(rig, 1000);
     rig_reply(rig, 2, R(MISSING, .fence = 3));
     rig_expect_nothing(rig, 2);
@@ -125,8 +125,8 @@ static void a_node_that_did_not_answer_is_not_repaired(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(FAILED, ));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(FAILED, ));
     rig_expect_nothing(rig, 2);
     assert_true(quorum_idle(rig->quorum));
     rig_free(rig);
@@ -138,8 +138,8 @@ static void a_bare_lease_of_a_loser_is_never_overwritten(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OTHER, .name = STR("b")));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OTHER, .name = STR("b")));
     rig_expect_nothing(rig, 2);
     rig_free(rig);
 }
@@ -150,8 +150,8 @@ static void a_thinned_tenure_is_refilled_in_the_same_operation(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(MISSING, .fence = 900));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(MISSING, .fence = 900));
     struct quorum_command *repair = rig_expect(rig, 1, QUORUM_REPAIR);
     assert_false(repair->force);
     assert_int_equal(repair->token, 900);
@@ -169,11 +169,11 @@ static void nothing_is_refilled_where_a_later_tenure_has_been(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .expires_ms = 4711));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(MISSING, .fence = 901));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .expires_ms = 4711));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(MISSING, .fence = 901));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_NOT_FOUND);
-    assert_int_equal(rig_expect(rig, 0, QUORUM_RESTORE_EXPIRY)->expires_ms, 4711);
+    assert_int_equal(rig_expect(rig, 0, QUORUM_UNDO_RENEW)->expires_ms, 4711);
     rig_expect_nothing(rig, 1);
     rig_free(rig);
 }
@@ -184,8 +184,8 @@ static void a_token_that_nobody_named_is_not_refilled(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(MISSING, .fence = 0));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(MISSING, .fence = 0));
     assert_int_equal(a.request.err, EA_NOT_FOUND);
     rig_free(rig);
 }
@@ -196,13 +196,13 @@ static void what_this_agent_saw_a_quorum_hold_is_refilled_without_a_named_token(
     struct ask first = {0};
     rig_extend(rig, &first, "a", 0);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(first.request.err, EA_OK);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(MISSING, .fence = 0));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(MISSING, .fence = 0));
     rig_exchange(rig, 1, 1, QUORUM_REPAIR, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
@@ -214,10 +214,10 @@ static void a_recovering_node_without_the_lease_is_no_evidence(void **state)
     struct rig *rig = rig_doubtful();
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(MISSING, ));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(MISSING, .fence = 5000));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(MISSING, ));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(MISSING, .fence = 5000));
     assert_int_equal(a.done, 0); /* two missing, but one may have forgotten */
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(FAILED, ));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(FAILED, ));
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     rig_free(rig);
 }
@@ -228,8 +228,8 @@ static void a_recovering_node_counts_when_it_holds_that_very_token(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_OK);
     assert_int_equal(a.done, 1);
     rig_free(rig);
@@ -241,8 +241,8 @@ static void a_recovering_node_is_repaired_under_the_marker_that_was_seen(void **
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(AMNESIAC, ));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(RECOVERING, ));
     assert_int_equal(rig_expect(rig, 2, QUORUM_REPAIR)->nonce, RIG_NONCE);
     rig_free(rig);
 }
@@ -252,7 +252,7 @@ static void anothers_committed_name_on_a_quorum_is_already_exists(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OTHER, .name = STR("b"), .committed = true, .token = 950));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OTHER, .name = STR("b"), .committed = true, .token = 950));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_HELD);
     assert_string_equal(a.leader, "b");
@@ -266,7 +266,7 @@ static void a_former_leaders_name_takes_nothing_from_a_later_one(void **state)
         rig_new(3); /* all had lost their memory, and got back what an agent knew that knew no better */
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK,
+    rig_exchange(rig, 0, 2, QUORUM_RENEW,
                  R(OTHER, .name = STR("b"), .token = 800, .fence = 5000, .committed = true, .left_ms = 5000));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
@@ -278,7 +278,7 @@ static void a_token_above_all_that_nodes_remember_was_never_won(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK,
+    rig_exchange(rig, 0, 1, QUORUM_RENEW,
                  R(OTHER, .name = STR("b"), .token = 800, .fence = 800, .committed = true, .left_ms = 5000));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_HELD);
@@ -291,7 +291,7 @@ static void a_token_that_nobody_was_given_makes_no_leader_a_former_one(void **st
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", UINT64_C(9000000000000000));
-    rig_exchange(rig, 0, 2, QUORUM_LOOK,
+    rig_exchange(rig, 0, 2, QUORUM_RENEW,
                  R(OTHER, .name = STR("b"), .token = 800, .committed = true, .left_ms = 5000));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_HELD);
@@ -304,9 +304,9 @@ static void bare_leases_of_losers_on_a_quorum_take_nothing_from_a_leader(void **
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OTHER, .name = STR("b")));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OTHER, .name = STR("b")));
     assert_int_equal(a.done, 0);
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     rig_free(rig);
 }
@@ -317,12 +317,12 @@ static void another_tenure_of_the_same_name_is_already_exists(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 950, .owner = owner, .expires_ms = 4711));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 950, .owner = owner, .expires_ms = 4711));
     assert_int_equal(a.request.err, EA_HELD);
     assert_string_equal(a.leader, "a");
     assert_int_equal(a.request.lease.token, 950);
     /* A refused request changes nothing. */
-    assert_int_equal(rig_expect(rig, 0, QUORUM_RESTORE_EXPIRY)->expires_ms, 4711);
+    assert_int_equal(rig_expect(rig, 0, QUORUM_UNDO_RENEW)->expires_ms, 4711);
     rig_free(rig);
 }
 
@@ -332,7 +332,7 @@ static void a_lease_of_the_leaders_own_without_a_tenure_is_claimed(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(BARE, .fence = 900));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
     struct quorum_command *claim = rig_expect(rig, 0, QUORUM_CLAIM);
     assert_true(claim->token > 900);
     assert_int_equal(claim->term_ms, RIG_TERM_MS);
@@ -340,7 +340,7 @@ static void a_lease_of_the_leaders_own_without_a_tenure_is_claimed(void **state)
     uint64_t token = claim->token;
     rig_reply(rig, 0, R(OK, ));
     assert_int_equal(a.done, 0);
-    rig_exchange(rig, 2, 2, QUORUM_LOOK,
+    rig_exchange(rig, 2, 2, QUORUM_RENEW,
                  R(OK, .token = 900, .owner = owner)); /* the foreign agent missed it */
     assert_int_equal(rig_expect(rig, 2, QUORUM_CLAIM)->expect.token, 900);
     rig_exchange(rig, 1, 1, QUORUM_CLAIM, R(OK, ));
@@ -359,12 +359,12 @@ static void a_tenure_that_was_named_goes_on_under_a_new_token_if_none_came_after
     struct ask a = {0};
     struct ask older = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, .fence = 900));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
     rig_exchange(rig, 0, 2, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.request.err, EA_OK);
     assert_true(a.request.lease.token > 900);
     rig_extend(rig, &older, "a", 899);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, .fence = 900));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
     assert_int_equal(older.done, 1);
     assert_int_equal(older.request.err, EA_UNAVAILABLE);
     rig_expect_nothing(rig, 0);
@@ -378,9 +378,9 @@ static void a_known_tenure_is_no_other_attempts(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OTHER, .name = STR("b"), .left_ms = 500));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(BARE, .fence = 900));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OTHER, .name = STR("b"), .left_ms = 500));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     rig_exchange(rig, 1, 2, QUORUM_CLAIM, R(OK, ));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_OK);
@@ -394,9 +394,9 @@ static void a_tenure_that_another_attempt_may_complete_is_left_alone(void **stat
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OTHER, .name = STR("b"), .left_ms = 500));
-    rig_exchange(rig, 1, 1, QUORUM_LOOK, R(BARE, .fence = 900));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OTHER, .name = STR("b"), .left_ms = 500));
+    rig_exchange(rig, 1, 1, QUORUM_RENEW, R(UNCOMMITTED, .fence = 900));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     rig_expect_nothing(rig, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     rig_free(rig);
@@ -408,7 +408,7 @@ static void a_claim_of_a_bare_lease_that_fails_takes_nothing_back(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     for (unsigned look = 0; look < 2; look++) {
-        rig_exchange(rig, 0, 2, QUORUM_LOOK, R(BARE, ));
+        rig_exchange(rig, 0, 2, QUORUM_RENEW, R(UNCOMMITTED, ));
         assert_int_equal(a.done, 0);
         rig_exchange(rig, 0, 0, QUORUM_CLAIM, R(OK, ));
         rig_exchange(rig, 1, 2, QUORUM_CLAIM, R(CHANGED, ));
@@ -425,8 +425,8 @@ static void a_bare_lease_on_a_minority_proves_nothing(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(BARE, ));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(MISSING, ));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(UNCOMMITTED, ));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(MISSING, ));
     assert_int_equal(a.request.err, EA_NOT_FOUND);
     rig_expect_nothing(rig, 0);
     rig_free(rig);
@@ -437,7 +437,7 @@ static void missing_on_a_quorum_is_not_found(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(MISSING, .fence = 901));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(MISSING, .fence = 901));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_NOT_FOUND);
     rig_free(rig);
@@ -449,7 +449,7 @@ static void not_found_waits_for_an_answer_that_could_still_refill(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 2);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(MISSING, .fence = 900));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(MISSING, .fence = 900));
     assert_int_equal(a.done, 0);
     rig_reply(rig, 2, R(OK, .token = 900, .owner = owner));
     rig_exchange(rig, 0, 0, QUORUM_REPAIR, R(OK, ));
@@ -463,8 +463,8 @@ static void not_found_at_the_deadline_when_the_last_answer_never_came(void **sta
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(MISSING, .fence = 900));
-    rig_expect(rig, 2, QUORUM_LOOK);
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(MISSING, .fence = 900));
+    rig_expect(rig, 2, QUORUM_RENEW);
     rig_advance_ms(rig, RIG_TIMEOUT_MS);
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_NOT_FOUND);
@@ -478,7 +478,7 @@ static void without_a_majority_the_store_cannot_decide(void **state)
     rig_cut(rig, 1);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(MISSING, .fence = 0));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(MISSING, .fence = 0));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     assert_true(a.request.reason.n > 0);
@@ -491,10 +491,10 @@ static void an_unary_extension_that_meets_a_greater_owner_looks_once_more(void *
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner greater = {looked(rig, 0).clock + 99, 3};
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = greater));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = greater));
     struct quorum_owner owner = looked(rig, 0);
     assert_true(quorum_owner_cmp(owner, greater) > 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_OK);
     assert_int_equal(a.done, 1);
     rig_free(rig);
@@ -507,14 +507,14 @@ static void what_was_promised_between_two_looks_is_not_taken_back(void **state)
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
     struct quorum_owner greater = {owner.clock + 99, 3};
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .expires_ms = 4711));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = greater, .expires_ms = 4711));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .expires_ms = 4711));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = greater, .expires_ms = 4711));
     owner = looked(rig, 0);
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(OK, .token = 900, .owner = owner, .expires_ms = 9000));
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(MISSING, .fence = 901));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(OK, .token = 900, .owner = owner, .expires_ms = 9000));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(MISSING, .fence = 901));
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_NOT_FOUND);
-    assert_int_equal(rig_expect(rig, 0, QUORUM_RESTORE_EXPIRY)->expires_ms, 9000);
+    assert_int_equal(rig_expect(rig, 0, QUORUM_UNDO_RENEW)->expires_ms, 9000);
     rig_free(rig);
 }
 
@@ -524,7 +524,7 @@ static void an_answer_that_comes_too_late_for_any_validity_is_no_success(void **
     struct ask a = {.request.term_ms = 1000};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_expect(rig, 1, QUORUM_LOOK);
+    rig_expect(rig, 1, QUORUM_RENEW);
     rig->now.mono = mono_add_ms(rig->now.mono, 990);
     rig_reply(rig, 0, R(OK, .token = 900, .owner = owner));
     rig_reply(rig, 1, R(OK, .token = 900, .owner = owner));
@@ -538,7 +538,7 @@ static void the_deadline_counts_from_the_arrival_of_a_request_that_was_queued(vo
     struct ask a = {.request = {.term_ms = 1000, .start = rig->now.mono}};
     rig_advance_ms(rig, 300);
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = looked(rig, 0)));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = looked(rig, 0)));
     assert_int_equal(a.request.err, EA_OK);
     assert_in_range(runs_for_ms(rig, 900), 680, 700);
     rig_free(rig);
@@ -550,7 +550,7 @@ static void a_number_beyond_the_range_of_tokens_is_not_believed(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 0);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 2, QUORUM_LOOK, R(OK, .token = UINT64_C(1) << 53, .owner = owner));
+    rig_exchange(rig, 0, 2, QUORUM_RENEW, R(OK, .token = UINT64_C(1) << 53, .owner = owner));
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     rig_free(rig);
 }
@@ -560,9 +560,9 @@ static void a_foreign_lease_on_a_quorum_is_held_by_another(void **state)
     struct rig *rig = rig_new(3);
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OTHER, .name = STR("foreign"), .left_ms = -1));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OTHER, .name = STR("foreign"), .left_ms = -1));
     assert_int_equal(a.done, 0); /* the third may hold the token */
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OTHER, .name = STR("foreign"), .left_ms = -1));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OTHER, .name = STR("foreign"), .left_ms = -1));
     assert_int_equal(a.request.err, EA_HELD);
     assert_string_equal(a.leader, "foreign");
     rig_free(rig);
@@ -574,8 +574,8 @@ static void a_leader_does_not_lose_by_losers_transient_leases(void **state)
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 2);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OTHER, .name = STR("loser")));
-    rig_exchange(rig, 2, 2, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OTHER, .name = STR("loser")));
+    rig_exchange(rig, 2, 2, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
     rig_free(rig);
 }
@@ -585,7 +585,7 @@ static void a_leader_does_not_lose_by_them_while_a_node_is_silent(void **state)
     struct rig *rig = rig_new(3); /* it may hold the token */
     struct ask a = {0};
     rig_extend(rig, &a, "a", 900);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OTHER, .name = STR("loser")));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OTHER, .name = STR("loser")));
     rig_cut(rig, 2);
     assert_int_equal(a.done, 1);
     assert_int_equal(a.request.err, EA_UNAVAILABLE);
@@ -607,9 +607,9 @@ static void what_a_slots_new_server_lacks_is_no_evidence(void **state)
     rig_extend(rig, &a, "a", 900);
     quorum_node_moved(rig->quorum, rig->now, 1, &hello);
     assert_int_equal(quorum_node_state(rig->quorum, 1), QUORUM_NODE_CHECKING);
-    rig_exchange(rig, 1, 2, QUORUM_LOOK, R(MISSING, ));
+    rig_exchange(rig, 1, 2, QUORUM_RENEW, R(MISSING, ));
     assert_int_equal(a.done, 0); /* one node with memory lacks it, not two */
-    rig_exchange(rig, 0, 0, QUORUM_LOOK, R(MISSING, ));
+    rig_exchange(rig, 0, 0, QUORUM_RENEW, R(MISSING, ));
     assert_int_equal(a.request.err, EA_NOT_FOUND);
     rig_free(rig);
 }
@@ -621,8 +621,8 @@ static void what_a_slots_new_server_holds_counts(void **state)
     struct quorum_hello hello = another_server(rig, 1);
     rig_extend(rig, &a, "a", 900);
     quorum_node_moved(rig->quorum, rig->now, 1, &hello);
-    struct quorum_owner owner = rig_expect(rig, 1, QUORUM_LOOK)->owner;
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    struct quorum_owner owner = rig_expect(rig, 1, QUORUM_RENEW)->owner;
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_OK);
     rig_free(rig);
 }
@@ -649,7 +649,7 @@ static void a_node_that_answers_a_mend_too_late_does_no_harm(void **state)
     rig_cut(rig, 2);
     rig_extend(rig, &a, "a", 900);
     struct quorum_owner owner = looked(rig, 0);
-    rig_exchange(rig, 0, 1, QUORUM_LOOK, R(OK, .token = 900, .owner = owner));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = 900, .owner = owner));
     assert_int_equal(a.request.err, EA_OK);
     rig_reconnect(rig, 2);
     struct quorum_reply holds = R(NAME, .name = STR("a"), .token = 900, .owner = owner, .left_ms = 5000);

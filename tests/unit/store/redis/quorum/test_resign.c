@@ -134,7 +134,7 @@ static void a_version_names_its_owner(void **state)
     struct ask a = {
         .request = {.op = OP_RESIGN, .candidate = STR_INIT("a"), .token = 900, .version = {1000, 7}}};
     rig_submit(rig, &a);
-    assert_true(quorum_owner_is(rig_expect(rig, 0, QUORUM_RESIGN)->owner, (struct quorum_owner){1000, 7}));
+    assert_true(quorum_owner_equal(rig_expect(rig, 0, QUORUM_RESIGN)->owner, (struct quorum_owner){1000, 7}));
     rig_exchange(rig, 0, 0, QUORUM_RESIGN, R(OK, .token = 900));
     rig_exchange(rig, 1, 2, QUORUM_RESIGN, R(NO, .name = STR("a"), .token = 900));
     rig_expect_nothing(rig, 0); /* who was told of it since puts it back there */

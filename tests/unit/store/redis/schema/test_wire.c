@@ -50,13 +50,13 @@ static enum err read_as(const struct quorum_command *command, const char *bytes,
     return err;
 }
 
-static void expect_answer(enum quorum_verb verb, const char *bytes, enum quorum_answer expected)
+static void expect_answer(enum quorum_verb verb, const char *bytes, enum quorum_result expected)
 {
     struct quorum_command command = {.verb = verb, .names = &names, .exact = true};
     struct quorum_reply reply;
     const struct redis_error *failure;
     assert_int_equal(read_as(&command, bytes, &reply, &failure), EA_OK);
-    assert_string_equal(quorum_answer_word(reply.answer), quorum_answer_word(expected));
+    assert_string_equal(quorum_result_name(reply.result), quorum_result_name(expected));
 }
 
 static void expect_misfit(enum quorum_verb verb, const char *bytes)
@@ -199,7 +199,7 @@ static void commands_of_one_verb_are_one_call(void **state)
         size_t most;
         size_t words; /* of a call about two elections */
     } rows[] = {
-        {QUORUM_LOOK, WIRE_RENEWALS_MAX, 3 + 1 + 2 * 3 + 1 + 2 * 3},
+        {QUORUM_RENEW, WIRE_RENEWALS_MAX, 3 + 1 + 2 * 3 + 1 + 2 * 3},
         {QUORUM_CLAIM, WIRE_CLAIMS_MAX, 3 + 1 + 2 * 5 + 1 + 2 * 12},
         {QUORUM_READ, WIRE_READS_MAX, 2}, /* what is left of each, then an MGET of all */
         {QUORUM_UNDO, 0, 0},
@@ -228,7 +228,7 @@ static void commands_of_one_verb_are_one_call(void **state)
 
 static void what_gives_back_travels_with_its_text(void **state)
 {
-    static const enum quorum_verb verbs[] = {QUORUM_UNDO, QUORUM_RESTORE, QUORUM_RESTORE_EXPIRY};
+    static const enum quorum_verb verbs[] = {QUORUM_UNDO, QUORUM_UNDO_HANDOVER, QUORUM_UNDO_RENEW};
     struct wire_node node;
     struct buf out = BUF_EMPTY;
     wire_node_init(&node, REDIS_EDITION_7, &hello, 0);
@@ -250,7 +250,7 @@ static void replies_say_what_they_should(void **state)
     expect_answer(QUORUM_PEEK, ":-2\r\n*3\r\n$-1\r\n$-1\r\n$-1\r\n", QUORUM_NONE);
     expect_answer(QUORUM_CLAIM, "*1\r\n*1\r\n$2\r\nok\r\n", QUORUM_OK);
     expect_answer(QUORUM_CLAIM, "*1\r\n*2\r\n$3\r\nlow\r\n$1\r\n9\r\n", QUORUM_LOW);
-    expect_answer(QUORUM_CLAIM, "*1\r\n*1\r\n$8\r\namnesiac\r\n", QUORUM_AMNESIAC);
+    expect_answer(QUORUM_CLAIM, "*1\r\n*1\r\n$8\r\namnesiac\r\n", QUORUM_RECOVERING);
     expect_answer(QUORUM_RESIGN, "*2\r\n$2\r\nok\r\n$1\r\n9\r\n", QUORUM_OK);
     expect_answer(QUORUM_RESIGN, "*3\r\n$2\r\nno\r\n$1\r\nB\r\n$1\r\n9\r\n", QUORUM_NO);
     expect_answer(QUORUM_HANDOVER, "*3\r\n$2\r\nok\r\n$0\r\n\r\n$1\r\n0\r\n", QUORUM_OK);
@@ -258,30 +258,30 @@ static void replies_say_what_they_should(void **state)
                   "*7\r\n$4\r\nname\r\n$1\r\nA\r\n$1\r\n7\r\n$3\r\n900\r\n$33\r\n0000000000000001."
                   "0000000000000001\r\n$1\r\n7\r\n$1\r\n7\r\n",
                   QUORUM_NAME);
-    expect_answer(QUORUM_READ, "*3\r\n$8\r\namnesiac\r\n$1\r\n7\r\n$1\r\n0\r\n", QUORUM_AMNESIAC);
+    expect_answer(QUORUM_READ, "*3\r\n$8\r\namnesiac\r\n$1\r\n7\r\n$1\r\n0\r\n", QUORUM_RECOVERING);
     expect_answer(QUORUM_NODE_READ,
                   "*6\r\n$2\r\nok\r\n$0\r\n\r\n$1\r\n1\r\n$1\r\n2\r\n$1\r\n3\r\n$1\r\n4\r\n", QUORUM_OK);
 }
 
 static void a_look_brings_token_owner_fence_and_expiry(void **state)
 {
-    struct quorum_command look = {.verb = QUORUM_LOOK, .names = &names, .owner = {11, 3}};
+    struct quorum_command look = {.verb = QUORUM_RENEW, .names = &names, .owner = {11, 3}};
     struct quorum_reply reply;
     const struct redis_error *failure;
     assert_int_equal(read_as(&look,
                              "*1\r\n*3\r\n:77\r\n:4000\r\n$33\r\n0000000000000009.0000000000000002\r\n",
                              &reply, &failure),
                      EA_OK);
-    assert_int_equal(reply.answer, QUORUM_OK);
+    assert_int_equal(reply.result, QUORUM_OK);
     assert_int_equal(reply.token, 77);
     assert_int_equal(reply.fence, 77);
-    assert_true(quorum_owner_is(reply.owner, look.owner));
+    assert_true(quorum_owner_equal(reply.owner, look.owner));
     assert_int_equal(reply.expires_ms, 4000);
-    assert_true(quorum_owner_is(reply.replaced, (struct quorum_owner){9, 2}));
+    assert_true(quorum_owner_equal(reply.replaced, (struct quorum_owner){9, 2}));
     const char *bytes = "*1\r\n*5\r\n:77\r\n:5000\r\n$33\r\n0000000000000009.0000000000000002\r\n"
                         ":78\r\n$33\r\n0000000000000012.00000000000000ff\r\n";
     assert_int_equal(read_as(&look, bytes, &reply, &failure), EA_OK);
-    assert_int_equal(reply.answer, QUORUM_OK);
+    assert_int_equal(reply.result, QUORUM_OK);
     assert_int_equal(reply.token, 77);
     assert_int_equal(reply.fence, 78);
     assert_int_equal(reply.owner.clock, 12);
@@ -302,12 +302,12 @@ static void an_item_of_a_batch_is_read_by_its_place(void **state)
     assert_int_equal(resp_reader_feed(reader, bytes, sizeof bytes - 1, NULL), EA_OK);
     assert_int_equal(resp_reader_next(reader, &value, NULL), EA_OK);
     assert_int_equal(wire_read_item(QUORUM_CLAIM, asked, value, 0, 2, &first, &reply, &failure), EA_OK);
-    assert_int_equal(reply.answer, QUORUM_OK);
+    assert_int_equal(reply.result, QUORUM_OK);
     assert_int_equal(wire_read_item(QUORUM_CLAIM, asked, value, 1, 2, &first, &reply, &failure), EA_OK);
-    assert_int_equal(reply.answer, QUORUM_LOW);
+    assert_int_equal(reply.result, QUORUM_LOW);
     assert_int_equal(reply.fence, 9);
     assert_int_equal(wire_read_item(QUORUM_CLAIM, asked, value, 0, 3, &first, &reply, &failure), EA_PROTOCOL);
-    assert_int_equal(wire_read_item(QUORUM_LOOK, asked, value, 1, 2, &first, &reply, &failure), EA_PROTOCOL);
+    assert_int_equal(wire_read_item(QUORUM_RENEW, asked, value, 1, 2, &first, &reply, &failure), EA_PROTOCOL);
     resp_reader_fini(reader);
     mem_free(reader);
 }
@@ -339,7 +339,7 @@ static void who_holds_it_comes_with_what_is_left(void **state)
         {QUORUM_PEEK, ":0\r\n*3\r\n$1\r\nB\r\n$-1\r\n$-1\r\n", 0},
         {QUORUM_READ, ":900\r\n*2\r\n$1\r\nB\r\n$-1\r\n", 900},
         {QUORUM_READ, "-NOPERM no\r\n*2\r\n$1\r\nB\r\n$-1\r\n", -1},
-        {QUORUM_LOOK, "*1\r\n*5\r\n$5\r\nother\r\n$1\r\nB\r\n:7\r\n:900\r\n:7\r\n", 900},
+        {QUORUM_RENEW, "*1\r\n*5\r\n$5\r\nother\r\n$1\r\nB\r\n:7\r\n:900\r\n:7\r\n", 900},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct quorum_command command = {.verb = rows[i].verb, .names = &names};
@@ -357,11 +357,11 @@ static void what_does_not_fit_is_refused(void **state)
     expect_misfit(QUORUM_CLAIM, "*1\r\n$7\r\nmissing\r\n");
     expect_misfit(QUORUM_CLAIM, "*1\r\n$4\r\nokay\r\n");
     expect_misfit(QUORUM_CLAIM, "*1\r\n$3\r\nlow\r\n");
-    expect_misfit(QUORUM_LOOK, "*0\r\n");
-    expect_misfit(QUORUM_LOOK, "*2\r\n*1\r\n$8\r\namnesiac\r\n*1\r\n$8\r\namnesiac\r\n");
-    expect_misfit(QUORUM_LOOK, "*1\r\n*5\r\n$2\r\nok\r\n$1\r\n0\r\n$33\r\n0000000000000012."
-                               "00000000000000ff\r\n$1\r\n1\r\n$1\r\n1\r\n");
-    expect_misfit(QUORUM_LOOK, "*1\r\n*5\r\n$2\r\nok\r\n$1\r\n7\r\n$3\r\n1.2\r\n$1\r\n1\r\n$1\r\n1\r\n");
+    expect_misfit(QUORUM_RENEW, "*0\r\n");
+    expect_misfit(QUORUM_RENEW, "*2\r\n*1\r\n$8\r\namnesiac\r\n*1\r\n$8\r\namnesiac\r\n");
+    expect_misfit(QUORUM_RENEW, "*1\r\n*5\r\n$2\r\nok\r\n$1\r\n0\r\n$33\r\n0000000000000012."
+                                "00000000000000ff\r\n$1\r\n1\r\n$1\r\n1\r\n");
+    expect_misfit(QUORUM_RENEW, "*1\r\n*5\r\n$2\r\nok\r\n$1\r\n7\r\n$3\r\n1.2\r\n$1\r\n1\r\n$1\r\n1\r\n");
     expect_misfit(QUORUM_SET, ":1\r\n:5\r\n*2\r\n$-1\r\n$-1\r\n");
     expect_misfit(QUORUM_SET, "$-1\r\n:5\r\n*1\r\n$-1\r\n");
     expect_misfit(QUORUM_PEEK, ":5\r\n*2\r\n$-1\r\n$-1\r\n");
@@ -395,7 +395,7 @@ static void errors_of_servers_say_what_cures_them(void **state)
         struct quorum_reply reply;
         const struct redis_error *failure = NULL;
         assert_int_equal(read_as(&claim, errors[i].bytes, &reply, &failure), EA_OK);
-        assert_int_equal(reply.answer, QUORUM_FAILED);
+        assert_int_equal(reply.result, QUORUM_FAILED);
         assert_true(redis_error_is(failure, errors[i].word));
         assert_true(strlen(failure->advice) > 0);
     }
@@ -431,22 +431,22 @@ static void a_holder_that_is_no_name_makes_its_node_useless(void **state)
 static void markers_come_back_as_they_were(void **state)
 {
     char text[WIRE_MARKER_BYTES];
-    struct quorum_marker marker = {.there = true, .blank = true, .nonce = UINT64_MAX};
+    struct quorum_marker marker = {.exists = true, .blank = true, .nonce = UINT64_MAX};
     struct quorum_marker back;
     memset(marker.run_id, 'r', QUORUM_ID_BYTES - 1);
     memset(marker.replication_id, 'q', QUORUM_ID_BYTES - 1);
     size_t n = wire_marker_write(&marker, text);
     wire_marker_read((struct str){text, n}, &back);
-    assert_true(quorum_marker_is(&marker, &back));
+    assert_true(quorum_marker_equal(&marker, &back));
     static const char *const broken[] = {"x", "a b", "a b 1", "a b 1 2", "a b 1 1 ", "a  1 1", "a b -1 0"};
     for (size_t i = 0; i < ARRAY_LENGTH(broken); i++) {
         wire_marker_read(str_of(broken[i]), &back);
-        assert_true(back.there);
+        assert_true(back.exists);
         assert_string_equal(back.run_id, "");
         assert_int_equal(back.nonce, 0);
     }
     wire_marker_read(STR(""), &back);
-    assert_false(back.there);
+    assert_false(back.exists);
 }
 
 static void the_order_of_owners_is_the_order_of_their_texts(void **state)
@@ -460,7 +460,7 @@ static void the_order_of_owners_is_the_order_of_their_texts(void **state)
         wire_owner_write(owners[i], text);
         assert_true(strcmp(last, text) < 0);
         assert_true(wire_owner_read(str_of(text), &back));
-        assert_true(quorum_owner_is(owners[i], back));
+        assert_true(quorum_owner_equal(owners[i], back));
         memcpy(last, text, sizeof last);
     }
     struct quorum_owner ignored;

@@ -44,7 +44,7 @@ static int set_up(void **state)
                                     .clock = &t->clock.clock,
                                     .seed = 5,
                                     .max_term_ms = 60000,
-                                    .own = &redis};
+                                    .driver_options = &redis};
     assert_int_equal(store_redis_ops.open(&t->store, &options, &error), EA_OK);
     t->worker = &CONTAINER_OF(t->store, struct redis_store, store)->workers[0];
     t->group = t->worker->groups[0];
@@ -142,7 +142,7 @@ static void test_a_member_that_loses_its_server_has_nothing_under_way(void **sta
 /* The one question that waits for the server: what does it remember? Nothing; and its marker was written. */
 static void answer_that_nothing_is_remembered(struct redis_member *member)
 {
-    struct quorum_reply reply = {.answer = QUORUM_OK, .left_ms = -1};
+    struct quorum_reply reply = {.result = QUORUM_OK, .left_ms = -1};
     for (int i = 0; i < 2; i++) {
         struct quorum_command *command = queue_take(&member->server->queue);
         assert_non_null(command);
@@ -160,7 +160,7 @@ static void test_what_a_former_owner_refused_is_sent_when_the_new_one_was_looked
     const struct redis_error *moved = redis_error_of(STR("MOVED 0 127.0.0.1:7002"));
     const struct quorum_names names = {STR("default"), STR("job"), STR("alice"), {NULL, 0}, 1};
     struct quorum_command look = {
-        .verb = QUORUM_LOOK, .names = &names, .deadline = MONO_NEVER, .user = t->member};
+        .verb = QUORUM_RENEW, .names = &names, .deadline = MONO_NEVER, .user = t->member};
     member_move(t->member, first);
     member_up(t->member);
     assert_ptr_equal(redirect_target(first, moved, STR("MOVED 0 127.0.0.1:7002")), second);
