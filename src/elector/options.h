@@ -10,7 +10,7 @@
 #include "base/buf.h"
 #include "base/error.h"
 #include "base/log.h"
-#include "elector/contest.h"
+#include "elector/lease_election.h"
 
 #define OPTIONS_TEXT_BYTES     1024
 #define OPTIONS_SECRET_BYTES   4097

@@ -9,7 +9,7 @@
 
 #include <cmocka.h>
 
-#include "elector/contest.h"
+#include "elector/lease_election.h"
 
 #define SECOND INT64_C(1000000)
 #define MS     INT64_C(1000)

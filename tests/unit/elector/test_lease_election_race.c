@@ -12,7 +12,7 @@
 
 #include <cmocka.h>
 
-#include "elector/contest.h"
+#include "elector/lease_election.h"
 
 #define ELECTORS 5
 #define STEP_US  INT64_C(5000)

@@ -1,4 +1,4 @@
-#include "elector/contest.h"
+#include "elector/lease_election.h"
 
 #include <assert.h>
 #include <string.h>
