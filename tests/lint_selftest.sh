@@ -43,6 +43,17 @@ echo '#include "store/redis/conn/conn.h"' >"$tmp/src/store/redis/unlisted/x.c"
 includes && fail "a directory without a declared layer was accepted"
 rm -r "$tmp/src/store/redis"
 
+names() { # CONTENT
+    printf '%s\n' "$1" >"$tmp/src/base/x.c"
+    /usr/bin/python3 tools/check_names.py "$tmp" >"$tmp/out"
+}
+names 'int min_tenure_ms; const char *key = "tenure"; /* Stored as `plea`. */' || fail "a public or stored name was rejected"
+names 'int n_lanes;' && fail "a retired word in a name was accepted"
+grep -q 'src/base/x.c:1: retired word "lanes" in n_lanes; write worker' "$tmp/out" || fail "the retired word is not reported"
+names '/* Ends the tenure. */' && fail "a retired word in a comment was accepted"
+names $'struct a {\n};\nstruct a {\n};' && fail "a duplicate struct name was accepted"
+rm "$tmp/src/base/x.c"
+
 rm -r "$tmp/src/net"
 includes && fail "a tree with nothing to check passes"
 
