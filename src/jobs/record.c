@@ -13,7 +13,10 @@
 #define DURATION_MAX_MS (INT64_C(1) << 40)
 #define STATUS_MAX      255
 
-/* An attempt can start between the reads of the leader and the record, so one this recent is not lost. */
+/*
+ * For how long after its start an attempt is never reported as lost. The leader and the record are read
+ * separately, and an attempt that starts between the two reads appears to run without a leader.
+ */
 #define START_RACE_US (2 * SECOND_US)
 
 static const char *const result_names[] = {"",        "running", "succeeded", "failed",
@@ -125,7 +128,7 @@ bool job_record_parse(struct str text, struct job_record *out)
 
 /* --- formatting --- */
 
-/* Each of these appends a member and a comma. */
+/* add_time() and add_text() append a JSON member, followed by a comma. */
 static void add_time(struct buf *out, const char *name, struct wall at)
 {
     char text[WALL_TEXT_BYTES];
@@ -198,7 +201,10 @@ enum job_result job_attempt_result(const struct job_record *record, bool has_lea
 enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now)
 {
     enum job_result result = job_attempt_result(record, has_leader, now);
-    /* A host whose clock is far ahead also records a due time that would hide missed runs. */
+    /*
+     * A success far in the future was recorded by a host with a wrong clock. Its due time is equally wrong
+     * and would hide missed runs, so the job is reported as overdue.
+     */
     bool from_future = record->success.finished.us > now.us + FUTURE_US;
     if (record->due.us != 0 && (now.us > record->due.us || from_future)) {
         return JOB_OVERDUE;
@@ -206,6 +212,9 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
     if (job_result_is_failure(result)) {
         return JOB_FAILED;
     }
-    /* Earlier versions record no attempts, so only the lease shows that they are running. */
+    /*
+     * Earlier versions of electctl record no attempts, so their jobs count as running while the election has
+     * a leader.
+     */
     return result == JOB_RESULT_RUNNING || (result == JOB_RESULT_NONE && has_leader) ? JOB_RUNNING : JOB_OK;
 }

@@ -1,11 +1,13 @@
 /*
- * The record of a job of `electctl run --schedule` or `--once-per`, which is stored as the election's checkpoint. Pure logic.
+ * The record of a scheduled job (`electctl run --schedule` or `--once-per`), which is stored as the
+ * election's checkpoint. The top-level members describe the last success, and are absent if there is none:
  *
- *   {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,          the last success, if there is one
- *    "job":{"schedule":…,"due_at":…,"forgotten":true,
- *           "attempt":{"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,"duration_ms":…}}}
+ *  {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,
+ *   "job":{"schedule":…,"due_at":…,"forgotten":true,
+ *          "attempt":{"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,"duration_ms":…}}}
  *
- * Earlier versions of electctl take a top-level "invoked_at" for a success, ignore "job", and drop it when they write.
+ * Earlier versions of electctl treat any top-level "invoked_at" as a success. They ignore "job", and drop it
+ * when they write. Records are plain values that the caller owns, so any thread may use these functions.
  */
 #pragma once
 
@@ -15,10 +17,7 @@
 #include "base/clock.h"
 #include "base/str.h"
 
-/*
- * The sizes include the terminating NUL. Records are plain values that the caller owns, so any thread may use
- * these functions.
- */
+/* Buffer sizes, including the terminating NUL. */
 #define JOB_RECORD_BYTES    1025
 #define JOB_HOST_BYTES      65
 #define JOB_CANDIDATE_BYTES 241
@@ -36,7 +35,10 @@ enum job_result {
 
 enum job_state { JOB_OK, JOB_RUNNING, JOB_FAILED, JOB_OVERDUE };
 
-/* A time of 0 is unknown. Texts are valid UTF-8 but can contain control characters. */
+/*
+ * In this and the following structs, a time of 0 is unknown. Strings are valid UTF-8 but can contain control
+ * characters.
+ */
 struct job_success {
     struct wall invoked; /* 0 if the job has never succeeded */
     struct wall finished;
@@ -67,19 +69,23 @@ struct job_record {
 /* Returns false, with *out zeroed, if the checkpoint is not a job record. */
 bool job_record_parse(struct str text, struct job_record *out);
 
-/* Shortens the texts if the record would not fit otherwise. */
+/* Writes the record as JSON. Its strings are truncated if the result would not fit in `out`. */
 void job_record_format(const struct job_record *record, char out[JOB_RECORD_BYTES]);
 
 /* Copies a text into a field of a record. A text that does not fit is cut between two characters. */
 void job_text_set(char *field, size_t size, const char *text);
 
 /*
- * The result to show for the last attempt: an attempt that is recorded as running is lost if the election has no leader.
- * Read the leader before the record, or both at once. Otherwise a job that has just finished appears to be lost.
+ * Returns the result to show for the last attempt. An attempt that is recorded as running is reported as lost
+ * if the election has no leader. The caller must read the leader before the record, or both at once.
+ * Otherwise a job that has just finished appears to be lost.
  */
 enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now);
 
-/* Overdue takes precedence, so a job that hangs or keeps failing becomes overdue. A lost attempt counts as failed. */
+/*
+ * Returns the job's overall state. JOB_OVERDUE takes precedence over the others, so a job that hangs or keeps
+ * failing becomes overdue. A lost attempt counts as failed.
+ */
 enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now);
 
 /* True for every result that ends an attempt without a success. */

@@ -2,7 +2,10 @@
 
 #include <assert.h>
 
-/* Fields from this number up are omitted when empty, so adding one does not change existing responses. */
+/*
+ * Fields with this protobuf field number or higher are omitted when empty, so adding such a field does not
+ * change existing responses.
+ */
 #define FIRST_SPARSE_FIELD 200
 
 static void write_message(struct json_writer *json, const char *key, const ProtobufCMessageDescriptor *type,
@@ -84,7 +87,10 @@ static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMes
         return *(const int64_t *)at == 0;
     }
     assert(field->type == PROTOBUF_C_TYPE_INT32);
-    /* These numbers are the election options. They appear together, so that a client sees that one it requested is 0. */
+    /*
+     * The int32 fields that can be omitted are the election options. If any is nonzero, all are written, so
+     * that a client can see that an option it requested is 0.
+     */
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *other = &message->descriptor->fields[i];
         at = (const char *)message + other->offset;

@@ -15,9 +15,9 @@
 void json_encode(struct json_writer *json, const char *key, const ProtobufCMessage *message);
 
 /*
- * Writes a top-level object, and renames the message's field "value" to the string `value`, or omits that
- * field if the string is NULL. Wrapper messages such as BoolValue need this, because each method has its own
- * name for the field.
+ * Writes the message as a top-level object, using the argument `value` as the key of its field "value". If
+ * the argument is NULL, that field is omitted. This is for wrapper messages such as BoolValue, whose field
+ * has a different JSON name in each method.
  */
 void json_encode_value(struct json_writer *json, const ProtobufCMessage *message, const char *value);
 

@@ -3,9 +3,9 @@
  * that URLs and clients leave unchanged (A-Z a-z 0-9 . _ -). The functions keep no state, and allocate from
  * the caller's arena.
  *
- * A name that consists of those characters is its own token, which every version understands. Any other name
- * becomes "x" followed by its bytes and a checksum in hexadecimal. A text of that form with an invalid
- * checksum is a plain name.
+ * A name that consists of those characters is its own token, as in earlier releases. Any other name becomes
+ * "x" followed by its bytes and a checksum in hexadecimal. A token that looks encoded but has an invalid
+ * checksum is treated as a plain name.
  */
 #pragma once
 

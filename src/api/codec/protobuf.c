@@ -193,7 +193,7 @@ static bool wire_field(struct str *rest, uint64_t *number, unsigned *type, struc
             return false;
         }
         break;
-    default: /* groups, which proto3 does not have */
+    default: /* includes the deprecated group wire types, which proto3 does not have */
         return false;
     }
     if (n > rest->n) {

@@ -52,5 +52,5 @@ enum err protobuf_set_int(ProtobufCMessage *message, const ProtobufCFieldDescrip
 
 void protobuf_set_bool(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, bool value);
 
-/* Sets a uint64 field. */
+/* Sets a uint64 field, the type that the API uses for fencing tokens. */
 void protobuf_set_token(ProtobufCMessage *message, const ProtobufCFieldDescriptor *field, uint64_t value);

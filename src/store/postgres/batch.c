@@ -1,11 +1,13 @@
 /*
- * Sends the queued reads and writes as one transaction (R5). Each statement receives its operations as one text, with a line
- * per operation and tabs between the fields. Keys and values are printable ASCII (codec.h), so they need no escaping, and the
- * server splits such a text much faster than it parses JSON.
+ * Sends the queued reads and writes as one transaction (R5 in store/record/DESIGN.md). Each statement
+ * receives its operations as one string, with a line per operation and tabs between the fields. Keys and
+ * values are printable ASCII (codec.h), so they need no escaping. The server splits such a string much faster
+ * than it parses JSON.
  */
 #include "store/postgres/internal.h"
 
-#define URGENT_SHARE 90 /* of a batch, while other operations are waiting */
+/* The maximum number of urgent operations in a batch while other operations are waiting. */
+#define URGENT_SHARE 90
 #define SWEEP_MS     5000
 
 #define READ_ONLY_TEXT "the store was opened for reading only"
@@ -18,7 +20,10 @@
 #define NEW_ROWS  "key, value, pg_current_xact_id(), $I::uuid, clock_timestamp() FROM " OPS IN_EPOCH
 #define STAMP     "version = pg_current_xact_id(), epoch = $I, written = clock_timestamp()"
 #define RETURNING " RETURNING r.key AS written, " PG_VERSION ";"
-/* A locked row is a conflict, so that it delays no other renewal. */
+/*
+ * Locks the rows that still have their expected version. A row that another session has locked is skipped and
+ * reported as a conflict, because waiting for it would delay the whole batch.
+ */
 #define MATCHING  "WITH m AS MATERIALIZED (SELECT b.key, b.value FROM " OPS ", LATERAL (SELECT FROM $R r" \
                   " WHERE r.key = b.key AND " PG_VERSION " = b.old FOR UPDATE SKIP LOCKED) l" IN_EPOCH ") "
 #define MATCHED   "r.key = ANY (ARRAY(SELECT key FROM m))"
@@ -32,13 +37,19 @@ static const char *const write_sql[PG_NO_WRITE] = {
     [PG_DELETE] = MATCHING "DELETE FROM $R r WHERE " MATCHED RETURNING,
 };
 
-/* Follows write_sql[PG_PUT], and inserts the rows that do not exist yet. OFFSET forces one index lookup per key: a join that was
- * planned for a small table would read the whole index. */
+/*
+ * Runs after write_sql[PG_PUT], and inserts the rows that do not exist yet. OFFSET 0 forces one index lookup
+ * per key. Without it, a plan that was made while the table was small would read the whole index.
+ */
 static const char put_missing_sql[] =
     "INSERT INTO $R AS r SELECT DISTINCT ON (key) " NEW_ROWS " AND NOT EXISTS (SELECT FROM $R x WHERE x.key = b.key OFFSET 0)"
     " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING;
 
-/* The lock limits a process to one abandoned backend while commits wait for a missing synchronous standby. */
+/*
+ * Begins a writing transaction by taking this process's advisory lock. While commits wait for a missing
+ * synchronous standby, the process times out and reconnects repeatedly. The lock keeps each retry from
+ * leaving another backend stuck in its commit.
+ */
 static const char begin_write_sql[] =
     "SELECT pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"
     " WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END;";
@@ -98,7 +109,7 @@ void pg_op_cancel(struct postgres *pg, struct pg_op *op)
 
 void pg_queue_end(struct postgres *pg, const char *reason)
 {
-    /* Bounded, because a callback may queue a retry. */
+    /* The count is fixed in advance, because a `done` callback may queue a retry. */
     for (size_t n = pg->n_queued; n > 0 && pg->n_queued > 0; n--) {
         struct pg_op *op = unqueue(pg, list_is_empty(&pg->queue) ? pg->urgent.next : pg->queue.next);
         op->reason = reason == NULL && op->write != PG_NO_WRITE ? READ_ONLY_TEXT : reason;
@@ -107,7 +118,7 @@ void pg_queue_end(struct postgres *pg, const char *reason)
     }
 }
 
-/* --- the message --- */
+/* --- building a batch --- */
 
 static void fill_batch(struct postgres *pg, struct list *queue, size_t limit)
 {

@@ -70,7 +70,10 @@ bool pg_key_read(struct str key, struct election_id *out)
 
 /* --- values --- */
 
-/* Appends `before` and an ASCII JSON string. Invalid UTF-8 becomes "?", which keeps the length. */
+/*
+ * Appends `before`, then `text` as a JSON string in ASCII. Each invalid UTF-8 byte becomes "?", so the
+ * decoded text has the same length.
+ */
 static void add_string(struct buf *out, const char *before, struct str text)
 {
     buf_format(out, "%s\"", before);
@@ -128,7 +131,10 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
     buf_add_str(out, STR("]}"));
 }
 
-/* These three clear *valid if the value has the wrong type or is out of range. */
+/*
+ * get_number(), get_optional_text() and get_holder() clear *valid if the value has the wrong type or is out
+ * of range.
+ */
 static int64_t get_number(const json_t *value, int64_t max, bool *valid)
 {
     int64_t number = json_integer_value(value);
@@ -162,7 +168,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->term_ms = (int32_t)get_number(json_object_get(doc, "term"), INT32_MAX, &ok);
     r->duration_ms = get_number(json_object_get(doc, "duration"), DURATION_MAX, &ok);
     const json_t *terms = json_object_get(doc, "terms");
-    for (size_t i = 0; i < CAS_TERMS_KEPT; i++) { /* earlier releases read and write only "longest" */
+    for (size_t i = 0; i < CAS_TERMS_KEPT; i++) { /* earlier releases write "longest" but no "terms" */
         const json_t *term = terms != NULL ? json_array_get(terms, i) : json_object_get(doc, "longest");
         r->terms_ms[i] = (int32_t)get_number(term, INT32_MAX, &ok);
     }

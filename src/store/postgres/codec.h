@@ -22,7 +22,10 @@ struct str pg_unescape(struct str text, struct buf *out);
 void pg_key_write(struct str kind, struct str election, struct buf *out);
 bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
 
-/* Appends "SPACE/KIND/NAME/", the key prefix of an election's messages or heartbeats. */
+/*
+ * Appends "SPACE/KIND/NAME/", the key prefix of an election's peer messages or heartbeats. `space` is the
+ * type of row, such as "message" or "alive".
+ */
 void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out);
 
 void pg_value_write(const struct cas_record *record, struct buf *out);

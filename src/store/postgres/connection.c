@@ -27,7 +27,10 @@ static void unwatch(struct pg_connection *c)
     }
 }
 
-/* Watches a duplicate, because libpq closes its socket without notice. Returns 0 or an errno. */
+/*
+ * Polls a duplicate of the descriptor `original`, because libpq can close its socket while libuv is still
+ * polling it. Returns 0 or an errno.
+ */
 static int watch(struct pg_connection *c, int original, int events, uv_poll_cb callback)
 {
     int fd = fcntl(original, F_DUPFD_CLOEXEC, STDERR_FILENO + 1);
@@ -59,13 +62,20 @@ void pg_close(struct pg_connection *c)
     while (c->n_results > 0) {
         libpq.clear(c->results[--c->n_results]);
     }
-    libpq.finish(c->conn); /* never a cancel request: a canceled wait for replication reports success */
+    /*
+     * A query in flight is deliberately not canceled: a commit whose wait for replication is canceled reports
+     * success.
+     */
+    libpq.finish(c->conn);
     c->conn = NULL;
     c->busy = false;
     c->failure.text[0] = '\0';
 }
 
-/* An error that the server has already reported takes precedence. */
+/*
+ * If the server has already reported an error for the message in flight, that error is passed on instead of
+ * `failure`.
+ */
 void pg_fail(struct pg_connection *c, const struct pg_failure *failure)
 {
     struct pg_failure first = c->failure.text[0] != '\0' ? c->failure : *failure;
@@ -130,8 +140,11 @@ static void keep_error(struct pg_connection *c, const PGresult *result)
     }
 }
 
-/* A commit whose wait for replication was interrupted succeeds with nothing but a warning. Warnings during the login, such as
- * a collation version mismatch, do not concern the store. */
+/*
+ * Treats a server warning during a message as an error. If a commit's wait for replication is interrupted,
+ * the commit succeeds and a warning is the only sign. Warnings during the login, such as a collation version
+ * mismatch, are ignored.
+ */
 static void on_notice(void *arg, const PGresult *notice)
 {
     struct pg_connection *c = arg;
@@ -141,7 +154,10 @@ static void on_notice(void *arg, const PGresult *notice)
     }
 }
 
-/* True when the response is complete. */
+/*
+ * Takes the results that libpq has received so far. Returns true when the response is complete or has an
+ * error.
+ */
 static bool collect_results(struct pg_connection *c)
 {
     while (c->busy && !libpq.isBusy(c->conn)) {
@@ -197,7 +213,10 @@ static void on_socket(uv_poll_t *handle, int status, int events)
     bool alive = true;
     bool complete = false;
     loop_enter(c->loop);
-    /* libpq may read only half of a TLS record, and the rest does not make the socket readable. */
+    /*
+     * Read twice: libpq may consume only half of a TLS record, and the rest, which is already buffered,
+     * triggers no further poll event.
+     */
     for (int reads = 0; reads < 2 && alive && !complete; reads++) {
         alive = libpq.consumeInput(c->conn) && flush(c);
         complete = alive && collect_results(c);
@@ -291,7 +310,10 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
     pg_connect_again(c);
 }
 
-/* The name is resolved here, because libpq would block on DNS and never move past an address that does not respond. */
+/*
+ * Resolves the host name itself, because libpq would block on DNS and would never move past an address that
+ * does not respond.
+ */
 void pg_connect(struct pg_connection *c, const struct pg_host *host)
 {
     struct error error = ERROR_NONE;

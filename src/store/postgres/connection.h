@@ -17,7 +17,7 @@ struct pg_connection {
     struct loop *loop;
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
-    int64_t response_ms; /* time limit for a message that makes no progress */
+    int64_t response_ms; /* how long a message may go without sending or receiving data */
     /*
      * Called when the connection is established, or when a whole message has succeeded. The results are freed
      * afterward.
@@ -25,9 +25,12 @@ struct pg_connection {
     void (*on_ready)(struct pg_connection *connection, PGresult *const *results, size_t n);
     /* Called after a failure has closed the connection, possibly before pg_connect() or pg_send() returns. */
     void (*on_failure)(struct pg_connection *connection, const struct pg_failure *failure);
-    /* Optional: a message has reached response_ms. If this raises the limit, the wait continues. */
+    /*
+     * Optional. Called when a message is about to time out. If the callback raises response_ms, the wait
+     * continues.
+     */
     void (*on_slow)(struct pg_connection *connection);
-    /* Optional: another session has sent a notification. Must not send or close. */
+    /* Optional. Called for each NOTIFY from another session. Must not send or close. */
     void (*on_notify)(struct pg_connection *connection, const char *payload);
 
     const struct pg_host *host;
@@ -40,7 +43,7 @@ struct pg_connection {
 
     struct dns_lookup *lookup;
     PGconn *attempt;
-    bool reached; /* the server has accepted the attempt's socket */
+    bool reached; /* true if the server accepted the socket of the latest connection attempt */
     uv_poll_t *poll;
     struct loop_timer timeout;
     struct mono began;                 /* when the login or message began, on the system clock */

@@ -12,8 +12,13 @@
 #define RESPONSE_MS     10000
 #define DEFAULT_TERM_MS 15000
 #define SLOW_MS         1000
-#define TERM_PER_TRIP   9     /* a renewal can wait for two other round trips, and gets a third of the term */
-#define TERM_PER_OUTAGE 2     /* a leader survives an outage of half its term */
+/*
+ * The minimum term, in database round trips. A renewal has a third of the term, and can take three round
+ * trips: its own and two that it waits for.
+ */
+#define TERM_PER_TRIP 9
+/* The minimum term, as a multiple of the longest database outage that a leader must survive. */
+#define TERM_PER_OUTAGE 2
 #define RESTART_MS      2000  /* the duration of a quick restart of PostgreSQL */
 #define LOGIN_RETRY_MS  15000 /* PgBouncer's default server_login_retry */
 
@@ -49,7 +54,11 @@ static const char catalog_sql[] =
     " UNION ALL SELECT 'note', format('publication %I includes %s; a subscriber that lacks the table stops replicating', pubname, $r)"
     "  FROM pg_publication_tables WHERE schemaname = $S AND tablename = '$P_records'";
 
-/* A healthy table takes about three times the size of its rows, plus the renewals between two vacuums. */
+/*
+ * Checks the size of the records table, the checkpoint count and the epoch. The bloat threshold is generous,
+ * because a healthy table already takes about three times the size of its rows, plus the row versions written
+ * between two vacuums.
+ */
 static const char tables_sql[] =
     PG_OWN_ROLE "SET LOCAL statement_timeout = 9000;"
     "WITH t AS (SELECT count(*) FILTER (WHERE key LIKE 'election/%') n, coalesce(sum(pg_column_size(r.*)), 0) live,"
@@ -131,7 +140,10 @@ static bool end_step(struct pg_examination *x)
     return x->failure.text[0] == '\0';
 }
 
-/* Sends what x->sql holds, followed by `template`. */
+/*
+ * Appends `template` to any statements already in x->sql, sends them and waits for the response. Returns
+ * false on failure.
+ */
 static bool query(struct pg_examination *x, const char *template,
                   void (*handle_results)(struct pg_examination *x, PGresult *const *results, size_t n))
 {
@@ -185,7 +197,10 @@ static int64_t seconds_up(int64_t ms)
     return (ms + 999) / 1000;
 }
 
-/* PgBouncer shows its settings to the roles in stats_users. This replaces the connection with one to its console. */
+/*
+ * Checks PgBouncer's server_login_retry against the term. Reading the setting replaces the connection with
+ * one to PgBouncer's admin console, which admits the roles in stats_users.
+ */
 static void examine_pooler(struct pg_examination *x)
 {
     struct pg_connection *c = &x->connection;
@@ -294,7 +309,10 @@ static void examine_server(struct pg_examination *x)
     }
 }
 
-/* A name can have several addresses. It is reported as unreachable only if none of them works. */
+/*
+ * Examines every address of the host. Returns false, and reports the host as unusable, only if none of them
+ * works.
+ */
 static bool examine_host(struct pg_examination *x, const struct pg_host *host)
 {
     struct pg_connection *c = &x->connection;

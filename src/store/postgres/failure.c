@@ -12,8 +12,8 @@
 #define ADD_SLOTS   "raise the connection limit or use a pooler"
 
 /*
- * The first matching entry applies. `text` matches errors without a meaningful SQLSTATE, which come from
- * libpq and from poolers.
+ * Maps errors to their cause and fix. The first matching entry applies. `text` is a substring of the message,
+ * for the errors of libpq and poolers, which have no meaningful SQLSTATE.
  */
 static const struct {
     const char *sqlstate; /* a complete code, or the two characters of its class */
@@ -35,7 +35,7 @@ static const struct {
     {NULL, "no more connections", PG_NO_SLOT, "raise max_client_conn in PgBouncer"},
     {NULL, "server_login_retry", PG_TRANSIENT, "check the server behind PgBouncer"},
     {NULL, "cannot connect to server", PG_TRANSIENT, "check the server behind PgBouncer"},
-    /* this and the next come from target_session_attrs in the URL */
+    /* libpq reports these two errors if the URL sets target_session_attrs */
     {NULL, "session is read-only", PG_STANDBY, USE_PRIMARY},
     {NULL, "hot standby mode", PG_STANDBY, USE_PRIMARY},
     {"28P01", "authentication failed", PG_PERMANENT, "check the user name and password"},
@@ -76,7 +76,8 @@ void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char 
     size_t n = 0;
     for (const unsigned char *at = (const unsigned char *)text; *at != '\0'; at++) {
         if (*at > ' ') {
-            failure->text[n++] = (char)(*at < 0x7f ? *at : '?'); /* the server's encoding is unknown */
+            /* Non-ASCII bytes are replaced, because the server's encoding is unknown. */
+            failure->text[n++] = (char)(*at < 0x7f ? *at : '?');
         } else if (n > 0 && failure->text[n - 1] != ' ') {
             failure->text[n++] = ' ';
         }
@@ -91,7 +92,10 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     const char *fix = NULL;
     for (size_t i = 0; i < ARRAY_LENGTH(causes); i++) {
         const char *text = causes[i].text;
-        /* Class 28 has several causes, which only the text distinguishes. */
+        /*
+         * Match by text if there is no SQLSTATE. Also do so for class 28 (authorization), whose causes differ
+         * only in their text.
+         */
         bool by_text = text != NULL &&
                        (!has_state || (str_starts(sqlstate, STR("28")) && causes[i].cause == PG_PERMANENT));
         if ((by_text && memmem(message.p, message.n, text, strlen(text)) != NULL) ||
@@ -142,9 +146,10 @@ void pg_failure_of_login(struct pg_failure *failure, const char *message, bool r
     if (sqlstate != NULL) {
         message = sqlstate + SQLSTATE_BYTES + strlen(": ");
     } else if (address_end != NULL && str_starts(str_of(message), STR("connection to server"))) {
-        message = address_end + strlen(" failed: "); /* the caller names the server */
+        /* Skip libpq's "connection to server ... failed: ", because the caller adds the server's name. */
+        message = address_end + strlen(" failed: ");
     }
-    /* Further lines hold generic hints and the source location. */
+    /* Use only the first line of the message. The others hold generic hints and the source location. */
     classify(failure, sqlstate != NULL ? str_from(sqlstate, SQLSTATE_BYTES) : STR(""),
              str_from(message, strcspn(message, "\n")), reached ? PG_PERMANENT : PG_TRANSIENT,
              "grant the role CONNECT on the database");

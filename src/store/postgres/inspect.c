@@ -82,7 +82,10 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
     pg_sql_add(sql, conn, ")", STR(""));
 }
 
-/* Sets *chosen to the row of `tables` to use, or to -1. False if the choice is ambiguous. */
+/*
+ * Chooses among the schemas that have a records table, one per row of `tables`. Sets *chosen to the row, or
+ * to -1 if none qualifies. Returns false if the choice is ambiguous.
+ */
 static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool path_is_explicit,
                           int *chosen, struct pg_failure *failure)
 {
@@ -147,7 +150,10 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         server->has_tables = pg_is_true(tables, chosen, TABLE_HAS_EPOCH);
         server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
         server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
-        /* A publication already has the records table, and never includes the unlogged epoch table. */
+        /*
+         * Creating tables cannot affect a publication here: the records table exists already, and the epoch
+         * table is unlogged, so it is never published.
+         */
         server->publication[0] = '\0';
     }
     if (!prefix_has_schema(sql)) {

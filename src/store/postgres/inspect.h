@@ -1,6 +1,7 @@
 /*
- * The first message on a connection, which finds the role of the server and the schema of the tables. It
- * writes nothing. The functions run on the connection's thread and fill in the caller's structs.
+ * The first query on each connection. It determines whether the server is a usable primary, and which schema
+ * holds the tables. It writes nothing. The functions run on the connection's thread and fill in the caller's
+ * structs.
  */
 #pragma once
 
@@ -8,7 +9,7 @@
 #include "store/postgres/sql.h"
 
 struct pg_server {
-    char started[40]; /* the server's start time, which identifies it under any address */
+    char started[40]; /* the server's start time; used to recognize one server under several addresses */
     int64_t uptime_ms;
     bool standby;
     bool read_only;     /* the server is a standby, or has default_transaction_read_only set */
@@ -18,23 +19,28 @@ struct pg_server {
     bool has_tables;
     bool has_index;
     bool owns_tables;
-    /* a publication that would include newly created tables; empty if there is none */
+    /*
+     * the name of a logical replication publication that would include the tables once they are created;
+     * empty if there is none
+     */
     char publication[PG_SCHEMA_BYTES];
 };
 
 void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection);
 
 /*
- * This and the following functions return false and set `failure` if the server cannot be used. This one also
- * sets sql->schema.
+ * Parses the response to pg_inspect_build() into `server`, and sets sql->schema. Returns false and sets
+ * `failure` if the server cannot be used.
  */
 bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection, PGresult *const *results,
                      size_t n, struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
 /*
- * If the URL has no other server, a primary that seems to lack its synchronous standby is accepted, and the
- * first write tests it.
+ * Returns false and sets `failure` if the server is read-only or seems to lack its synchronous standby. The
+ * latter is tolerated if there is no other server to try (`has_alternative` is false), because the first
+ * write shows whether commits work.
  */
 bool pg_server_is_primary(const struct pg_server *server, bool has_alternative,
                           struct pg_failure *failure) EA_MUST_CHECK;
+/* Returns false and sets `failure` if the tables cannot safely be created. */
 bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *sql,
                           struct pg_failure *failure) EA_MUST_CHECK;

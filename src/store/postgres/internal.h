@@ -19,10 +19,16 @@
 
 #define PG_BATCH_MAX 100
 
-/* Transaction IDs repeat after lost commits, so a version includes its epoch. */
+/*
+ * A row's version: the ID of the transaction that wrote it, and the epoch (a period without lost commits).
+ * The epoch is needed because the server reuses the transaction IDs of lost commits.
+ */
 #define PG_VERSION "r.version::text || '@' || r.epoch"
 
-/* The columns of every statement that reads records, after PG_TAG. */
+/*
+ * The columns of every statement that reads records. They follow PG_TAG, the index of the operation in its
+ * batch.
+ */
 #define PG_ROW "r.key, r.value, " PG_VERSION ", " PG_AGE_US("r.written")
 enum { PG_TAG, PG_KEY, PG_VALUE, PG_ROW_VERSION, PG_AGE };
 
@@ -43,8 +49,8 @@ struct pg_op {
     bool notify;
     struct cas_record record; /* the decoded `value`, if the row is an election */
     /*
-     * The length of the key prefix whose rows are read after the write. key.n reads only the key itself, and
-     * 0 reads nothing.
+     * Selects the rows to read after the write: those whose keys begin with the first `read_bytes` bytes of
+     * `key`. If it equals key.n, only the exact key is read. If it is 0, nothing is read.
      */
     size_t read_bytes;
     void (*done)(struct postgres *pg, struct pg_op *op); /* optional */
@@ -73,14 +79,14 @@ struct postgres {
     struct cas_store cas;
     struct pg_target target;
     int64_t holdoff_ms;
-    struct buf scope;          /* the key of the only election that is polled; empty if all are */
-    struct buf scope_messages; /* the key prefix of that election's messages */
+    struct buf scope;          /* the key of the only election to poll; empty to poll all elections */
+    struct buf scope_messages; /* the key prefix of the peer messages of the election in `scope` */
     char process[20];          /* a random decimal number that identifies this process */
     unsigned published;
 
     struct pg_connection connection;
     struct pg_sql sql;
-    enum pg_message message; /* the message in flight, or the last one sent */
+    enum pg_message message; /* the type of the SQL message in flight, or of the last one sent */
     struct mono sent_at;
     struct loop_task next;
     struct loop_timer timer; /* starts the next poll or connection attempt */
@@ -89,7 +95,11 @@ struct postgres {
     bool polled;   /* a poll has succeeded on this connection, in the current epoch */
     bool verified; /* a write and a poll have succeeded on this connection */
     bool poll_due;
-    char *snapshot; /* the server's snapshot at the last poll; if NULL, the next poll loads all elections */
+    /*
+     * The server's transaction snapshot at the last poll. The next poll fetches the rows written since then,
+     * or all elections if this is NULL.
+     */
+    char *snapshot;
     struct mono sweep_at;
 
     struct pg_failure failure; /* why the store is unavailable; the text is empty while it is available */
@@ -117,7 +127,10 @@ static inline struct postgres *postgres_of(struct store *store)
     return CONTAINER_OF(store, struct postgres, cas.store);
 }
 
-/* True if the URL has another host, or the current host has another address. */
+/*
+ * True if there is another server to try: the URL has several hosts, or the current host has several
+ * addresses.
+ */
 static inline bool pg_has_alternative(const struct postgres *pg)
 {
     return pg->target.n_hosts > 1 || pg->connection.n_addresses > 1;
@@ -153,10 +166,13 @@ void pg_session_report(struct postgres *pg);
 /* reconnect.c */
 void pg_reconnect_init(struct postgres *pg);
 void pg_reconnect(struct postgres *pg);
-/* Chooses the next attempt after the connection has failed. */
+/* Handles a failed connection: reconnects immediately, tries the next server, or starts a backoff. */
 void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure);
 void pg_reconnect_succeeded(struct postgres *pg);
-/* Adapts the time limits to the response that has just arrived. */
+/*
+ * Records how long the latest response took, and lowers the time limits once responses have been fast for a
+ * while.
+ */
 void pg_limits_observe(struct postgres *pg);
 
 /* batch.c */
@@ -171,9 +187,15 @@ void pg_batch_build(struct postgres *pg);
 void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n);
 /* Ends the writes in flight with an unknown outcome, and queues the reads again. */
 void pg_batch_abort(struct postgres *pg, const char *reason);
-/* Ends the queued operations without sending them. If `reason` is NULL, reads succeed and find nothing. */
+/*
+ * Completes the queued operations without sending them. They fail with `reason`. If it is NULL, which is for
+ * a read-only store without tables, reads succeed and find nothing.
+ */
 void pg_queue_end(struct postgres *pg, const char *reason);
-/* Appends a write that must be committed and replicated, but does not depend on the epoch. */
+/*
+ * Appends a test write, which proves that the server can commit and replicate. It can run before the current
+ * epoch is known.
+ */
 void pg_probe_build(struct postgres *pg);
 
 /* peers.c: hooks of struct store_ops */
@@ -183,5 +205,5 @@ void pg_standby_state(struct store *store, struct standby_state_request *standby
 /* peers.c: hooks of struct cas_backend */
 void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candidate);
 void pg_load_candidates(struct cas_store *cas, struct str kind, struct str election);
-/* peers.c: queues the read of the store ID, which the first writer creates. */
+/* peers.c: queues a read of the store ID, and creates the ID if it is missing and the store is writable. */
 void pg_identify(struct postgres *pg);

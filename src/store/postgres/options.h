@@ -7,10 +7,13 @@
 #define POSTGRES_PREFIX_DEFAULT "ela"
 
 struct postgres_options {
-    const char *url;    /* in any form of base/postgres_url.h */
+    const char *url;    /* a URL or connection string, in any form that base/postgres_url.h recognizes */
     const char *prefix; /* "PREFIX" or "SCHEMA.PREFIX" */
     int64_t holdoff_ms;
-    /* Files for sslrootcert, sslcert and sslkey, unless the URL has its own sslrootcert. Each may be NULL. */
+    /*
+     * Paths for libpq's sslrootcert, sslcert and sslkey. Each may be NULL. All are ignored if the URL sets
+     * sslrootcert.
+     */
     const char *tls_ca;
     const char *tls_cert;
     const char *tls_key;

@@ -1,17 +1,17 @@
 /*
- * Rows other than elections. They are overwritten without a version check, and safety does not depend on
- * them.
+ * The rows of the records table that are not elections. They are overwritten without a version check, and
+ * safety does not depend on them.
  *
- *   message/KIND/NAME/ID        store_publish(); a row, because notifications do not pass through a pooler
- *   alive/KIND/NAME/CANDIDATE   store_heartbeat(): the priority, or empty after the candidate has left
- *   alive//KIND/NAME/CANDIDATE  a waiting candidate: its priority and term. Earlier versions also delete old rows under alive/.
- *   STANDBY_STATE_PREFIX NAME   store_sync_standby_state()
- *   store/id                    the store ID, which is only ever inserted
+ *  message/KIND/NAME/ID        a peer message; stored as a row because NOTIFY does not pass through a pooler
+ *  alive/KIND/NAME/CANDIDATE   a heartbeat: the candidate's priority, or empty after it has left
+ *  alive//KIND/NAME/CANDIDATE  a waiting candidate's priority and term; under alive/ so that earlier versions clean it up too
+ *  STANDBY_STATE_PREFIX NAME   the state that store_sync_standby_state() shares
+ *  store/id                    the store ID, which is only ever inserted
  */
 #include "store/postgres/internal.h"
 
 #define MESSAGE_SLOTS 4096
-/* messages and heartbeats are dropped while this many operations are queued */
+/* The queue length at which new peer messages, heartbeats and candidate updates are dropped. */
 #define QUEUED_MAX            10000
 #define STANDBY_STATE_POLL_MS 1000
 
@@ -26,10 +26,10 @@ struct pg_transit {
     struct loop_message message;
     struct postgres *pg;
     struct buf key;
-    struct buf text; /* empty for a heartbeat */
+    struct buf text; /* the text of a peer message; empty for a heartbeat */
     size_t prefix_bytes;
     unsigned worker;
-    struct election_heartbeat heartbeat; /* a copy whose strings must not be used */
+    struct election_heartbeat heartbeat; /* a shallow copy; its strings are dangling and must not be used */
     struct live_candidate *live;
     size_t n_live;
 };
@@ -57,7 +57,8 @@ static void transit_free(struct pg_transit *transit)
 
 static void on_published(struct postgres *pg, struct pg_op *op)
 {
-    pg->poll_due = true; /* this process receives its own messages too */
+    /* Poll now, because a peer message must also be delivered to the process that sent it. */
+    pg->poll_due = true;
 }
 
 static void queue_message(struct loop *loop, struct loop_message *message)
@@ -152,8 +153,8 @@ void pg_heartbeat(struct store *store, unsigned worker, const struct election_he
     pg_escape(&transit->key, heartbeat->candidate);
     if (worker == 0) {
         /*
-         * Queued immediately, so that the heartbeat shares a batch with the resignation of a candidate that
-         * is leaving.
+         * Already on the store's thread, so queue the heartbeat directly. The last heartbeat of a departing
+         * candidate then goes in the same batch as its resignation.
          */
         queue_heartbeat(transit->pg->cas.loop, &transit->message);
     } else {
@@ -176,7 +177,7 @@ void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candi
     }
 }
 
-/* The value is "PRIORITY TERM", or "PRIORITY" for a heartbeat. */
+/* Parses the value of a waiting candidate's row ("PRIORITY TERM") or of a heartbeat row ("PRIORITY"). */
 static bool read_candidate(struct str value, struct cas_candidate *out)
 {
     struct str first;
@@ -221,7 +222,8 @@ void pg_load_candidates(struct cas_store *cas, struct str kind, struct str elect
         struct pg_op *op = pg_op_queue(pg, PG_NO_WRITE, false);
         pg_key_prefix(spaces[i], kind, election, &op->key);
         op->read_bytes = op->key.n;
-        buf_add_str(&op->key, STR("*")); /* a longer key selects a read by prefix */
+        /* Make the key longer than read_bytes, which requests all rows with that prefix. */
+        buf_add_str(&op->key, STR("*"));
         op->done = on_candidates;
         op->user = mem_dup(&id, sizeof id);
     }
@@ -247,7 +249,8 @@ static void on_id(struct postgres *pg, struct pg_op *op)
     if (op->n_rows > 0 && store_id_parse(pg_field(op->rows, op->first_row, PG_VALUE), status.id)) {
         cas_set_id(&pg->cas, status.id);
     } else if (op->write == PG_NO_WRITE && op->outcome == CAS_DONE && !pg->cas.options.read_only) {
-        if (status.id[0] == '\0') { /* otherwise the row was lost, and the known ID is restored */
+        /* The row is missing. Write back the ID that this process already knows, or generate one. */
+        if (status.id[0] == '\0') {
             store_id_generate(status.id);
         }
         buf_add_str(&queue_id(pg, PG_INSERT)->value, str_of(status.id));

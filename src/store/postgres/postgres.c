@@ -11,7 +11,10 @@ void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struc
     pg_value_read(pg_field(rows, row, PG_VALUE), out);
     (void)snprintf(out->version, sizeof out->version, "%.*s", STR_ARG(version));
     out->inherited = !str_ends(version, str_of(pg->sql.epoch));
-    /* an inherited row may have been timestamped by another server's clock */
+    /*
+     * The age of a row from an earlier epoch is not used: it may have been timestamped by another server's
+     * clock.
+     */
     out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE);
 }
 
@@ -36,7 +39,8 @@ static struct pg_op *queue_call(struct cas_store *cas, struct cas_call *call, en
     struct pg_op *op = pg_op_queue(postgres_of(&cas->store), write, call->urgent);
     buf_add_str(&op->key, str_of(call->key));
     (void)snprintf(op->version, sizeof op->version, "%s", version);
-    op->notify = call->changes_leader; /* never for a renewal: NOTIFY serializes commits */
+    /* Notify only for leader changes, not for renewals, because NOTIFY serializes commits on the server. */
+    op->notify = call->changes_leader;
     op->done = on_done;
     op->user = call;
     call->state = op;
@@ -112,8 +116,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
     const struct postgres_options *pg_options = options->driver_options;
     struct postgres *pg = mem_zalloc(sizeof *pg);
     /*
-     * A direct client resolves the URL later, so that it gets an invalid parameter from the store's status,
-     * like a rejected login.
+     * A store for a single election (libelection) resolves the URL only when it connects. An invalid
+     * parameter is then reported through the store's status, in the same way as a rejected login.
      */
     enum err err = pg_target_init(&pg->target, pg_options, pg_options->election.n == 0, error);
     if (err == EA_OK) {

@@ -7,17 +7,19 @@
 #include "base/log.h"
 #include "store/postgres/internal.h"
 
-#define STABLE_MS          2000 /* a failure after this long without one is retried immediately */
-#define BACKOFF_MIN_MS     50
-#define BACKOFF_MAX_MS     1000
-#define BACKOFF_LEADER_MS  250
-#define BACKOFF_NO_SLOT_MS 2000 /* the backoff after a connection limit, for a process that holds no lease */
+/* How long the connection must go without a failure for the next failure to be retried immediately. */
+#define STABLE_MS         2000
+#define BACKOFF_MIN_MS    50
+#define BACKOFF_MAX_MS    1000
+#define BACKOFF_LEADER_MS 250
+/* The backoff after the server has run out of connection slots, if this process holds no lease. */
+#define BACKOFF_NO_SLOT_MS 2000
 
 #define RESPONSE_MIN_MS 3000
 #define RESPONSE_MAX_MS 30000
 #define TERM_SHARE      3
 #define SLOW_MS         1000
-#define SETTLE_MS       60000 /* the time limits are halved after this long without a slow response */
+#define SETTLE_MS       60000 /* How long responses must stay fast before the time limits are halved. */
 
 /* --- time limits --- */
 
@@ -47,8 +49,9 @@ void pg_limits_observe(struct postgres *pg)
 }
 
 /*
- * Waits longer for a slow pooler, because a new connection would start at the end of its queue. If there is
- * another host, it may be the primary by now, so the limit is raised only once.
+ * Doubles the response time limit if the connection goes through a pooler, because a new connection would
+ * only start at the end of the pooler's queue. If there is another server, the limit is raised only once,
+ * because that server may have become the primary.
  */
 static void on_slow(struct pg_connection *connection)
 {
@@ -85,7 +88,11 @@ static void mark_unavailable(struct postgres *pg, const struct pg_failure *failu
     pg_session_report(pg);
 }
 
-/* A round fails permanently only if no host can become the usable primary by waiting. */
+/*
+ * Merges one host's failure into the combined failure of all hosts tried. The result is PG_PERMANENT only if
+ * none of the hosts failed for a reason that waiting could fix. Standbys do not affect the cause unless all
+ * hosts are standbys.
+ */
 static void add_to_round(struct pg_failure *round, const struct pg_failure *failure)
 {
     if (round->text[0] == '\0') {
@@ -152,7 +159,10 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
     if (was_up) {
         mark_unavailable(pg, failure);
     }
-    /* An address that refuses connections, such as ::1 of localhost, must not hide the error of another. */
+    /*
+     * Prefer the error of an address that accepted the connection. A refusal from another, such as ::1 for
+     * localhost, is less informative.
+     */
     if (pg->host_failure.text[0] == '\0' || pg->connection.reached) {
         pg->host_failure = *failure;
     }

@@ -13,14 +13,14 @@
 
 #define YIELD_MAX_MS 30000
 #define POLL_US      INT64_C(250000)
-/* the pause between polls is at least this multiple of the last poll's duration */
+/* The pause between polls, as a multiple of the last poll's duration. */
 #define POLL_PAUSE_FACTOR 10
 
 /* clang-format off */
 /*
- * Settings are local to each transaction, because poolers lose session settings. The tables' statistics
- * change too quickly for the planner, so sequential scans are disabled, and prepared statements keep one
- * generic plan.
+ * Settings are local to each transaction, because poolers lose session settings. The planner's statistics
+ * cannot keep up with these tables, so sequential scans are disabled and prepared statements keep one generic
+ * plan.
  */
 #define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;" \
                  "SET LOCAL plan_cache_mode = force_generic_plan;"
@@ -35,7 +35,10 @@ static const char poll_sql[] =
 #define POLLED "SELECT 0, " PG_ROW " FROM "
 static const char load_sql[] = POLLED "$R r WHERE key LIKE 'election/%'";
 
-/* The rows that the snapshot $1 did not see. OFFSET keeps the planner from using the primary key instead. */
+/*
+ * CHANGED selects the rows written since the snapshot $1 was taken. OFFSET 0 keeps the planner on the version
+ * index instead of the primary key.
+ */
 #define FEED_ROWS "epoch = $I AND key NOT LIKE 'alive/%'"
 #define CHANGED   POLLED "(SELECT * FROM $R WHERE version >= pg_snapshot_xmax($1::pg_snapshot) UNION ALL SELECT * FROM $R" \
                   " WHERE version = ANY (ARRAY(SELECT pg_snapshot_xip($1::pg_snapshot))) OFFSET 0) r WHERE " FEED_ROWS
@@ -55,8 +58,8 @@ static const char epoch_sql[] =
 enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT };
 
 /*
- * True if the tables do not exist. Only a read-only store is available in that state, because any other
- * creates them.
+ * True if the store is connected but its tables do not exist. This happens only to a read-only store, because
+ * a writable one creates them.
  */
 static bool is_empty(const struct postgres *pg)
 {
@@ -81,7 +84,10 @@ void pg_session_report(struct postgres *pg)
 
 /* --- sending --- */
 
-/* The server's time limit is shorter than ours, so that its more specific error arrives first. */
+/*
+ * Appends the statements that begin a transaction. The server's timeout is set 1 s below the client's, so
+ * that the server's more specific error arrives first.
+ */
 static void begin(struct postgres *pg, const char *template)
 {
     char limit[24];
@@ -109,18 +115,24 @@ static void send_inspect(struct postgres *pg)
 static void send_ddl(struct postgres *pg, enum pg_message message)
 {
     begin(pg, begin_sql);
-    /* IF NOT EXISTS fails when run concurrently. */
+    /* Serialize with other processes, because concurrent CREATE ... IF NOT EXISTS statements can fail. */
     pg_add(pg, "SELECT pg_advisory_xact_lock(hashtext('$C'));", STR(""));
     if (message == PG_CREATE_TABLES) {
         pg_add(pg, pg_sql_schema, STR(""));
-        /* If this process has seen an epoch, the tables were lost, and this is not a new store. */
+        /*
+         * If this process already knows an epoch, the tables existed before and were lost. Delete the initial
+         * epoch row, which has no hold-off, so that one with a hold-off replaces it.
+         */
         pg_add(pg, pg->sql.epoch[0] != '\0' ? "DELETE FROM $E;" : "", STR(""));
     }
     pg_add(pg, pg_sql_upgrade, STR(""));
     send_message(pg, message);
 }
 
-/* The store is up only if a write commits: reads also work without privileges, disk space or a standby. */
+/*
+ * Sends a test write, which must commit before the store is reported as up. A read would prove too little: it
+ * succeeds even without write privileges, free disk space or a synchronous standby.
+ */
 static void send_probe(struct postgres *pg)
 {
     begin(pg, begin_sql);
@@ -139,7 +151,8 @@ static void send_new_epoch(struct postgres *pg, struct str rejected)
 
 static void add_poll_query(struct postgres *pg)
 {
-    if (pg->snapshot != NULL && pg->server.has_index && pg->scope.n == 0) { /* an agent's usual poll */
+    /* The common case, which uses a prepared statement. */
+    if (pg->snapshot != NULL && pg->server.has_index && pg->scope.n == 0) {
         pg_add(pg, USE_INDEXES, STR(""));
         pg_execute(pg, all_changed_sql, str_of(pg->snapshot));
         return;
@@ -193,8 +206,8 @@ static void send_next(struct loop *loop, struct loop_task *task)
 void pg_session_wake(struct postgres *pg)
 {
     if (!pg->next.queued) {
-        pg->cas
-            .n_in_progress++; /* closing must wait for the task, because a queued task cannot be canceled */
+        /* A queued task cannot be canceled, so count it as work that closing the store must wait for. */
+        pg->cas.n_in_progress++;
         loop_at_end(pg->cas.loop, LOOP_STAGE_STORE, &pg->next);
     }
 }
@@ -269,10 +282,16 @@ static void handle_poll(struct postgres *pg, const PGresult *rows, const PGresul
     if (load) {
         cas_cache_load_end(&pg->cas);
     }
-    /* The cap keeps one stalled poll from silencing the feed. */
+    /*
+     * Schedule the next poll. The pause grows with this poll's duration, but is capped so that one stalled
+     * poll does not delay later changes for long.
+     */
     int64_t pause_us = load ? 0 : POLL_PAUSE_FACTOR * mono_sub(now, pg->sent_at);
     pause_us = pause_us < POLL_US ? POLL_US : pause_us > 4 * POLL_US ? 4 * POLL_US : pause_us;
-    /* On a slow database, polls would otherwise take every second round trip from the renewals. */
+    /*
+     * While the database is slow, pause for at least twice the last round trip. Otherwise every second round
+     * trip would be a poll, which delays renewals.
+     */
     if (pg->cas.slow_ms > 0 && 2000 * pg->connection.took_ms > pause_us) {
         pause_us = 2000 * pg->connection.took_ms;
     }
@@ -287,7 +306,10 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     struct pg_server *server = &pg->server;
     struct pg_failure failure;
     bool read_only = pg->cas.options.read_only;
-    /* After a restart, the last connection slots are left to the leaders, which must renew within their term. */
+    /*
+     * Just after a database restart, connection slots can be scarce. A single-election client without a lease
+     * then gives up its slot, so that leaders can reconnect before their leases expire.
+     */
     bool yields = pg->scope.n > 0 && pg->ever_up && !cas_holds_lease(&pg->cas);
     if (!pg_inspect_read(&pg->sql, &pg->connection, results, n, server, &failure) ||
         !pg_server_is_primary(server, pg_has_alternative(pg), &failure) ||
@@ -313,12 +335,15 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     }
 }
 
-/* True if the epoch in the database cannot be a successor of the one that this process knows. */
+/*
+ * True if the database's epoch row is older than the epoch that this process knows, or wrongly marks a new
+ * store. Such a row must be replaced.
+ */
 static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
 {
     /*
-     * An epoch without an age was created by a process that mistook lost tables for a new store. An epoch
-     * that began earlier was restored from a file copy of the database.
+     * An epoch without an age is an initial one, created by a process that mistook lost tables for a new
+     * store. An epoch that began before the known one came back with a restored file copy of the database.
      */
     return pg->sql.epoch[0] != '\0' &&
            (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
@@ -372,8 +397,8 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         break;
     case PG_PROBE:
         /*
-         * Adding the index blocks renewals, so it is tried only once, and not by a direct client of a single
-         * election.
+         * Add the version index if the tables come from a release without it. Building it blocks renewals, so
+         * it is tried only once, and never by a store that serves a single election.
          */
         if (!server->has_index && server->owns_tables && pg->scope.n == 0 && !pg->upgrade_tried) {
             pg->upgrade_tried = true;
@@ -455,6 +480,10 @@ void pg_session_close(struct postgres *pg)
     loop_timer_stop(pg->cas.loop, &pg->timer);
     pg_close(&pg->connection);
     pg_batch_abort(pg, CAS_CLOSING_TEXT);
-    pg_session_wake(pg); /* fails what remains queued after the engine has canceled its calls */
+    /*
+     * Schedule send_next(), which fails the operations that are still queued once the engine has canceled its
+     * own.
+     */
+    pg_session_wake(pg);
     mem_free(pg->snapshot);
 }

@@ -17,7 +17,10 @@ const char pg_sql_schema[] =
     "INSERT INTO $E SELECT true, gen_random_uuid(), pg_current_xact_id(), NULL\n"
     "  WHERE NOT EXISTS (SELECT FROM $R) ON CONFLICT DO NOTHING;\n";
 
-/* With this index, a poll visits only the rows written since the previous one, however many dead rows there are. */
+/*
+ * The index on `version` lets a poll visit only the rows written since the previous poll, however many dead
+ * rows the table has.
+ */
 const char pg_sql_upgrade[] = "CREATE INDEX IF NOT EXISTS \"$P_version\" ON $R (version);\n"
                               "ALTER TABLE $R RESET (vacuum_truncate);\n";
 
@@ -64,7 +67,10 @@ static void add_table(struct buf *out, const struct pg_sql *sql, bool records)
 static void add_literal(struct pg_sql *sql, PGconn *conn, struct str value)
 {
     char *literal = libpq.escapeLiteral(conn, value.p, value.n);
-    /* Out of memory: an unbound parameter makes the server reject the message. */
+    /*
+     * If escaping failed for lack of memory, append an unbound "$1", which makes the server reject the
+     * message.
+     */
     buf_add_str(&sql->text, str_of(literal != NULL ? literal : "$1"));
     libpq.freemem(literal);
 }
@@ -118,7 +124,11 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
     while (i < sql->n_prepared && sql->prepared[i] != template) {
         i++;
     }
-    if (i == sql->n_prepared) { /* if this message fails, the connection is closed */
+    /*
+     * First use on this connection. The template can be recorded before PREPARE succeeds, because any error
+     * closes the connection and resets the list.
+     */
+    if (i == sql->n_prepared) {
         assert(i < PG_PREPARED_MAX);
         sql->prepared[sql->n_prepared++] = template;
         buf_format(&sql->text, "PREPARE election_%zu(text, uuid) AS ", i);

@@ -7,7 +7,11 @@
 #include "base/buf.h"
 #include "store/postgres/libpq.h"
 
-#define PG_PREFIX_BYTES_MAX 50 /* leaves space for a suffix within PostgreSQL's limit of 63 bytes per name */
+/*
+ * The maximum length of the key prefix. It leaves space for a suffix within PostgreSQL's limit of 63 bytes
+ * per name.
+ */
+#define PG_PREFIX_BYTES_MAX 50
 #define PG_UUID_BYTES       37
 #define PG_SCHEMA_BYTES     256 /* fits a name of 63 characters in any client encoding */
 #define PG_PREPARED_MAX     16
@@ -18,7 +22,7 @@ struct pg_sql {
     char schema[PG_SCHEMA_BYTES];
     char epoch[PG_UUID_BYTES]; /* the epoch ID; empty until the first poll */
     struct buf text;           /* the message being built, NUL-terminated */
-    bool can_prepare;          /* false through a pooler, where each transaction can get another session */
+    bool can_prepare; /* false behind a pooler, where each transaction can run in a different session */
     const char *prepared[PG_PREPARED_MAX]; /* the templates that the session has prepared */
     size_t n_prepared;
 };
@@ -39,22 +43,32 @@ const char *pg_sql_base(const struct pg_sql *sql);
 void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct str value);
 
 /*
- * Like pg_sql_add(), for a static template of one frequent statement, in which $1 has the type text. If possible, the
- * statement is prepared on first use, because parsing and planning cost the server more than a small batch does.
+ * Like pg_sql_add(), but uses a prepared statement if possible, because parsing and planning cost the server
+ * more than running a small batch. `template` must be a single statement in static storage, and its $1 has
+ * the type text.
  */
 void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, struct str value);
 
 /* Forgets the prepared statements of the previous connection. */
 void pg_sql_begin_session(struct pg_sql *sql, bool can_prepare);
 
-/* Creates the tables. The database's first epoch has no hold-off. */
+/*
+ * SQL that creates the tables. In a new store it also inserts the first epoch row, which causes no hold-off.
+ */
 extern const char pg_sql_schema[];
-/* Follows pg_sql_schema, and also brings the tables of an earlier release up to date. */
+/*
+ * SQL that runs after pg_sql_schema to add the version index. It also brings the tables of an earlier release
+ * up to date.
+ */
 extern const char pg_sql_upgrade[];
 
 /* Begins every transaction, because another client of a pooler may have left its SET ROLE on the session. */
 #define PG_OWN_ROLE "SET LOCAL role TO DEFAULT;"
 
-/* A restored dump copies `xact` but not `xmin`. A crash or promotion empties the unlogged table. */
+/*
+ * True unless the epoch row `e` was restored from a dump. Its `xact` column holds the ID of the transaction
+ * that wrote it, and a restore keeps that value but gives the row a new `xmin`. After a crash or promotion
+ * there is no row, because the table is unlogged.
+ */
 #define PG_EPOCH_IS_VALID "e.xmin = e.xact::xid"
 #define PG_AGE_US(column) "(extract(epoch FROM clock_timestamp() - " column ") * 1000000)::int8"

@@ -8,7 +8,7 @@
 
 #define INVALID "invalid PostgreSQL URL: "
 
-/* A later value of a keyword overrides an earlier one. */
+/* Appends a libpq parameter unless `value` is NULL. If a keyword is repeated, libpq uses the last value. */
 static void add(struct pg_target *target, const char *keyword, const char *value)
 {
     if (value != NULL && target->n_parameters + 1 < PG_PARAMETERS_MAX) {
@@ -84,7 +84,10 @@ static enum err read_host(struct pg_target *target, struct str name, struct str 
     return EA_OK;
 }
 
-/* libpq has checked that the lists have equal lengths. A single port applies to all hosts. */
+/*
+ * Splits the comma-separated host, hostaddr and port parameters into target->hosts. libpq has already checked
+ * that their lengths match. A single port applies to all hosts.
+ */
 static enum err read_hosts(struct pg_target *target, const PQconninfoOption *effective, struct error *error)
 {
     struct str names = str_of(pg_parameter(effective, "host"));
@@ -118,7 +121,10 @@ static enum err read_timeout(struct pg_target *target, const PQconninfoOption *e
     return EA_OK;
 }
 
-/* libpq skips verification if sslrootcert is missing and sslmode is "require". */
+/*
+ * Checks that the TLS files are readable. With sslmode=require, libpq would silently skip verification if the
+ * sslrootcert file is missing.
+ */
 static enum err check_files(const struct pg_target *target, const PQconninfoOption *effective,
                             struct error *error)
 {
@@ -126,9 +132,10 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
     for (size_t i = 0; i < target->n_parameters && !plain; i++) {
         const char *keyword = target->keywords[i];
         const char *path = target->values[i];
+        /* an sslkey with a colon is ENGINE:KEY, not a file */
         bool is_file = (strcmp(keyword, "sslrootcert") == 0 && strcmp(path, "system") != 0) ||
                        strcmp(keyword, "sslcert") == 0 ||
-                       (strcmp(keyword, "sslkey") == 0 && strchr(path, ':') == NULL); /* not ENGINE:KEY */
+                       (strcmp(keyword, "sslkey") == 0 && strchr(path, ':') == NULL);
         if (is_file && access(path, R_OK) != 0) {
             int errnum = errno;
             char shown[128];
@@ -140,8 +147,9 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
 }
 
 /*
- * libpq merges variables and service files, and validates the result, only when it starts a connection. An invalid
- * target_session_attrs, which it checks after the other parameters, stops it before it opens a socket.
+ * libpq merges PG* variables and service files, and validates the result, only when it starts a connection.
+ * This function therefore starts one with an invalid target_session_attrs. libpq checks that parameter last,
+ * and fails before it opens a socket.
  */
 enum err pg_target_resolve(struct pg_target *target, struct error *error)
 {

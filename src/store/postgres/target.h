@@ -34,12 +34,15 @@ struct pg_target {
     size_t n_parameters;
 };
 
-/* Loads libpq, parses the URL and optionally resolves it. Release `target` with pg_target_fini(), also after an error. */
+/*
+ * Loads libpq and parses the URL. If `resolve` is set, also calls pg_target_resolve(). Release `target` with
+ * pg_target_fini(), even after an error.
+ */
 enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
                         struct error *error) EA_MUST_CHECK;
 /* Determines the hosts and rejects values that cannot work, without connecting. Can be repeated after an error. */
 enum err pg_target_resolve(struct pg_target *target, struct error *error) EA_MUST_CHECK;
 void pg_target_fini(struct pg_target *target);
 
-/* PQconnectStartParams() for one host. `address` is numeric, or empty for a Unix socket. */
+/* Starts a nonblocking connection to one host. `address` is numeric, or empty for a Unix socket. */
 PGconn *pg_target_connect(struct pg_target *target, const struct pg_host *host, const char *address);

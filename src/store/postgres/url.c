@@ -6,7 +6,10 @@
 #define INVALID         "store: invalid PostgreSQL URL: "
 #define ENCODE_PASSWORD "percent-encode @ / %% & in a password, or set PGPASSWORD"
 
-/* These configure another driver's pool, caches, timeouts or type mapping. None of them affects security. */
+/*
+ * URL parameters of other drivers that are accepted and ignored. They configure pools, caches, timeouts or
+ * type mapping, and none affects security.
+ */
 /* clang-format off */
 static const char *const ignored[] = {
     /* Prisma, Supabase */
@@ -51,7 +54,8 @@ const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword
 }
 
 /*
- * A name that follows a password may be part of it, so it is printed only if it looks like a parameter name.
+ * True if a parameter name may appear in an error message. Text after a password may be the rest of that
+ * password, so it is shown only if it looks like a parameter name.
  */
 static bool can_print(struct str name, bool after_password)
 {
@@ -98,7 +102,11 @@ static bool is_ignored(struct str name)
     return str_starts(name, STR("variables[")) || str_starts(name, STR("variables%5B")); /* Rails */
 }
 
-/* Prisma's `schema` is one name, and the others are lists in SQL syntax. `value` is known to be well encoded. */
+/*
+ * Stores the percent-decoded `value` as a search path. If `is_name` is set, it is one schema name (Prisma's
+ * `schema`) and gets quoted. Otherwise it is already a list in SQL syntax. The caller has validated the
+ * encoding.
+ */
 static void set_search_path(struct buf *out, struct str value, bool is_name)
 {
     char *text = mem_text(value);
@@ -113,7 +121,10 @@ static void set_search_path(struct buf *out, struct str value, bool is_name)
     mem_free(text);
 }
 
-/* False if the parameter is not one of another driver's TLS parameters, or has a value that cannot be honored. */
+/*
+ * Translates another driver's TLS parameter (ssl, sslaccept or sslfactory) into an sslmode. Returns false for
+ * any other parameter, or for a value that has no equivalent in libpq.
+ */
 static bool translate_tls(struct translation *t, struct str name, struct str value)
 {
     struct str mode = value;
@@ -151,7 +162,11 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     struct buf encoded = BUF_EMPTY;
     buf_add_str(&encoded, STR("&"));
     for (size_t i = 0; i < value.n;
-         i++) { /* libpq rejects a second "=", and only JDBC reads "+" as a space */
+         /*
+          * Percent-encode spaces and "=", which libpq rejects in a value. "+" means a space only in JDBC
+          * URLs.
+          */
+         i++) {
         bool space = value.p[i] == ' ' || (value.p[i] == '+' && t->form == POSTGRES_FORM_JDBC);
         buf_add_str(&encoded, space ? STR("%20") : value.p[i] == '=' ? STR("%3D") : str_from(value.p + i, 1));
     }
@@ -179,7 +194,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
 /* Translates a URL into one that libpq accepts. `rest` is the text after the scheme. */
 static enum err translate_url(struct translation *t, const char *rest, struct buf *out, struct error *error)
 {
-    /* Like libpq, take everything before an @ for the credentials, unless a / comes first. */
+    /* Like libpq, treat everything before an @ as the credentials, unless a / comes first. */
     size_t n = strcspn(rest, "@/");
     if (rest[n] == '@' && memmem(rest, n, "password=", strlen("password=")) != NULL) {
         return error_set(error, EA_CONFIG,
@@ -196,7 +211,8 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
     buf_add_str(out, STR("postgresql://"));
     buf_add(out, rest, query_start != NULL ? (size_t)(query_start - rest) : strlen(rest));
     size_t separator = out->n;
-    if (t->sslmode.n > 0) { /* the last occurrence of a parameter counts */
+    /* The implied sslmode goes first, so that an explicit one in the query overrides it. */
+    if (t->sslmode.n > 0) {
         buf_format(out, "&sslmode=%.*s", STR_ARG(t->sslmode));
     }
     buf_add_str(out, buf_str(&t->query));
@@ -222,7 +238,10 @@ static enum err reject_keywords(const char *text, const char *message, struct er
                              "contains spaces in single quotes");
 }
 
-/* An unescaped @ or / moves part of a password into these fields, which error messages quote. */
+/*
+ * True if part of the password seems to have been parsed as the port, host or database, because of an
+ * unescaped @ or /. Error messages quote those fields, so they would leak it.
+ */
 static bool has_misplaced_password(const PQconninfoOption *parameters)
 {
     struct str port = str_of(pg_parameter(parameters, "port"));

@@ -14,9 +14,12 @@ struct pg_url {
     struct buf search_path; /* from schema= and its synonyms; empty for the role's default */
 };
 
-/* libpq must be loaded. A message never contains the password. Release `url` with pg_url_fini(), also after an error. */
+/*
+ * Parses `text`. libpq must be loaded. Error messages never contain the password. Release `url` with
+ * pg_url_fini(), even after an error.
+ */
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
 void pg_url_fini(struct pg_url *url);
 
-/* NULL if the parameter is unset or empty. */
+/* Returns the value of a parameter, or NULL if it is unset or empty. */
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword);
