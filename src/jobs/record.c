@@ -8,10 +8,10 @@
 #include "base/buf.h"
 #include "base/mem.h"
 
-#define SECOND_US       INT64_C(1000000)
-#define FUTURE_US       (3600 * SECOND_US)
-#define DURATION_MAX_MS (INT64_C(1) << 40)
-#define STATUS_MAX      255
+#define SECOND_US          INT64_C(1000000)
+#define CLOCK_AHEAD_MAX_US (3600 * SECOND_US)
+#define DURATION_MAX_MS    (INT64_C(1) << 40)
+#define STATUS_MAX         255
 
 /*
  * For how long after its start an attempt is never reported as lost. The leader and the record are read
@@ -205,7 +205,7 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
      * A success far in the future was recorded by a host with a wrong clock. Its due time is equally wrong
      * and would hide missed runs, so the job is reported as overdue.
      */
-    bool from_future = record->success.finished.us > now.us + FUTURE_US;
+    bool from_future = record->success.finished.us > now.us + CLOCK_AHEAD_MAX_US;
     if (record->due.us != 0 && (now.us > record->due.us || from_future)) {
         return JOB_OVERDUE;
     }

@@ -7,8 +7,8 @@
 #include "store/postgres/internal.h"
 
 /* The maximum number of urgent operations in a batch while other operations are waiting. */
-#define URGENT_SHARE 90
-#define SWEEP_MS     5000
+#define URGENT_PER_BATCH 90
+#define SWEEP_MS         5000
 
 #define READ_ONLY_TEXT "the store was opened for reading only"
 
@@ -107,7 +107,7 @@ void pg_op_cancel(struct postgres *pg, struct pg_op *op)
     }
 }
 
-void pg_queue_end(struct postgres *pg, const char *reason)
+void pg_queue_complete_unsent(struct postgres *pg, const char *reason)
 {
     /* The count is fixed in advance, because a `done` callback may queue a retry. */
     for (size_t n = pg->n_queued; n > 0 && pg->n_queued > 0; n--) {
@@ -146,8 +146,8 @@ static void add_sweep(struct postgres *pg)
 
 void pg_probe_build(struct postgres *pg)
 {
-    pg_add(pg, begin_write_sql, str_of(pg->process));
-    pg_add(pg, probe_sql, str_of(pg->process));
+    pg_add(pg, begin_write_sql, str_of(pg->process_id));
+    pg_add(pg, probe_sql, str_of(pg->process_id));
     add_sweep(pg);
 }
 
@@ -157,7 +157,7 @@ void pg_batch_build(struct postgres *pg)
     struct buf reads = BUF_EMPTY;
     struct buf notified = BUF_EMPTY;
     bool writing = false;
-    fill_batch(pg, &pg->urgent, URGENT_SHARE);
+    fill_batch(pg, &pg->urgent, URGENT_PER_BATCH);
     fill_batch(pg, &pg->queue, PG_BATCH_MAX);
     fill_batch(pg, &pg->urgent, PG_BATCH_MAX);
     for (size_t i = 0; i < pg->n_batch; i++) {
@@ -184,7 +184,7 @@ void pg_batch_build(struct postgres *pg)
         }
     }
     if (writing) {
-        pg_execute(pg, begin_write_sql, str_of(pg->process));
+        pg_execute(pg, begin_write_sql, str_of(pg->process_id));
     }
     for (size_t i = 0; i < PG_NO_WRITE; i++) {
         add_statement(pg, write_sql[i], &writes[i]);

@@ -94,8 +94,8 @@ static void fail(struct pg_connection *c, const char *what, const char *message)
 
 static int64_t limit_ms(const struct pg_connection *c)
 {
-    int64_t chosen_ms = c->target->connect_timeout_ms;
-    return c->conn != NULL ? c->response_ms : chosen_ms > 0 ? chosen_ms : c->connect_ms;
+    int64_t configured_ms = c->target->connect_timeout_ms;
+    return c->conn != NULL ? c->response_ms : configured_ms > 0 ? configured_ms : c->connect_ms;
 }
 
 static int64_t left_us(const struct pg_connection *c)

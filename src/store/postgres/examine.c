@@ -192,7 +192,7 @@ static void handle_pooler_settings(struct pg_examination *x, PGresult *const *re
     }
 }
 
-static int64_t seconds_up(int64_t ms)
+static int64_t ceil_seconds(int64_t ms)
 {
     return (ms + 999) / 1000;
 }
@@ -224,8 +224,8 @@ static void examine_pooler(struct pg_examination *x)
                        " s after a failed login (server_login_retry), so a restart of "
                        "PostgreSQL ends leases with a term of %" PRId64
                        " s; set server_login_retry = 1, or use a term of at least %" PRId64 " s%s",
-                       label, known ? "PgBouncer" : "by default, PgBouncer", seconds_up(retry_ms),
-                       seconds_up(x->term_ms), seconds_up(needed_ms),
+                       label, known ? "PgBouncer" : "by default, PgBouncer", ceil_seconds(retry_ms),
+                       ceil_seconds(x->term_ms), ceil_seconds(needed_ms),
                        known ? "" : "; add this role to stats_users to have the setting checked");
     } else if (known) {
         report_finding(x, POSTGRES_OK, "%s: PgBouncer retries a failed login after %" PRId64 " ms", label,
@@ -240,19 +240,19 @@ static void examine_timing(struct pg_examination *x, int64_t trip_ms)
         report_finding(x, x->term_ms < needed_ms ? POSTGRES_WRONG : POSTGRES_NOTE,
                        "a query takes %" PRId64 " ms, so leaders need a term of at least %" PRId64
                        " s, and the shortest is %" PRId64 " s; check the load on the server and the pooler",
-                       trip_ms, seconds_up(needed_ms), seconds_up(x->term_ms));
+                       trip_ms, ceil_seconds(needed_ms), ceil_seconds(x->term_ms));
     }
     report_finding(x, POSTGRES_OK,
                    "leaders with a term of %" PRId64 " s survive a restart or failover of up to %" PRId64
                    " s; for a failover of 30 s, use a term of 60 s",
-                   seconds_up(x->term_ms), x->term_ms / TERM_PER_OUTAGE / 1000);
+                   ceil_seconds(x->term_ms), x->term_ms / TERM_PER_OUTAGE / 1000);
 }
 
 /* --- servers --- */
 
 static void examine_primary(struct pg_examination *x)
 {
-    struct pg_failure refusal;
+    struct pg_failure failure;
     int64_t trip_ms = x->connection.took_ms;
     bool ok = query(x, server_sql, handle_findings);
     if (x->connection.took_ms < trip_ms) {
@@ -266,8 +266,8 @@ static void examine_primary(struct pg_examination *x)
                 pg_sql_base(&x->sql));
         }
         ok = query(x, catalog_sql, handle_findings) && query(x, tables_sql, handle_findings);
-    } else if (ok && !pg_server_can_create(&x->server, &x->sql, &refusal)) {
-        report_finding(x, POSTGRES_WRONG, "%s", refusal.text);
+    } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
+        report_finding(x, POSTGRES_WRONG, "%s", failure.text);
     } else if (ok) {
         ok = query(x, missing_sql, handle_findings);
     }

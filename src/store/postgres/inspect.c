@@ -44,7 +44,7 @@ static const char schema_publications_sql[] =
     " WHERE nspname = coalesce(nullif($1, ''), current_schema()))";
 /* clang-format on */
 
-enum { TABLE_SCHEMA, TABLE_PLACE, TABLE_GRANTED, TABLE_OWNED, TABLE_HAS_EPOCH, TABLE_HAS_INDEX };
+enum { TABLE_SCHEMA, TABLE_PATH_POSITION, TABLE_GRANTED, TABLE_OWNED, TABLE_HAS_EPOCH, TABLE_HAS_INDEX };
 enum {
     SERVER_STARTED,
     SERVER_UPTIME,
@@ -52,7 +52,7 @@ enum {
     SERVER_READ_ONLY,
     SERVER_LACKS_STANDBY,
     SERVER_PID,
-    SERVER_CROWDED,
+    SERVER_FEW_SLOTS_FREE,
     SERVER_SCHEMA,
     SERVER_PATH_FROM_CLIENT,
     SERVER_PUBLICATION,
@@ -95,7 +95,7 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool
             return true;
         }
     }
-    *chosen = !prefix_has_schema(sql) && n > 0 && pg_field(tables, 0, TABLE_PLACE).n > 0 ? 0 : -1;
+    *chosen = !prefix_has_schema(sql) && n > 0 && pg_field(tables, 0, TABLE_PATH_POSITION).n > 0 ? 0 : -1;
     if (*chosen == 0 || prefix_has_schema(sql) || path_is_explicit) {
         return true;
     }
@@ -133,7 +133,7 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         .lacks_standby = pg_is_true(row, 0, SERVER_LACKS_STANDBY),
         .pooled =
             !str_to_i64(pg_field(row, 0, SERVER_PID), &pid) || pid != libpq.backendPID(connection->conn),
-        .few_slots_free = pg_is_true(row, 0, SERVER_CROWDED),
+        .few_slots_free = pg_is_true(row, 0, SERVER_FEW_SLOTS_FREE),
     };
     if (!str_to_i64(pg_field(row, 0, SERVER_UPTIME), &server->uptime_ms) || server->uptime_ms < 0) {
         server->uptime_ms = INT64_MAX;

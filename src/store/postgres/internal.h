@@ -81,14 +81,14 @@ struct postgres {
     int64_t holdoff_ms;
     struct buf scope;          /* the key of the only election to poll; empty to poll all elections */
     struct buf scope_messages; /* the key prefix of the peer messages of the election in `scope` */
-    char process[20];          /* a random decimal number that identifies this process */
-    unsigned published;
+    char process_id[20];       /* a random decimal number that identifies this process */
+    unsigned n_published;
 
     struct pg_connection connection;
     struct pg_sql sql;
     enum pg_message message; /* the type of the SQL message in flight, or of the last one sent */
     struct mono sent_at;
-    struct loop_task next;
+    struct loop_task send_task;
     struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
     bool upgrade_tried;
@@ -103,11 +103,12 @@ struct postgres {
     struct mono sweep_at;
 
     struct pg_failure failure; /* why the store is unavailable; the text is empty while it is available */
-    struct pg_failure round;   /* the combined failures of the hosts tried since the last backoff, if any */
+    struct pg_failure
+        round_failure; /* the combined failures of the hosts tried since the last backoff, if any */
     struct pg_failure host_failure; /* the most specific failure among the current host's addresses */
     size_t host;
     size_t hosts_tried;
-    bool ever_up;
+    bool was_ever_up;
     struct mono failed_at;
     struct mono slow_at; /* when the time limits last changed or a response was last slow */
     int64_t backoff_ms;
@@ -173,7 +174,7 @@ void pg_reconnect_succeeded(struct postgres *pg);
  * Records how long the latest response took, and lowers the time limits once responses have been fast for a
  * while.
  */
-void pg_limits_observe(struct postgres *pg);
+void pg_record_response_time(struct postgres *pg);
 
 /* batch.c */
 /*
@@ -191,7 +192,7 @@ void pg_batch_abort(struct postgres *pg, const char *reason);
  * Completes the queued operations without sending them. They fail with `reason`. If it is NULL, which is for
  * a read-only store without tables, reads succeed and find nothing.
  */
-void pg_queue_end(struct postgres *pg, const char *reason);
+void pg_queue_complete_unsent(struct postgres *pg, const char *reason);
 /*
  * Appends a test write, which proves that the server can commit and replicate. It can run before the current
  * epoch is known.
@@ -206,4 +207,4 @@ void pg_standby_state(struct store *store, struct standby_state_request *standby
 void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candidate);
 void pg_load_candidates(struct cas_store *cas, struct str kind, struct str election);
 /* peers.c: queues a read of the store ID, and creates the ID if it is missing and the store is writable. */
-void pg_identify(struct postgres *pg);
+void pg_load_store_id(struct postgres *pg);

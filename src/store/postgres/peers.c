@@ -67,8 +67,8 @@ static void queue_message(struct loop *loop, struct loop_message *message)
     struct postgres *pg = transit->pg;
     if (pg->n_queued < QUEUED_MAX) {
         struct pg_op *op = pg_op_queue(pg, PG_PUT, false);
-        buf_format(&op->key, "%.*s%s-%04u", STR_ARG(transit->key), pg->process,
-                   pg->published++ % MESSAGE_SLOTS);
+        buf_format(&op->key, "%.*s%s-%04u", STR_ARG(transit->key), pg->process_id,
+                   pg->n_published++ % MESSAGE_SLOTS);
         pg_escape(&op->value, buf_str(&transit->text));
         op->notify = true;
         op->done = on_published;
@@ -257,7 +257,7 @@ static void on_id(struct postgres *pg, struct pg_op *op)
     }
 }
 
-void pg_identify(struct postgres *pg)
+void pg_load_store_id(struct postgres *pg)
 {
     (void)queue_id(pg, PG_NO_WRITE);
 }

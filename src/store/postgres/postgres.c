@@ -132,7 +132,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
         return err;
     }
     pg->holdoff_ms = pg_options->holdoff_ms;
-    (void)snprintf(pg->process, sizeof pg->process, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
+    (void)snprintf(pg->process_id, sizeof pg->process_id, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
     if (pg_options->election.n > 0) {
         pg_key_write(pg_options->kind, pg_options->election, &pg->scope);
         pg_key_prefix("message", pg_options->kind, pg_options->election, &pg->scope_messages);

@@ -15,17 +15,17 @@
 /* The backoff after the server has run out of connection slots, if this process holds no lease. */
 #define BACKOFF_NO_SLOT_MS 2000
 
-#define RESPONSE_MIN_MS 3000
-#define RESPONSE_MAX_MS 30000
-#define TERM_SHARE      3
-#define SLOW_MS         1000
-#define SETTLE_MS       60000 /* How long responses must stay fast before the time limits are halved. */
+#define RESPONSE_MIN_MS  3000
+#define RESPONSE_MAX_MS  30000
+#define TERM_PER_TIMEOUT 3
+#define SLOW_MS          1000
+#define SETTLE_MS        60000 /* How long responses must stay fast before the time limits are halved. */
 
 /* --- time limits --- */
 
 static void set_limits(struct postgres *pg, int64_t response_ms)
 {
-    int64_t share_ms = pg->cas.term_ms / TERM_SHARE;
+    int64_t share_ms = pg->cas.term_ms / TERM_PER_TIMEOUT;
     int64_t ms = response_ms < share_ms ? response_ms : share_ms;
     ms = ms < RESPONSE_MIN_MS ? RESPONSE_MIN_MS : ms > RESPONSE_MAX_MS ? RESPONSE_MAX_MS : ms;
     pg->connection.response_ms = ms;
@@ -33,7 +33,7 @@ static void set_limits(struct postgres *pg, int64_t response_ms)
     pg->slow_at = loop_now(pg->cas.loop);
 }
 
-void pg_limits_observe(struct postgres *pg)
+void pg_record_response_time(struct postgres *pg)
 {
     const struct pg_connection *c = &pg->connection;
     struct mono now = loop_now(pg->cas.loop);
@@ -73,9 +73,9 @@ void pg_reconnect_init(struct postgres *pg)
 
 void pg_reconnect_succeeded(struct postgres *pg)
 {
-    pg->ever_up = true;
+    pg->was_ever_up = true;
     pg->hosts_tried = 0;
-    pg->failure = pg->round = pg->host_failure = (struct pg_failure){.cause = PG_TRANSIENT};
+    pg->failure = pg->round_failure = pg->host_failure = (struct pg_failure){.cause = PG_TRANSIENT};
 }
 
 static void mark_unavailable(struct postgres *pg, const struct pg_failure *failure)
@@ -111,17 +111,17 @@ static void add_to_round(struct pg_failure *round, const struct pg_failure *fail
 static void end_round(struct postgres *pg)
 {
     struct loop *loop = pg->cas.loop;
-    bool leads = cas_holds_lease(&pg->cas);
-    int64_t longest_ms = leads ? BACKOFF_LEADER_MS : BACKOFF_MAX_MS;
+    bool holds_lease = cas_holds_lease(&pg->cas);
+    int64_t longest_ms = holds_lease ? BACKOFF_LEADER_MS : BACKOFF_MAX_MS;
     int64_t ms = pg->backoff_ms < longest_ms ? pg->backoff_ms : longest_ms;
     pg->backoff_ms = 2 * ms;
-    if (pg->round.cause == PG_NO_SLOT && !leads) {
+    if (pg->round_failure.cause == PG_NO_SLOT && !holds_lease) {
         ms = BACKOFF_NO_SLOT_MS;
     }
     loop_timer_start(loop, &pg->timer, mono_add_ms(loop_now(loop), rng_range(loop_rng(loop), ms / 2, ms)));
-    mark_unavailable(pg, &pg->round);
+    mark_unavailable(pg, &pg->round_failure);
     pg->hosts_tried = 0;
-    pg->round.text[0] = '\0';
+    pg->round_failure.text[0] = '\0';
 }
 
 void pg_reconnect(struct postgres *pg)
@@ -129,7 +129,7 @@ void pg_reconnect(struct postgres *pg)
     struct error error = ERROR_NONE;
     loop_timer_stop(pg->cas.loop, &pg->timer);
     if (pg->target.n_hosts == 0 && pg_target_resolve(&pg->target, &error) != EA_OK) {
-        pg_failure_set(&pg->round, PG_PERMANENT, "%s", error.text);
+        pg_failure_set(&pg->round_failure, PG_PERMANENT, "%s", error.text);
         end_round(pg);
         return;
     }
@@ -142,16 +142,16 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
 {
     struct mono now = loop_now(pg->cas.loop);
     bool was_up = pg->verified;
-    bool isolated = was_up && !mono_before(now, mono_add_ms(pg->failed_at, STABLE_MS));
+    bool was_stable = was_up && !mono_before(now, mono_add_ms(pg->failed_at, STABLE_MS));
     loop_timer_stop(pg->cas.loop, &pg->timer);
     pg->verified = false;
     pg->failed_at = now;
-    if (isolated) {
+    if (was_stable) {
         pg->backoff_ms = BACKOFF_MIN_MS;
     }
     if (failure->cause == PG_TIMEOUT) {
         set_limits(pg, 2 * pg->connection.response_ms);
-    } else if (isolated) {
+    } else if (was_stable) {
         log_debug("postgres", "reconnecting to PostgreSQL", LOG_TEXT("why", failure->text));
         pg_reconnect(pg); /* queued requests wait for the new connection */
         return;
@@ -170,7 +170,7 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
     if (pg_connect_next(&pg->connection)) {
         return;
     }
-    add_to_round(&pg->round, &pg->host_failure);
+    add_to_round(&pg->round_failure, &pg->host_failure);
     pg->host = (pg->host + 1) % pg->target.n_hosts;
     if (++pg->hosts_tried < pg->target.n_hosts) {
         pg_reconnect(pg);

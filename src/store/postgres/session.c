@@ -61,7 +61,7 @@ enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT };
  * True if the store is connected but its tables do not exist. This happens only to a read-only store, because
  * a writable one creates them.
  */
-static bool is_empty(const struct postgres *pg)
+static bool is_up_without_tables(const struct postgres *pg)
 {
     return pg->verified && !pg->server.has_tables;
 }
@@ -70,8 +70,8 @@ void pg_session_report(struct postgres *pg)
 {
     pg->cas.is_feed_live = pg->failure.text[0] == '\0';
     struct store_status status = {.state = pg->cas.is_feed_live ? STORE_UP : STORE_DOWN,
-                                  .permanent = pg->failure.cause == PG_PERMANENT && !pg->ever_up};
-    if (is_empty(pg)) {
+                                  .permanent = pg->failure.cause == PG_PERMANENT && !pg->was_ever_up};
+    if (is_up_without_tables(pg)) {
         (void)snprintf(
             status.reason, sizeof status.reason,
             "nothing is stored under key prefix \"%s\": table %s_records does not exist in this database",
@@ -186,14 +186,14 @@ static void send_batch(struct postgres *pg)
 
 static void send_next(struct loop *loop, struct loop_task *task)
 {
-    struct postgres *pg = CONTAINER_OF(task, struct postgres, next);
+    struct postgres *pg = CONTAINER_OF(task, struct postgres, send_task);
     if (pg->cas.closing || pg->failure.text[0] != '\0') {
-        pg_queue_end(pg, pg->cas.closing ? CAS_CLOSING_TEXT : pg->failure.text);
-    } else if (is_empty(pg)) {
-        pg_queue_end(pg, NULL);
+        pg_queue_complete_unsent(pg, pg->cas.closing ? CAS_CLOSING_TEXT : pg->failure.text);
+    } else if (is_up_without_tables(pg)) {
+        pg_queue_complete_unsent(pg, NULL);
     }
     bool has_batch = pg->n_queued > 0;
-    if (pg->connection.conn != NULL && !pg->connection.busy && !is_empty(pg)) {
+    if (pg->connection.conn != NULL && !pg->connection.busy && !is_up_without_tables(pg)) {
         if (!pg->polled || (pg->poll_due && !(has_batch && pg->message == PG_POLL))) {
             send_poll(pg);
         } else if (has_batch) {
@@ -205,10 +205,10 @@ static void send_next(struct loop *loop, struct loop_task *task)
 
 void pg_session_wake(struct postgres *pg)
 {
-    if (!pg->next.queued) {
+    if (!pg->send_task.queued) {
         /* A queued task cannot be canceled, so count it as work that closing the store must wait for. */
         pg->cas.n_in_progress++;
-        loop_at_end(pg->cas.loop, LOOP_STAGE_STORE, &pg->next);
+        loop_at_end(pg->cas.loop, LOOP_STAGE_STORE, &pg->send_task);
     }
 }
 
@@ -244,7 +244,7 @@ static void mark_available(struct postgres *pg)
         log_info("postgres", "connected to PostgreSQL", LOG_TEXT("host", host->name),
                  LOG_TEXT("port", host->port), LOG_TEXT("schema", pg->sql.schema),
                  LOG_TEXT("feed", pg->pooled ? "polling" : "notifications"));
-        pg_identify(pg);
+        pg_load_store_id(pg);
         pg_session_report(pg);
     }
 }
@@ -310,7 +310,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
      * Just after a database restart, connection slots can be scarce. A single-election client without a lease
      * then gives up its slot, so that leaders can reconnect before their leases expire.
      */
-    bool yields = pg->scope.n > 0 && pg->ever_up && !cas_holds_lease(&pg->cas);
+    bool may_yield_slot = pg->scope.n > 0 && pg->was_ever_up && !cas_holds_lease(&pg->cas);
     if (!pg_inspect_read(&pg->sql, &pg->connection, results, n, server, &failure) ||
         !pg_server_is_primary(server, pg_has_alternative(pg), &failure) ||
         (!server->has_tables && !read_only && !pg_server_can_create(server, &pg->sql, &failure))) {
@@ -319,7 +319,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     }
     pg->pooled = server->pooled;
     pg_sql_begin_session(&pg->sql, !server->pooled);
-    if (yields && server->few_slots_free && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
+    if (may_yield_slot && server->few_slots_free && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
         server->uptime_ms < YIELD_MAX_MS) {
         pg_failure_set(&failure, PG_NO_SLOT,
                        "few connection slots are free after a restart; leaders reconnect first");
@@ -383,7 +383,7 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
     struct postgres *pg = CONTAINER_OF(connection, struct postgres, connection);
     struct pg_server *server = &pg->server;
     pg_session_wake(pg);
-    pg_limits_observe(pg);
+    pg_record_response_time(pg);
     switch (pg->message) {
     case PG_CONNECT:
         send_inspect(pg);
@@ -434,17 +434,18 @@ static void on_notify(struct pg_connection *connection, const char *key)
 static void on_failure(struct pg_connection *connection, const struct pg_failure *failure)
 {
     struct postgres *pg = CONTAINER_OF(connection, struct postgres, connection);
-    struct pg_failure named;
-    pg_failure_set(&named, failure->cause, "PostgreSQL at %s: %s", connection->host->label, failure->text);
+    struct pg_failure with_host;
+    pg_failure_set(&with_host, failure->cause, "PostgreSQL at %s: %s", connection->host->label,
+                   failure->text);
     pg->polled = false;
-    pg_batch_abort(pg, named.text);
+    pg_batch_abort(pg, with_host.text);
     pg_session_wake(pg);
     if (pg->message == PG_UPGRADE) {
         log_warning("postgres", "cannot add the index of the records table; polls read the whole table",
-                    LOG_TEXT("why", named.text));
+                    LOG_TEXT("why", with_host.text));
         pg_reconnect(pg);
     } else {
-        pg_reconnect_after(pg, &named);
+        pg_reconnect_after(pg, &with_host);
     }
 }
 
@@ -466,7 +467,7 @@ void pg_session_open(struct postgres *pg)
                                             .on_ready = on_ready,
                                             .on_failure = on_failure,
                                             .on_notify = on_notify};
-    pg->next.run = send_next;
+    pg->send_task.run = send_next;
     pg->timer.fire = on_timer;
     pg_reconnect_init(pg);
     list_init(&pg->urgent);
