@@ -1,10 +1,12 @@
 /*
- * Keeps the catalog up to date, on worker 0. A round scans the keys of every server. After that, a server's
- * notices keep the catalog complete as long as the subscription has no gap (feed.c). Every lease is on a
- * majority, so a majority of each group's servers is enough.
+ * Keeps the catalog, the set of known election names, up to date. Runs on worker 0.
  *
- * Periodic rounds remove finished elections and find leases that were not published: those of other election
- * agents, and those written only by repairs.
+ * A round is one scan of the keys of every server. After a round, the leader changes that a server publishes
+ * keep the catalog complete, as long as its pub/sub connection (its feed, see feed.c) stays up. Every lease
+ * is stored on a majority of the nodes, so following a majority is enough.
+ *
+ * Rounds are repeated periodically to remove finished elections and to find leases that were never published.
+ * Other election agents and the quorum's repair writes create such leases.
  */
 #include "store/redis/catalog/catalog.h"
 
@@ -16,19 +18,26 @@
 #include "base/mem.h"
 #include "store/redis/worker/scan.h"
 
-/* The SCAN count while no list is waiting. Smaller steps block the server for less time. */
-#define SCAN_COUNT_BACKGROUND 100
-#define TICK_MS               INT64_C(5)   /* the pause between the steps of a sweep */
-#define SUBSCRIBE_WAIT_MS     INT64_C(250) /* how long a scan waits for the feeds to subscribe */
 /*
- * The pause between rounds is at least ROUND_MS, and at least ROUND_PAUSE_FACTOR times the duration of the
- * last round.
+ * The COUNT argument of SCAN while no list request is waiting. A smaller count blocks the server for less
+ * time.
+ */
+#define SCAN_COUNT_BACKGROUND 100
+#define TICK_MS               INT64_C(5) /* the pause between batches when finished elections are removed */
+/* how long to wait for the pub/sub connections before starting a scan */
+#define SUBSCRIBE_WAIT_MS INT64_C(250)
+/*
+ * The pause between two scans of all servers (rounds) is at least ROUND_MS, and at least ROUND_PAUSE_FACTOR
+ * times the duration of the last scan.
  */
 #define ROUND_MS           INT64_C(30000)
 #define ROUND_PAUSE_FACTOR 20
-/* If no list was requested for this long, rounds run only at this interval. */
+/*
+ * The pause between scans while the catalog is idle. It is idle if there has been no list request for this
+ * same length of time.
+ */
 #define IDLE_ROUND_MS INT64_C(3600000)
-/* after this long without a list, the catalog is emptied */
+/* How long the catalog is kept after the last list request before it is emptied. */
 #define UNUSED_MS   (24 * IDLE_ROUND_MS)
 #define SWEEP_BATCH 1000
 
@@ -46,15 +55,16 @@ struct redis_catalog {
     struct redis_names names;
     struct loop_message message;
     atomic_bool posted;
-    atomic_int_least64_t complete_until_us; /* every lease that was granted before this time is in `names` */
-    atomic_int_least64_t requested_us;      /* the time of the latest list request */
+    /* every election whose lease was granted before this time is in `names` */
+    atomic_int_least64_t complete_until_us;
+    atomic_int_least64_t requested_us; /* the time of the latest list request */
     atomic_bool full;
     struct loop_timer timer;
     struct mono first_requested;
-    struct mono began; /* the start of the current or last round */
+    struct mono began; /* when the current or most recent scan of all servers started */
     struct mono ended;
     bool active;
-    bool rescan_due; /* a feed has reconnected, so notices may have been missed */
+    bool rescan_due; /* true if a pub/sub connection was restored, so leader changes may have been missed */
     bool sweeping;
     struct redis_names_cursor sweep_cursor;
     unsigned pending_scans;
@@ -70,8 +80,8 @@ static struct mono server_complete_until(const struct redis_server *server)
 }
 
 /*
- * Given the time up to which each of a group's servers is complete, returns the latest time that a majority
- * has reached.
+ * until[i] is the time up to which the catalog has all elections of server i. Returns the latest time up to
+ * which that is true for a majority of the n servers.
  */
 static struct mono majority_complete_until(const struct mono *until, size_t n)
 {
@@ -89,8 +99,9 @@ static struct mono majority_complete_until(const struct mono *until, size_t n)
 }
 
 /*
- * Recomputes complete_until_us as the minimum over all groups. In cluster mode, adjacent slots usually have
- * the same owners, so those are skipped.
+ * Recomputes complete_until_us, the time up to which the catalog has all elections. It is the minimum over
+ * all groups (shards, or cluster slots). A group with the same servers as the previous one is skipped, which
+ * applies to most slots of a cluster.
  */
 static void update_completeness(struct redis_catalog *catalog)
 {
@@ -191,7 +202,8 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     } else if (error.n > 0) {
         write_probe_note_error(scan->server, scan_command_name, error);
     }
-    update_completeness(catalog); /* a majority of the servers may already be enough */
+    /* waiting list requests need only a majority, so do not wait for the other scans */
+    update_completeness(catalog);
     if (--catalog->pending_scans > 0) {
         return;
     }
@@ -199,8 +211,8 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /*
-     * If the round covered a majority of every group, any election that it did not find has ended and can be
-     * removed.
+     * If a majority of every group's servers was scanned, any election that the scans did not find has ended.
+     * Start a sweep to remove those.
      */
     catalog->sweeping =
         atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >= catalog->began.us;
@@ -246,7 +258,7 @@ static void start_round(struct redis_catalog *catalog)
     }
 }
 
-/* --- Scheduling rounds --- */
+/* --- Scheduling scans --- */
 
 static void deactivate(struct redis_catalog *catalog)
 {
@@ -303,8 +315,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Runs on worker 0 when a list is waiting. It has each feed confirm that it is up to date. If that does not
- * satisfy the list in time, the timer starts a round.
+ * Runs on worker 0 when a list request is waiting for the catalog. It pings each server's pub/sub connection
+ * to confirm that all earlier leader changes have arrived. If the request is still waiting when the timer
+ * fires, the servers are scanned.
  */
 static void on_list_requested(struct loop *loop, struct loop_message *message)
 {
@@ -327,20 +340,23 @@ static void on_list_requested(struct loop *loop, struct loop_message *message)
     schedule_within(catalog, all_subscribed(catalog) ? SUBSCRIBE_WAIT_MS : 0);
 }
 
-/* --- Input from the feeds --- */
+/* --- Input from the pub/sub connections (feed.c) --- */
 
 void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 {
     update_completeness(catalog);
     if (subscribed && catalog->active && catalog->began.us != 0) {
-        catalog->rescan_due = true; /* notices from before this subscription were missed */
+        catalog->rescan_due = true; /* leader changes published while the connection was down were missed */
         schedule_within(catalog, SUBSCRIBE_WAIT_MS);
     }
 }
 
 void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice)
 {
-    /* An agent with another key layout can publish a name that this layout reserves. Reading it would fail the list. */
+    /*
+     * Skip names that are reserved in this key layout. An agent with another layout can publish such a name,
+     * and reading that election would fail the whole list request.
+     */
     if (catalog->active && notice->action != ACTION_RESIGNED &&
         redis_keys_check_name(&catalog->store->deployment.keys, notice->kind, notice->election, NULL) ==
             EA_OK) {

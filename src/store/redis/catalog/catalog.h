@@ -1,9 +1,10 @@
 /*
- * Lists elections, kinds and checkpoints. The catalog is the set of elections on the servers. It is built by one
- * key scan and then maintained from pub/sub, so the cost of a list does not depend on the size of the database.
+ * Lists elections, kinds and checkpoints. The catalog is an in-memory set of the names of the elections in
+ * Redis. It is built by one key scan and then maintained from pub/sub, so the cost of a list request does not
+ * depend on the size of the database.
  *
- * The store owns the catalog, and worker 0 maintains it. Each worker serves its own list requests and owns its
- * checkpoint scan.
+ * The store owns the catalog, and worker 0 maintains it. Each worker serves its own list requests and scans
+ * for checkpoints separately.
  */
 #pragma once
 
@@ -19,18 +20,18 @@ typedef void redis_submit_fn(struct redis_worker *worker, struct election_reques
 void redis_list_submit(struct redis_worker *worker, struct election_request *request,
                        redis_submit_fn *submit);
 
-/* Fails the list requests that are still waiting. */
+/* Fails the worker's list requests that are still waiting for a scan. Call this at shutdown. */
 void redis_lists_close(struct redis_worker *worker);
 
 /* --- The catalog (catalog.c) --- */
 
-/* Returns NULL if a mutex cannot be created. */
+/* Creates an empty catalog. Returns NULL if its mutex cannot be created. */
 struct redis_catalog *catalog_new(struct redis_store *store);
 
-/* Returns true if no message from the catalog to worker 0 is in flight. */
+/* Returns true if no update request from catalog_is_current() is still queued for worker 0. */
 bool catalog_is_idle(const struct redis_catalog *catalog);
 
-/* The catalog must be idle, and the store's connections must be closed. */
+/* Call this only when catalog_is_idle() returns true and the store's connections are closed. */
 void catalog_free(struct redis_catalog *catalog);
 
 struct redis_names *catalog_names(struct redis_catalog *catalog);
@@ -41,33 +42,43 @@ struct redis_names *catalog_names(struct redis_catalog *catalog);
  */
 bool catalog_is_current(struct redis_catalog *catalog, struct mono requested_at);
 
-/* Returns the error message for a list that timed out while waiting for the catalog. Any thread may call it. */
+/*
+ * Returns the error message for a list request that timed out while waiting for the catalog. Any thread may
+ * call it.
+ */
 const char *catalog_reason(const struct redis_catalog *catalog);
 
-/* Called by a feed for each notice that it receives. */
+/* Called by feed.c for each leader change that a server publishes. */
 void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice);
 
-/* Called when a feed connects (`subscribed` is true), disconnects or receives the reply to a PING. */
+/*
+ * Called by feed.c when a pub/sub connection is established (`subscribed` is true), is lost, or receives the
+ * reply to a PING.
+ */
 void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed);
 
-/* --- The subscription to each server's notices (feed.c) --- */
+/* --- Feeds: one pub/sub connection per server, for its leader changes (feed.c) --- */
 
-/* Subscribes to the server if necessary, and sends a PING to confirm that all earlier notices have arrived. */
+/*
+ * Subscribes to the server's leader changes if necessary, and sends a PING. The reply proves that all changes
+ * published earlier have arrived.
+ */
 void feed_sync(struct redis_server *server);
 
 bool feed_is_subscribed(const struct redis_server *server);
 
 /*
- * Returns the time up to which all of the server's notices after `since` have arrived. Returns `since` itself if
- * the subscription has had a gap since then.
+ * Returns the time up to which every leader change that the server published after `since` has arrived.
+ * Returns `since` itself if the pub/sub connection has been down at any point since then.
  */
 struct mono feed_complete_until(const struct redis_server *server, struct mono since);
 
 /* --- The names of checkpoints (checkpoint_scan.c) --- */
 
 /*
- * Sets request->list to the next page of names, without checkpoints or leaders. If a scan is needed first, this
- * starts it and returns false, and the caller retries. `requested_at` is the time of the caller's first attempt.
+ * Sets request->list to the next page of elections that have a checkpoint, with only their names filled in.
+ * Returns false if a key scan must finish first. It starts that scan, and the caller should retry.
+ * `requested_at` is the time of the caller's first attempt.
  */
 bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
                           struct election_request *request);

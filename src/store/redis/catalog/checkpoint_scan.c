@@ -1,6 +1,7 @@
 /*
- * Finds the elections that have a checkpoint by scanning the keys. Checkpoints publish no notices, and a stored
- * index would miss the writes of earlier versions.
+ * Finds the elections that have a checkpoint by scanning the keys. There is no cheaper way: writing a
+ * checkpoint publishes no pub/sub message, and an index in Redis would miss the checkpoints that older agents
+ * write.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -11,13 +12,13 @@
 #include "store/redis/worker/scan.h"
 
 /*
- * SCAN visits every key of the database. If that takes longer than SLOW_MS, the result is reused for
- * REUSE_FACTOR times as long, so scanning takes less than 2% of the time.
+ * A scan visits every key of the database. If it takes longer than SLOW_MS, its result is reused for
+ * REUSE_FACTOR times the scan's duration. This keeps scanning below 2% of the time.
  */
 #define SLOW_MS      250
 #define REUSE_FACTOR 50
 #define RETRY_MS     250
-#define PAGING_MS    10000 /* for this long, later pages of a list reuse the scan of its first page */
+#define PAGING_MS    10000 /* how long the later pages of a list may reuse the scan made for its first page */
 
 struct server_scan {
     struct redis_scan keys;
@@ -50,8 +51,8 @@ static int compare_names(const void *a, const void *b)
 }
 
 /*
- * Sorts the names and removes duplicates. Every node of a quorum reports each name, and SCAN itself can
- * repeat a key.
+ * Copies the names to `out`, sorted and without duplicates. Duplicates occur because every node stores each
+ * checkpoint, and because SCAN can return a key more than once.
  */
 static void keep_distinct(const struct buf *found, struct buf *out)
 {
@@ -85,8 +86,8 @@ static bool was_scanned(const struct checkpoint_scan *scan, const struct redis_s
 }
 
 /*
- * Returns true if a majority of every group was scanned. Each checkpoint is on a majority of its group, so
- * the two overlap.
+ * Returns true if the scan covered a majority of the servers of every shard or cluster slot. Each checkpoint
+ * is stored on a majority, so such a scan has found them all.
  */
 static bool covers_all_groups(const struct checkpoint_scan *scan)
 {
@@ -156,7 +157,7 @@ static void start(struct checkpoint_scan *scan)
     scan->servers = mem_zalloc((n + 1) * sizeof *scan->servers);
     scan->n_servers = 0;
     scan->began = clock_mono(loop_clock(scan->worker->loop));
-    scan->pending = 1; /* keeps the scan from finishing until all servers are started */
+    scan->pending = 1; /* an extra count, so that the scan cannot finish before the loop below has ended */
     while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
             struct server_scan *one = &scan->servers[scan->n_servers++];

@@ -1,7 +1,10 @@
 /*
- * Feeds the catalog from one server's notices, on a separate connection of worker 0. A server delivers its
- * own notices in order, so a PING reply proves that all earlier ones have arrived. The subscription in
- * events/pubsub.c cannot prove this in a Redis Cluster, where it receives forwarded notices.
+ * A feed passes the leader changes that one server publishes to the catalog of election names. Each feed has
+ * its own pub/sub connection on worker 0.
+ *
+ * A server delivers its own messages in order, so the reply to a PING proves that all earlier ones have
+ * arrived. The connection in events/pubsub.c cannot be used for this, because in a Redis Cluster it receives
+ * messages that other servers forward with a delay.
  */
 #include "base/mem.h"
 #include "store/redis/catalog/catalog.h"
@@ -20,7 +23,7 @@ static void on_message(struct redis_conn *conn, struct str text)
 {
     const struct redis_feed *feed = conn->options.user;
     struct merge_notice notice;
-    if (merge_notice_read(text, &notice)) { /* the channel also carries other messages */
+    if (merge_notice_read(text, &notice)) { /* the channel also carries messages other than leader changes */
         catalog_on_notice(catalog_of(feed), &notice);
     }
 }
@@ -33,7 +36,8 @@ static void on_up(struct redis_conn *conn)
     catalog_on_feed_changed(catalog_of(feed), true);
 }
 
-static void on_down(struct redis_conn *conn, const char *reason) /* the data connection logs the failure */
+/* The reason is not logged here, because the server's main connection reports failures. */
+static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_feed *feed = conn->options.user;
     if (feed->subscribed_at.us != 0) {

@@ -9,9 +9,9 @@
 #include "store/redis/catalog/catalog.h"
 #include "store/redis/events/pubsub.h"
 
-#define READS_MAX 256 /* the maximum number of concurrent reads for one list */
-#define POLL_MS   1   /* how often a waiting list checks whether the names are available */
-#define MARGIN_MS 5   /* stop waiting this long before the deadline, because timers can be late */
+#define READS_MAX 256 /* the maximum number of concurrent reads for one list request */
+#define POLL_MS   1   /* how often a waiting request checks whether the election names are available */
+#define MARGIN_MS 5   /* how long before its deadline a request stops waiting, because timers can be late */
 
 struct list_read {
     struct election_request request;
@@ -22,14 +22,17 @@ struct redis_list {
     struct election_request *request;
     struct redis_worker *worker;
     redis_submit_fn *submit;
-    struct redis_list *next; /* the next list in worker->lists */
+    struct redis_list *next; /* links the waiting requests in worker->lists */
     struct loop_timer timer;
     struct mono requested_at;
-    struct str after; /* the last name that has been read */
+    struct str after; /* the cursor: the last election name that has been read */
     unsigned pending_reads;
     enum err err; /* the first error from a read */
     struct str reason;
-    /* The rows so far, in order. One more than page_size is collected to detect a further page. */
+    /*
+     * The results so far, in order. Up to page_size + 1 are collected, to detect whether there is another
+     * page.
+     */
     struct election_leader *leaders;
     size_t n_leaders;
     struct list_read *reads;
@@ -112,7 +115,7 @@ static void read_more(struct redis_list *list)
     list->after = names[n - 1];
     list->reads = mem_zalloc(n * sizeof *list->reads);
     list->n_reads = n;
-    /* the extra count prevents finishing while reads are still being submitted */
+    /* Count one extra, so that the batch cannot finish while the loop is still submitting reads. */
     list->pending_reads = (unsigned)n + 1;
     for (size_t i = 0; i < n; i++) {
         struct list_read *read = &list->reads[i];
@@ -188,7 +191,7 @@ static bool read_checkpoints(struct redis_list *list)
     }
     list->n_reads = list->names.list.n;
     list->reads = mem_zalloc((list->n_reads + 1) * sizeof *list->reads);
-    /* the extra count prevents finishing while reads are still being submitted */
+    /* Count one extra, so that the batch cannot finish while the loop is still submitting reads. */
     list->pending_reads = (unsigned)list->n_reads + 1;
     for (size_t i = 0; i < list->n_reads; i++) {
         list->reads[i].request = (struct election_request){
@@ -210,7 +213,7 @@ static bool read_checkpoints(struct redis_list *list)
     return true;
 }
 
-/* --- Waiting for the names --- */
+/* --- Waiting for the election names --- */
 
 static void list_kinds(struct redis_list *list)
 {
@@ -225,7 +228,10 @@ static void list_kinds(struct redis_list *list)
     succeed(list);
 }
 
-/* Without a connected majority in the first group, waiting for the names is pointless. */
+/*
+ * Returns true if a majority of the nodes is connected, judging by the first shard or slot. Without a
+ * majority, a list request fails immediately instead of waiting for a scan.
+ */
 static bool has_connected_majority(const struct redis_worker *worker)
 {
     size_t ready = 0;

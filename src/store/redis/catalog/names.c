@@ -15,8 +15,8 @@ struct redis_name {
 }; /* the bytes of both strings follow the struct */
 
 /*
- * A search for the first entry after `key`. `next` receives the smallest greater entry on the path through
- * the tree.
+ * The state of a search for the first entry after `key`. As the search descends the tree, `*next` is set to
+ * the smallest entry so far that is greater than `key`.
  */
 struct successor_search {
     const struct redis_name *key;
@@ -186,7 +186,10 @@ size_t redis_names_page(struct redis_names *names, struct str kind, struct str a
 size_t redis_names_kinds(struct redis_names *names, struct str after, struct str *out, size_t n,
                          struct arena *arena)
 {
-    /* sorts after every name, because UTF-8 never contains this byte */
+    /*
+     * A string that sorts after every election name, because UTF-8 never contains the byte 0xff. Searching
+     * from it skips the rest of a kind.
+     */
     static const char last_name[] = "\xff";
     size_t found = 0;
     uv_mutex_lock(&names->lock);

@@ -33,7 +33,7 @@ bool redis_names_add(struct redis_names *names, struct str kind, struct str elec
 void redis_names_drop(struct redis_names *names, struct str kind, struct str election,
                       struct mono requested_at);
 
-/* The position of a sweep. It starts zeroed. */
+/* The position at which redis_names_sweep() continues. Zero it before the first call. */
 struct redis_names_cursor {
     char kind[KIND_BYTES_MAX];
     char election[NAME_BYTES_MAX];
@@ -48,8 +48,8 @@ bool redis_names_sweep(struct redis_names *names, struct mono since, struct redi
                        size_t max_names);
 
 /*
- * Copy up to n election names of one kind, or up to n kinds, that sort after `after` to the arena. Both
- * return the count.
+ * These functions return one page of names that sort after `after`: the elections of one kind, or the kinds.
+ * They copy up to n names to the arena, store them in `out`, and return the count.
  */
 size_t redis_names_page(struct redis_names *names, struct str kind, struct str after, struct str *out,
                         size_t n, struct arena *arena);

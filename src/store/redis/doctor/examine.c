@@ -1,8 +1,10 @@
 /*
- * Collects facts about each server for findings.c, in two phases. In the first, one connection reads the
- * server's INFO, permissions, clock and key layout. In the second, trial connections perform an agent's
- * handshake, to check the shard position and that the address leads to one server. A second clock reading
- * then gives the clock rate.
+ * Collects facts about each Redis server, which findings.c then evaluates. There are two phases:
+ *
+ *  1. One connection reads the server's INFO, permissions, clock and key layout.
+ *  2. Several trial connections perform the same handshake as an agent. They check that the server is the
+ *     expected shard, and that its address always leads to the same server. The clock is read again to
+ *     measure its drift.
  */
 #include "store/redis/doctor/examine.h"
 
@@ -17,13 +19,15 @@
 
 #define TICK_MS    INT64_C(50)
 #define TIMEOUT_MS INT64_C(5000) /* the time limit for each phase */
-#define CLOCK_INTERVAL_MS \
-    INT64_C(              \
-        1000) /* The time between the two clock readings. One percent of it must exceed a round trip, or drift could not be detected. */
+/*
+ * The time between the two readings of a server's clock. To detect a drift of 1%, it must be over 100 times
+ * the round-trip time.
+ */
+#define CLOCK_INTERVAL_MS INT64_C(1000)
 
 struct examined_server;
 
-/* An extra connection that only performs the handshake. */
+/* An extra connection that only performs an agent's handshake, to check that it succeeds. */
 struct trial_handshake {
     struct examined_server *server;
     struct redis_conn conn;
@@ -115,7 +119,10 @@ static void record_rejection(struct server_facts *facts, const char *command, st
     }
 }
 
-/* probe.lua returns ["ok"], or the name of the rejected command and its error. */
+/*
+ * Parses the reply of probe.lua, which tries every command that the agent needs. The reply is ["ok"], or the
+ * name of a rejected command and its error.
+ */
 static void read_probe(struct server_facts *facts, const struct resp_value *value)
 {
     char command[24];
@@ -247,8 +254,8 @@ static void on_trial_up(struct redis_conn *conn)
     struct server_facts *facts = trial->server->facts;
     trial->finished = true;
     /*
-     * A different run ID while the first connection is still open means that the address leads to two running
-     * servers.
+     * If this trial reached a server with a different run ID while the main connection is still open, the
+     * address leads to two running servers.
      */
     facts->multiple_servers |= !is_cluster(trial->server) && !trial->subscribes &&
                                conn_is_ready(&trial->server->conn) &&
@@ -281,7 +288,10 @@ static struct redis_conn_options options_of(const struct examined_server *server
     return options;
 }
 
-/* Connects several times as an agent would, using the key layout that most servers have. */
+/*
+ * Opens several trial connections to the server, each with the handshake that an agent would perform. The
+ * first one tests subscribing to the pub/sub channel.
+ */
 static void start_trials(struct examined_server *server)
 {
     const struct redis_examination *exam = server->examination;

@@ -18,13 +18,13 @@ enum redis_grade {
 
 struct redis_examine_options {
     struct loop *loop;
-    struct redis_options redis; /* its strings must outlive the examination */
+    struct redis_options redis; /* the store's settings; the strings in them must outlive the examination */
     /*
      * Reports one finding. `server` is "host:port", or NULL if the finding concerns the whole deployment. The
      * strings are printable, and valid only during the call.
      */
     void (*on_finding)(void *user, enum redis_grade grade, const char *server, const char *text);
-    /* Called after the last finding, a few seconds after the start. */
+    /* Called once, after the last finding has been reported. An examination takes a few seconds. */
     void (*done)(void *user);
     void *user;
 };
@@ -33,5 +33,5 @@ struct redis_examine_options {
 enum err redis_examine(struct redis_examination **out, const struct redis_examine_options *options,
                        struct error *error) EA_MUST_CHECK;
 
-/* Call this after `done` has returned, and not from within it. */
+/* Call this after the `done` callback has returned, and not from within it. */
 void redis_examination_free(struct redis_examination *exam);

@@ -13,7 +13,7 @@
 #define FULL_PERCENT       90
 #define TEXT_BYTES         400
 
-/* --- Reading facts --- */
+/* --- Parsing and summarizing the servers' replies --- */
 
 static uint64_t number_of(struct str info, const char *name)
 {
@@ -253,8 +253,8 @@ static void check_layouts(struct finding_context *context, const struct server_f
 }
 
 /*
- * min-replicas-to-write must be less than the number of replicas, because after a crash the new primary has
- * one replica fewer.
+ * Checks that min-replicas-to-write is set, and is less than the number of replicas. After a failover the new
+ * primary has one replica fewer, and must still be able to accept writes.
  */
 static void check_min_replicas(struct finding_context *context, const struct server_facts *facts)
 {

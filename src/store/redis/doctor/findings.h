@@ -8,8 +8,9 @@
 #include "store/redis/quorum/quorum.h"
 #include "store/redis/schema/layout.h"
 
-#define EXAMINE_TIMES      3 /* TIME is sent this often per reading, and the fastest round trip is used */
-#define EXAMINE_HANDSHAKES 5 /* the first trial connection also subscribes to the channel */
+/* the number of TIME commands per clock reading; the fastest round trip is used */
+#define EXAMINE_TIMES      3
+#define EXAMINE_HANDSHAKES 5 /* the number of trial connections per server; the first one tests pub/sub */
 
 /* One reading of a server's clock. */
 struct clock_sample {
@@ -21,7 +22,7 @@ struct clock_sample {
 
 struct server_facts {
     size_t node;
-    size_t position; /* the shard, in sharding mode */
+    size_t position; /* the index of the server's shard in sharding mode, otherwise 0 */
     const char *name;
     bool responds;
     struct quorum_hello hello;
@@ -29,11 +30,13 @@ struct server_facts {
     char rejection[sizeof((struct error *)0)->text];
     /* The error from a trial connection that performed an agent's handshake. */
     char handshake_error[sizeof((struct error *)0)->text];
-    char subscribe_error[sizeof((struct error *)0)->text]; /* the error from the trial subscription */
-    bool sentinel;                                         /* the server was found through a Sentinel URL */
+    /* the error from a trial subscription to the pub/sub channel */
+    char subscribe_error[sizeof((struct error *)0)->text];
+    bool sentinel; /* the server was found through a Sentinel URL */
     bool skip_verify;
-    bool recovering;       /* it has not finished recovering, or has evicted keys */
-    int64_t holdoff_ms;    /* the time left of a hold-off */
+    /* true if the server has not finished recovering from a possible data loss, or has evicted keys */
+    bool recovering;
+    int64_t holdoff_ms;    /* the remaining duration of a hold-off, if one is in effect */
     bool limits_writes;    /* min-replicas-to-write is set */
     uint64_t min_replicas; /* the value of min-replicas-to-write, or 0 if CONFIG GET is denied */
     bool multiple_servers;
@@ -48,10 +51,13 @@ struct server_facts {
     uint64_t memory_max;
     bool persists;
     bool cannot_save;
-    bool denies_pexpiretime; /* agents then use the slower scripts for Redis 6.2 */
+    bool denies_pexpiretime; /* if true, agents fall back to the slower scripts written for Redis 6.2 */
 };
 
-/* Formats and reports one finding. `about` names the server, or is NULL for the whole deployment. */
+/*
+ * Formats and reports one finding. `about` is the name of the server, or NULL if the finding concerns the
+ * whole deployment.
+ */
 void findings_emit(const struct redis_examine_options *options, enum redis_grade grade, const char *about,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
 

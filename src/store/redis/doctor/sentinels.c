@@ -9,7 +9,10 @@
 
 #define RECOMMENDED_DOWN_AFTER_MS 5000
 
-/* Each reply is identified by the number of replies that follow it. */
+/*
+ * The replies to the three commands sent to each Sentinel, in reverse order. Each value is the number of
+ * replies still to come (redis_call.replies).
+ */
 enum { REPLY_MYID, REPLY_CKQUORUM, REPLY_MASTER, REPLIES };
 
 static void read_master(struct sentinel_facts *facts, const struct resp_value *fields)
@@ -104,9 +107,10 @@ static void report_one(const struct sentinel_facts *facts, const struct sentinel
 }
 
 /*
- * Returns the shortest term that survives a failover. A leader tolerates an outage of about half its term,
- * because it renews every third of the term and stops before the lease expires. The vote, the promotion and
- * reconnecting take up to 10 s after the detection.
+ * Returns the shortest term, in seconds, with which a leader survives a Redis failover. The outage lasts for
+ * down_after_ms, plus up to 10 s for the Sentinels' vote, the promotion and reconnecting. The term must be
+ * twice that, because a leader tolerates an outage of only about half its term: it renews every third of the
+ * term and stops before the lease expires.
  */
 static uint64_t surviving_term_s(uint64_t down_after_ms)
 {
@@ -151,7 +155,8 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
             report_one(&facts[i], &votes[i], majority, options);
         }
         /*
-         * Use the highest setting, because with one host down a failover can depend on the slowest Sentinel.
+         * Report the highest down-after-milliseconds of all Sentinels. If one host is down, a failover may
+         * need the vote of the slowest.
          */
         if (facts[i].down_after_ms > down_after_ms) {
             down_after_ms = facts[i].down_after_ms;

@@ -10,8 +10,8 @@
 struct sentinel_facts {
     struct redis_call call;
     bool queried;
-    struct error denied;    /* set if a diagnostic command failed */
-    struct error no_quorum; /* the error from SENTINEL CKQUORUM */
+    struct error denied;    /* the error from any diagnostic command that failed, other than NOQUORUM */
+    struct error no_quorum; /* the NOQUORUM error from SENTINEL CKQUORUM, if any */
     uint64_t id;            /* a hash of SENTINEL MYID, or 0 if it is unknown */
     /* These fields come from SENTINEL MASTER. */
     bool primary_down;

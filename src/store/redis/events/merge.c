@@ -7,17 +7,26 @@
 #include "base/mem.h"
 #include "core/names.h"
 
-/* How long to wait for the other nodes' notices before reading from the quorum. */
+/*
+ * After one node has published a change, how long to wait for a majority to publish it before reading the
+ * lease instead.
+ */
 #define CONFIRM_WAIT_MS 100
-/* How long an unconfirmed change is kept, because its grant may still be in progress. */
-#define UNCONFIRMED_MS  5000
-#define RETRY_MS        1000  /* the delay after a read that had no clear result */
-#define BUSY_MS         10    /* the delay when a read could not be started */
-#define SOON_MS         1000  /* a lease that expires within this time is read exactly at its deadline */
-#define BATCH_WINDOW_MS 250   /* other leases are read up to this much earlier, in batches */
-#define VACANT_KEPT_MS  60000 /* how long a vacant election is remembered, to recognize late duplicates */
-#define PENDING_MAX     64    /* the number of unconfirmed changes kept per election */
-#define SWEEP_BUCKETS   64    /* hash buckets visited per loop iteration */
+/*
+ * How long to keep a change that a majority has not confirmed. The grant that caused it may still be in
+ * progress.
+ */
+#define UNCONFIRMED_MS 5000
+#define RETRY_MS       1000 /* the delay before repeating an inconclusive read */
+#define BUSY_MS        10   /* the delay before retrying a read that could not be started */
+/* a lease with less than this time left is checked for expiry exactly at its deadline */
+#define SOON_MS 1000
+/* expiry checks that are further away are rounded down to a multiple of this, to batch them */
+#define BATCH_WINDOW_MS 250
+/* how long a vacant election is remembered, so that late messages about it are not reported twice */
+#define VACANT_KEPT_MS 60000
+#define PENDING_MAX    64 /* the maximum number of unconfirmed changes per election */
+#define SWEEP_BUCKETS  64 /* how many hash buckets one step visits when all elections are reread */
 
 /* A change that at least one node has published, but that has not been reported yet. */
 struct merge_change {
@@ -28,7 +37,7 @@ struct merge_change {
     struct mono seen;
     int32_t term_ms;
     uint16_t nodes; /* a bit mask of the nodes that have published it */
-    bool confirmed; /* a quorum read has confirmed it */
+    bool confirmed; /* true if reading the lease from the quorum has confirmed the change */
     struct str leader;
     struct str previous;
     char bytes[];
@@ -45,14 +54,18 @@ struct merge_item {
     bool has_leader;
     bool reading;
     uint64_t token;
-    uint64_t resigned; /* the fencing token of a resignation that was dropped before it was confirmed */
+    /*
+     * The fencing token of a lease whose resignation was dropped from a full `pending` list. That lease's end
+     * is still reported as a resignation.
+     */
+    uint64_t resigned;
     char *leader;
     uint8_t leader_bytes;
     struct mono expires;
     struct wall expires_at;
-    struct mono read_at;          /* the time of the next forced read, or MONO_NEVER if there is none */
+    struct mono read_at;          /* when the lease must be read again (a retry or recheck), or MONO_NEVER */
     struct mono forget_at;        /* when a vacant election is freed */
-    struct merge_change *pending; /* sorted by order() */
+    struct merge_change *pending; /* the changes that have not been reported yet, in fencing token order */
     unsigned n_pending;
 };
 
@@ -158,8 +171,9 @@ static bool is_end(enum election_action action)
 }
 
 /*
- * Orders the changes of an election by fencing token, with a lease's start before its end. A failed claim can
- * share its token with another candidate's, and those keep their order of arrival.
+ * Compares a received notice with a pending change. The order is by fencing token, with a lease's start
+ * before its end. Returns 0 if both describe the same change. Two candidates can have the same token if one's
+ * campaign failed, and their changes stay in order of arrival.
  */
 static int order(const struct merge_notice *notice, const struct merge_change *change)
 {
@@ -173,8 +187,9 @@ static int order(const struct merge_notice *notice, const struct merge_change *c
 }
 
 /*
- * Returns true if this fencing token was already reported with another leader. That happens when a majority
- * accepts a claim that then times out and is undone.
+ * Returns true if this fencing token was already reported with another leader. That happens when a campaign
+ * times out and is rolled back after a majority has accepted it, and another candidate then wins with the
+ * same token.
  */
 static bool contradicts(const struct merge_item *item, uint64_t token, struct str leader)
 {
@@ -246,8 +261,9 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
 }
 
 /*
- * Reports the end of the current lease when the next one starts without a notice of that end. If the same
- * leader got a new lease before its deadline, it must have resigned. Otherwise the lease expired.
+ * Reports the end of the current lease when a new lease for `next` starts before that end was confirmed.
+ * If the same leader got the new lease before the old deadline, it must have resigned. Otherwise the old
+ * lease expired.
  */
 static void end_lease_before(struct merge *merge, struct merge_item *item, struct str next, struct wall at)
 {
@@ -314,9 +330,9 @@ static bool can_be_confirmed(const struct merge *merge, const struct merge_chang
 }
 
 /*
- * Returns when to check whether the lease has expired. Most leases are renewed long before their deadline, so
- * the time is rounded down to let many checks share a batch. A lease that was not renewed is checked again at
- * its deadline.
+ * Returns when to check whether the lease has expired. A distant deadline is rounded down so that many checks
+ * share a batch. Checking early is usually enough, because most leases have been renewed by then. A lease
+ * that has not is checked again at its exact deadline.
  */
 static struct mono expiry_check_time(const struct merge_item *item, struct mono now)
 {
@@ -333,7 +349,10 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
     if (item->pending != NULL) {
         at = mono_min(at, mono_add_ms(item->pending->seen, CONFIRM_WAIT_MS));
     }
-    /* a forced read overrides the other times, so that retries are not too frequent */
+    /*
+     * A scheduled retry or recheck (read_at) takes precedence even if it is later. Otherwise an overdue lease
+     * would be read again without a pause.
+     */
     if (item->read_at.us != MONO_NEVER.us) {
         at = item->read_at;
     }
@@ -352,8 +371,8 @@ static void report_lag(const struct merge *merge, const struct merge_item *item)
 }
 
 /*
- * Handles a change that is dropped because too many are pending. This happens after a stall, when one node's
- * whole backlog is read before another node can confirm any of it.
+ * Handles a change that is dropped because more than PENDING_MAX are waiting for confirmation. This happens
+ * after a stall, when the agent reads one node's whole backlog of messages before any from the other nodes.
  */
 static void overflow(const struct merge *merge, struct merge_item *item, const struct merge_change *dropped)
 {
@@ -364,8 +383,8 @@ static void overflow(const struct merge *merge, struct merge_item *item, const s
 }
 
 /*
- * Reports the leading pending changes that are confirmed, and discards those that are stale or can no longer
- * be confirmed.
+ * Works through the pending changes in order. It reports those that are confirmed, discards those that are
+ * stale or can no longer be confirmed, and stops at the first that is still undecided.
  */
 static void emit_confirmed(struct merge *merge, struct merge_item *item, struct mono now)
 {
@@ -402,8 +421,8 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
 /* --- Results of quorum reads --- */
 
 /*
- * Confirms or discards pending changes according to the current lease. `token` is 0 if the election is
- * vacant.
+ * Confirms or discards pending changes by comparing them with the lease that was just read. `token` and
+ * `leader` identify that lease, and `token` is 0 if the election is vacant.
  */
 static void reconcile_pending(struct merge_item *item, struct merge_now now, uint64_t token,
                               struct str leader)
@@ -435,15 +454,15 @@ static void set_expiry(struct merge_item *item, struct merge_now now, const stru
 }
 
 /*
- * Applies a read that found a leader. Returns false if the result is inconclusive and the read should be
- * repeated.
+ * Updates an election's state from a read that found a leader. Returns false if the result is inconclusive
+ * and the read should be repeated.
  */
 static bool apply_leader(struct merge *merge, struct merge_item *item, struct merge_now now,
                          const struct merge_lease *lease)
 {
     /*
-     * Without a fencing token, the lease is another election agent's, or its grant is on too few nodes at the
-     * moment.
+     * A lease has no fencing token if another implementation of the election agent granted it, or if too few
+     * nodes currently have its token.
      */
     if (lease->token == 0) {
         if (item->has_leader && !str_eq(lease->leader, leader_of(item))) {
@@ -460,7 +479,11 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
     if (contradicts(item, lease->token, lease->leader)) {
         set_leader(item, lease->leader);
         item->has_leader = true;
-        report_lag(merge, item); /* observers would discard a second start with the same token */
+        /*
+         * Make observers reread the election. They would discard a second "elected" event with the same token
+         * as a duplicate.
+         */
+        report_lag(merge, item);
     } else if (is_new_lease) {
         begin_lease(merge, item, ACTION_ELECTED, lease->leader, (struct str){NULL, 0}, lease->token,
                     now.wall);
@@ -518,8 +541,8 @@ void merge_track(struct merge *merge, struct merge_now now, struct str kind, str
 /* --- Timers --- */
 
 /*
- * Returns true if no read is needed, because no change is pending and this worker has itself renewed the
- * lease. It then updates the expiry.
+ * Returns true if the expiry check needs no read, because this worker has itself renewed the lease and no
+ * change is pending. In that case it also updates item->expires.
  */
 static bool was_renewed_locally(const struct merge *merge, struct merge_item *item, struct merge_now now)
 {

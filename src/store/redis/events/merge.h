@@ -1,12 +1,14 @@
 /*
- * Merges the notices of all nodes into one event per leader change, in order per election (DESIGN.md, "Change
- * notices"). The module does no I/O. The caller owns the struct and uses it on one thread.
+ * Turns the pub/sub messages of the Redis nodes into one event per leader change, in order per election
+ * (DESIGN.md, "Change notices"). The module does no I/O. The caller owns the struct and uses it on one
+ * thread.
  *
- * A node publishes only its own commits. A change is reported once a majority has published it or a quorum
- * read confirms it. Notices can be lost, so a change published by a minority triggers a read after a short
- * delay. Expiry publishes nothing and is detected by a read at the lease deadline.
+ * Each node publishes a message, called a notice, when it commits a change. The change is reported once a
+ * majority has published it, or once reading the lease from the quorum confirms it. Notices can be lost, so a
+ * change that only a minority has published triggers such a read after a short delay. Nodes publish nothing
+ * when a lease expires, so expiry is detected by a read at the lease deadline.
  *
- * Each node publishes in fencing token order. A notice that can no longer reach a majority belongs to a
+ * Each node publishes in fencing token order. A change that a majority can no longer publish belongs to a
  * failed grant and is discarded.
  */
 #pragma once
@@ -18,21 +20,22 @@
 #include "core/election_map.h"
 #include "core/event.h"
 
-#define MERGE_ELECTIONS_MAX 262144 /* changes of further elections are not reported */
+/* the maximum number of elections tracked; changes in any others are not reported */
+#define MERGE_ELECTIONS_MAX 262144
 
 /*
  * A message that a node publishes when it commits a change. Its tab-separated fields are action, token, time,
  * kind, election, leader, previous leader and term.
  */
 struct merge_notice {
-    enum election_action action; /* ELECTED, HANDED_OVER or RESIGNED */
+    enum election_action action; /* ACTION_ELECTED, ACTION_HANDED_OVER or ACTION_RESIGNED */
     uint64_t token;
     struct wall at;
     struct str kind;
     struct str election;
     struct str leader;
     struct str previous;
-    int32_t term_ms; /* 0 for RESIGNED */
+    int32_t term_ms; /* the lease's term, or 0 for a resignation */
 };
 
 /* Parses a notice. Returns false if the text is some other message. */
@@ -78,7 +81,8 @@ struct merge {
     struct merge_hooks hooks;
     struct election_map items;
     struct wheel wheel;
-    struct wheel_entry sweep; /* schedules a read of every election after a node is subscribed to again */
+    /* the timer that rereads every election after a pub/sub connection is restored */
+    struct wheel_entry sweep;
     uint64_t sweep_cursor;
     struct mono sweep_at;
     uint64_t dropped; /* the number of notices ignored because of MERGE_ELECTIONS_MAX */
@@ -92,8 +96,8 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
                      const struct merge_notice *notice);
 
 /*
- * Starts tracking a lease that a request has read, so that its end is reported. This emits an event only if
- * the lease differs from the known one.
+ * Starts tracking a lease that a client request has read, so that its end will be reported. If the election
+ * is already tracked with a different lease, the change is reported immediately.
  */
 void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
                  const struct merge_lease *lease);
@@ -102,10 +106,10 @@ void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item 
                    const struct merge_lease *lease);
 
 /*
- * Call this when a subscription to a node is established. Notices may have been missed, so all elections are
- * read again.
+ * Call this whenever a pub/sub connection to a node is established. Changes may have been missed while it was
+ * down, so all tracked elections are read again.
  */
 void merge_on_subscribed(struct merge *merge, struct merge_now now);
 
 void merge_timer(struct merge *merge, struct merge_now now);
-struct mono merge_next(const struct merge *merge); /* returns MONO_NEVER if no timer is needed */
+struct mono merge_next(const struct merge *merge); /* returns when merge_timer() is next due, or MONO_NEVER */

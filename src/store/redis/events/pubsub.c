@@ -108,8 +108,8 @@ static void finish_read(struct election_request *request)
 }
 
 /*
- * The read can reveal a new leader whose metadata announcement was missed, so fetch the metadata if it is not
- * cached.
+ * Fetches the leader's metadata, unless it is cached, before completing the read. The metadata normally
+ * arrives over pub/sub, but that message may have been missed.
  */
 static void on_read(struct election_request *request)
 {
@@ -128,7 +128,7 @@ static bool start_read(void *arg, struct merge_item *item, struct str kind, stru
     struct lease_read *read = slab_alloc(&pubsub->reads);
     *read = (struct lease_read){.pubsub = pubsub, .item = item};
     read->request = (struct election_request){
-        .op = OP_GET, /* unlike OP_INFO, these reads are batched */
+        .op = OP_GET, /* OP_GET is used because, unlike OP_INFO, it is batched */
         .kind = kind,
         .election = election,
         .start = loop_now(worker->loop),
@@ -155,7 +155,7 @@ static void on_message(struct redis_conn *conn, struct str text)
     struct node_subscription *subscription = conn->options.user;
     struct redis_pubsub *pubsub = subscription->pubsub;
     struct merge_notice notice;
-    /* the channel also carries metadata and messages between agents */
+    /* Besides leader changes, the channel carries leader metadata and messages between agents. */
     if (merge_notice_read(text, &notice)) {
         if (atomic_load_explicit(&pubsub->store->events_subscribed, memory_order_relaxed)) {
             merge_on_notice(&pubsub->merge, merge_now_of(pubsub), subscription->node, &notice);
@@ -168,8 +168,8 @@ static void on_message(struct redis_conn *conn, struct str text)
 }
 
 /*
- * Ends the wait of deferred requests (request.c) once a majority of every shard is subscribed, or every
- * server has been tried.
+ * At startup, requests wait for the pub/sub connections so that observers miss no change (request.c). This
+ * ends that wait once a majority of every shard's servers is subscribed, or once every server has been tried.
  */
 static void note_progress(struct redis_pubsub *pubsub)
 {
@@ -186,8 +186,8 @@ static void note_progress(struct redis_pubsub *pubsub)
 }
 
 /*
- * Called when a subscription comes up. Returns true if a majority of subscriptions was down until now, so
- * that changes may have been missed.
+ * Called when a pub/sub connection is established. Returns true if a majority of these connections was down
+ * until now, in which case leader changes may have been missed.
  */
 static bool ends_gap(const struct node_subscription *subscription)
 {
@@ -208,7 +208,10 @@ static void on_up(struct redis_conn *conn)
         log_info("redis", "Redis subscription restored",
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)));
     }
-    /* All observers must read again, because merge.c rechecks only the elections that it already knows. */
+    /*
+     * If changes may have been missed, make all observers reread their elections. The reads by merge.c are
+     * not enough, because they cover only the elections that it already tracks.
+     */
     if (ends_gap(subscription)) {
         on_lagged(subscription->pubsub, STR(""), STR(""));
     }
@@ -228,7 +231,10 @@ static void on_down(struct redis_conn *conn, const char *reason)
                  LOG_TEXT("why", reason));
     }
     note_progress(subscription->pubsub);
-    /* Try the next seed, because any server of a cluster receives all messages. */
+    /*
+     * In a Redis Cluster, reconnect to the next configured address. Any server of the cluster receives all
+     * messages.
+     */
     if (store->redis.mode == REDIS_CLUSTER) {
         const struct redis_url *url = &store->deployment.urls[subscription->node];
         subscription->address = (subscription->address + 1) % url->n_servers;
@@ -277,7 +283,9 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
     return pubsub;
 }
 
-/* A message that passes the result of a read from any worker to worker 0. */
+/*
+ * A message to worker 0, which tracks lease expiry. It carries a lease that a request has read on any worker.
+ */
 
 struct leader_update {
     struct loop_message message;

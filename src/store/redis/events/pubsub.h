@@ -1,8 +1,10 @@
 /*
  * Uses Redis pub/sub for leader changes and for messages between agents. Worker 0 subscribes on a separate
- * connection to each server. In a Redis Cluster one server is enough, because the cluster forwards all messages.
+ * connection to each server. In a Redis Cluster one server is enough, because the cluster forwards all
+ * messages.
  *
- * The store owns the subscriber. It runs on worker 0, but any worker may call the last two functions.
+ * The store owns the redis_pubsub, which runs on worker 0. Any worker may call pubsub_track_leader() and
+ * pubsub_publish().
  */
 #pragma once
 

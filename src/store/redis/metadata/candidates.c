@@ -1,9 +1,10 @@
 /*
- * Records candidates on the servers, from lost campaigns and from heartbeats, and keeps the meta key of an
- * election with a leader from expiring. These writes are best effort: no grant depends on them.
+ * Records an election's candidates in Redis when they lose a campaign or send a heartbeat. This file also
+ * keeps the election's meta key (its history and options) from expiring while there is a leader. These writes
+ * are best effort: no grant depends on them.
  *
- * To keep a lost campaign at one round trip, each candidate is recorded only occasionally (throttle.h), in
- * one script call per server and loop iteration.
+ * To keep lost campaigns cheap, each candidate is recorded only occasionally (throttle.h). The records are
+ * batched into one script call per server and loop iteration.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,11 +15,16 @@
 #include "store/redis/metadata/throttle.h"
 #include "store/redis/topology/topology.h"
 
-#define BACKLOG_MAX    ((size_t)64 * 1024) /* bytes of unsent output */
-#define TTL_REFRESH_MS INT64_C(21600000)   /* six hours */
+/* the maximum unsent output, in bytes, at which a server still gets these writes */
+#define BACKLOG_MAX ((size_t)64 * 1024)
+/* the average interval between refreshes of a meta key's expiry (six hours) */
+#define TTL_REFRESH_MS INT64_C(21600000)
 #define WEEK_MS        INT64_C(604800000)
 
-/* Best-effort writes skip a server that is unknown or already has much unsent output. */
+/*
+ * Returns true if a best-effort write should be sent: the server is known, and its connection is not
+ * backlogged.
+ */
 static bool has_capacity(const struct redis_server *server)
 {
     return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX;
@@ -66,9 +72,9 @@ void redis_candidates_flush(struct redis_group *group)
 /* --- Renewals --- */
 
 /*
- * The meta key is written when a lease is granted, and must not expire before the lease ends. Extending it on
- * every renewal would cost an extra command each time, so this does it at random: four times a day on average
- * for a leader that renews once per term.
+ * Extends the expiry of the election's meta key, which must outlive the lease. Doing so on every renewal
+ * would cost an extra command each time, so only a random sample of renewals does it. A leader that renews
+ * once per term extends the key four times a day on average.
  */
 void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command)
 {
@@ -107,8 +113,9 @@ static void release_round(struct heartbeat_round *round)
 }
 
 /*
- * Parses "NAME\tPRIORITY\tb", where b marks a heartbeat. Entries without it come from campaigns, and are
- * ignored because their times may be from another clock.
+ * Parses a candidate record of the form "NAME\tPRIORITY\tb", in which "b" marks a heartbeat. Returns false
+ * for a record without the "b". Such records come from campaigns, and their timestamps may be from a
+ * different clock.
  */
 static bool parse_candidate(struct str text, struct str *name, int32_t *priority)
 {

@@ -6,9 +6,11 @@
 
 #include "core/names.h"
 
-#define CANDIDATES_KEPT   64 /* the number of candidates reported in addition to the leader */
+#define CANDIDATES_KEPT   64 /* the maximum number of candidates reported, not counting the leader */
 #define CANDIDATE_KEPT_US INT64_C(60000000)
-/* the fence key expires this long after the lease (common.lua) */
+/*
+ * How long an election's fence key (its highest fencing token) outlives the lease. It must match common.lua.
+ */
 #define WEEK_US INT64_C(604800000000)
 
 void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena)
@@ -62,7 +64,7 @@ static bool starts_lease(enum election_action action)
     return action == ACTION_ELECTED || action == ACTION_HANDED_OVER;
 }
 
-/* The format is "TIME\tACTION\tTOKEN\tLEADER\tPREVIOUS". */
+/* Parses a stored event of the form "TIME\tACTION\tTOKEN\tLEADER\tPREVIOUS". */
 static bool parse_event(struct str line, struct election_event *out)
 {
     struct str part[5];
@@ -78,8 +80,9 @@ static bool parse_event(struct str line, struct election_event *out)
 }
 
 /*
- * Nodes can record the same change differently. A node that missed the previous lease records a handover as
- * an election, and one that missed a resignation records an expiry. The more specific record ranks higher.
+ * Ranks the records that different nodes have of the same change, so that the most specific one can be kept.
+ * For example, a node that missed the previous lease records a handover as "elected", and a node that missed
+ * a resignation records "expired".
  */
 static int detail_rank(const struct election_event *event)
 {
@@ -92,7 +95,10 @@ static bool is_more_detailed(const struct election_event *a, const struct electi
     return detail_rank(a) != detail_rank(b) ? detail_rank(a) > detail_rank(b) : a->at.us > b->at.us;
 }
 
-/* A failed claim can have the same fencing token as another candidate's lease. */
+/*
+ * Compares the leader as well as the fencing token, because after a campaign fails, another candidate can win
+ * with the same token.
+ */
 static bool is_same_lease(const struct election_event *a, const struct election_event *b)
 {
     return a->token == b->token && str_eq(a->leader, b->leader);
@@ -181,7 +187,10 @@ static void add_candidate(struct redis_history *history, struct str name, int32_
         .name = arena_str(history->arena, name), .priority = priority, .last_seen = seen};
 }
 
-/* The format is "NAME\tPRIORITY", with a third field if the entry comes from a heartbeat (beat.lua). */
+/*
+ * Adds a candidate from a record of the form "NAME\tPRIORITY". Records written by a heartbeat (beat.lua) have
+ * a third field, which is ignored here.
+ */
 static void add_candidate_record(struct redis_history *history, struct str text, struct wall seen)
 {
     struct str name;
@@ -259,8 +268,8 @@ static bool may_have_had_quorum(const struct redis_history *history, const struc
 }
 
 /*
- * Returns true if the next event in the sorted list is a handover from the leader of event `i`. An expiry
- * that some nodes recorded for that lease is then wrong.
+ * Returns true if event `i` is directly followed by a handover from its leader. In that case the lease did
+ * not expire, even if some nodes recorded an expiry.
  */
 static bool was_handed_over(const struct redis_history *history, size_t i)
 {
@@ -270,8 +279,8 @@ static bool was_handed_over(const struct redis_history *history, size_t i)
 }
 
 /*
- * Keeps only the events of leases that a quorum may have held, and sorts them. `current` is the lease that
- * the quorum reported.
+ * Keeps only the events of leases that a quorum may have held, and sorts them by fencing token. `current` is
+ * the election's current lease.
  */
 static void filter_and_sort(struct redis_history *history, const struct election_lease *current)
 {
@@ -296,7 +305,10 @@ static void filter_and_sort(struct redis_history *history, const struct election
         }
     }
     history->n_events = n;
-    /* Set the previous leader from the merged history, because a node may not have known it. */
+    /*
+     * Take the previous leader from the merged history, because the node that recorded an event may have
+     * missed the lease before it.
+     */
     for (size_t i = 1; i < n; i++) {
         if (events[i].event.action == ACTION_ELECTED) {
             events[i].event.previous = events[i - 1].event.leader;
@@ -374,8 +386,8 @@ static void fill_lease(const struct redis_history *history, struct quorum_now no
         }
     }
     /*
-     * The stored term is for another lease if this one has no history, for example because another election
-     * agent granted it.
+     * history->term_ms belongs to the last grant that was recorded. Do not use it if the current lease is a
+     * different one, for example one that another election agent granted without recording it.
      */
     if (lease->elected_at.us == 0 || lease->elected_at.us != history->elected_at.us) {
         return;
@@ -396,8 +408,8 @@ static int most_recently_seen_first(const void *a, const void *b)
 }
 
 /*
- * Adds the leader to the candidates. Its priority comes from its grant, unless a later heartbeat reported
- * another.
+ * Adds the leader to the list of candidates. The leader's priority is the one recorded with its grant, unless
+ * a later heartbeat reported a different priority.
  */
 static void mark_leader(struct redis_history *history, const struct election_lease *lease, struct wall now)
 {

@@ -1,10 +1,12 @@
 /*
- * Merges the election history of several nodes for display. The module does no I/O. The caller owns the
- * struct and its arena, and uses them on one thread.
+ * Merges the copies of an election's history that the Redis nodes store, for GetElection. The module does no
+ * I/O. The caller owns the struct and its arena, and uses them on one thread.
  *
- * A node misses events while it is down, and may have commits that no other node has. The result contains the
- * leases that a quorum can have held, in fencing token order. An expiry is recorded by the next grant
- * (history.lua). Until then, it is inferred if the last lease has no recorded end and there is no leader.
+ * The copies can differ, because a node misses events while it is down and may have recorded a grant that
+ * failed elsewhere. The result contains the leases that a majority may have held, in fencing token order.
+ *
+ * Redis records an expiry only when the next lease is granted (history.lua). Until then, this module infers
+ * the expiry if the election is vacant and its last lease has no recorded end.
  */
 #pragma once
 
@@ -16,7 +18,8 @@
 #include "store/redis/metadata/options_cache.h"
 #include "store/redis/quorum/quorum.h"
 
-#define REDIS_HISTORY_CANDIDATES_MAX 128 /* the number of candidates that one node stores */
+/* the maximum number of candidates that a node stores per election */
+#define REDIS_HISTORY_CANDIDATES_MAX 128
 
 struct redis_history_event {
     struct election_event event;
@@ -33,7 +36,10 @@ struct redis_history {
     int32_t term_ms;
     int32_t priority;
     struct stored_options options;
-    /* when the last lease ends on each node that replied, on the local clock */
+    /*
+     * For each node that replied, the time at which the election's last lease ends or ended, on the local
+     * wall clock.
+     */
     struct wall ended_at[QUORUM_NODES_MAX];
     unsigned n_ended;
     /* the lowest fencing token in each node's history, or UINT64_MAX if it is empty */
@@ -48,8 +54,9 @@ struct redis_history {
 void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena);
 
 /*
- * Add one node's replies to HGETALL of the meta key, ZREVRANGE ... WITHSCORES of the candidates key, and PTTL
- * of the fence key. An error reply counts as no data. A reply of the wrong form returns EA_PROTOCOL.
+ * Each of these functions adds one reply from one node: HGETALL of the meta key, ZREVRANGE ... WITHSCORES of
+ * the candidates key, or PTTL of the fence key. An error reply counts as no data. They return EA_PROTOCOL if
+ * the reply is malformed.
  */
 enum err redis_history_add_meta(struct redis_history *history, unsigned node,
                                 const struct resp_value *value) EA_MUST_CHECK;
@@ -59,8 +66,8 @@ enum err redis_history_add_fence(struct redis_history *history, const struct res
                                  struct wall now) EA_MUST_CHECK;
 
 /*
- * Fills in request->info and the details of request->lease. The quorum has already set the leader, fencing
- * token and expiry.
+ * Fills in request->info and the remaining fields of request->lease from the merged history. The lease's
+ * leader, fencing token and expiry must already be set.
  */
 void redis_history_fill(struct redis_history *history, struct quorum_now now,
                         struct election_request *request);

@@ -1,12 +1,12 @@
 /*
- * Completes OP_INFO after the quorum has read the lease. It reads the history and the candidates from every
- * reachable server, and merges them with history.c.
+ * Completes a GetElection request (OP_INFO) after its lease has been read from the quorum. This file reads
+ * the election's history and candidates from every reachable server, and history.c merges them.
  */
 #include "base/mem.h"
 #include "store/redis/metadata/history.h"
 #include "store/redis/metadata/metadata.h"
 
-#define HISTORY_TIMEOUT_MS 1000 /* after this time, the result omits the servers that have not replied */
+#define HISTORY_TIMEOUT_MS 1000 /* how long to wait for a server's history before omitting it */
 #define HOLDOFF_READ_MS    500
 
 /* The three commands that read the history from one node. */
@@ -21,7 +21,7 @@ struct history_read {
     struct redis_group *group;
     struct loop_timer timer;
     unsigned pending; /* the number of calls in flight; the last one frees this struct */
-    bool finished;    /* the request is complete, so its arena must no longer be used */
+    bool finished;    /* true once the request has completed; its arena must then no longer be used */
     struct redis_history history;
     struct history_call calls[];
 };
@@ -33,7 +33,10 @@ static bool is_holding_off(const struct redis_group *group)
     return status.holding_off;
 }
 
-/* During a hold-off, a read of a vacant election blocks until its deadline, so it gets a short one. */
+/*
+ * Shortens the deadline during a hold-off. Reading a vacant election then blocks until the deadline, which
+ * would leave no time to read the history.
+ */
 struct mono redis_info_lease_deadline(const struct redis_group *group, const struct election_request *request)
 {
     struct mono soon = mono_add_ms(loop_now(group->worker->loop), HOLDOFF_READ_MS);
@@ -50,14 +53,20 @@ struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct
         const struct election_event *event = &info->events[i];
         int64_t age_us = now_us - event->at.us;
         if (event->action == ACTION_EXPIRED && !str_eq(event->leader, candidate) && age_us < delay_us) {
-            /* An event time in the future, caused by clock skew, must not extend the delay. */
+            /*
+             * With clock skew, the event can appear to be in the future. Treat its age as 0, so that the
+             * delay is not extended.
+             */
             left_us = delay_us - (age_us > 0 ? age_us : 0);
         }
     }
     return left_us > 0 ? mono_add_us(clock_mono(worker->store->options.clock), left_us) : (struct mono){0};
 }
 
-/* Combines the quorum's result with the merged history. */
+/*
+ * Writes the final result to the request, combining the lease that was read from the quorum with the merged
+ * history.
+ */
 static void fill_result(struct history_read *read)
 {
     struct election_request *request = read->request;
@@ -72,8 +81,8 @@ static void fill_result(struct history_read *read)
         redis_history_fill(&read->history, redis_now(worker), request);
     } else {
         /*
-         * Candidates are reported even after an error, because they may be waiting for a hold-off to end. The
-         * events are omitted, because the last lease may still be active.
+         * The lease could not be read. Still report the candidates, which may be waiting for a hold-off to
+         * end. Omit the events, because they could show a lease as expired that is still active.
          */
         election_request_clear(request, request->err, request->reason);
         redis_history_fill(&read->history, redis_now(worker), request);
@@ -120,7 +129,7 @@ static void end_call(struct history_read *read)
 static enum err add_reply(const struct history_call *call, const struct resp_value *value)
 {
     struct redis_history *history = &call->read->history;
-    switch (call->call.replies) { /* the number of replies that follow this one */
+    switch (call->call.replies) { /* identify the reply by the number of replies that are still to come */
     case 2:
         return redis_history_add_meta(history, call->node, value);
     case 1:
@@ -170,7 +179,7 @@ void redis_info_add_history(struct redis_group *group, struct election_request *
     read->group = group;
     redis_history_init(&read->history, nodes, request->arena);
 
-    /* The strings in the quorum's result are valid only during its callback. */
+    /* Copy the strings of the lease read, because they are valid only until the quorum's callback returns. */
     request->reason = arena_str(request->arena, request->reason);
     request->lease.leader = arena_str(request->arena, request->lease.leader);
     request->lease.metadata = arena_str(request->arena, request->lease.metadata);

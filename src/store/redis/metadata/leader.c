@@ -1,7 +1,9 @@
 /*
- * Stores and reads the leader's metadata. It is kept in the election's meta hash as "TOKEN LEADER\tTEXT", and not
- * with the lease, because older agents rewrite the lease keys when they renew. Readers fetch it after the lease,
- * together with the election's options, and cache both for that lease.
+ * Stores and reads the metadata that a leader attaches to its lease.
+ *
+ * The metadata is a field of the election's meta key, in the form "TOKEN LEADER\tTEXT". It is not stored in
+ * the lease keys, because older agents overwrite those when they renew. A reader first reads the lease, then
+ * fetches the metadata and the election's options, and caches both for that lease.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -13,24 +15,31 @@
 #include "store/redis/worker/broadcast.h"
 
 #define SLOTS_AGENT   32768
-#define SLOTS_LIBRARY 16 /* an instance of libelection has only one election */
+#define SLOTS_LIBRARY 16 /* the cache size in libelection, where each instance has only one election */
 #define WAYS          4  /* the cache is set-associative, with this many slots per set */
 #define FETCH_MS      500
-/* The prefix of a pub/sub announcement. It is followed by "HASH LEASE TEXT". */
+/*
+ * The prefix of the pub/sub message that carries a new leader's metadata. It is followed by "HASH LEASE
+ * TEXT".
+ */
 #define ANNOUNCEMENT "metadata\t"
 
 struct leader_entry {
     uint64_t hash;  /* the hash of the election */
-    uint64_t lease; /* from lease_id() */
+    uint64_t lease; /* identifies the lease; see lease_id() */
     struct mono at;
-    bool fetched; /* false if the entry came from an announcement, which has no options */
+    /*
+     * true if the entry was read from the nodes; false if the read failed or the entry came from pub/sub,
+     * which carries no options
+     */
+    bool fetched;
     struct stored_options options;
     char *text;
 };
 
 /*
- * Identifies a lease by leader and fencing token, because a failed claim can have the same token as another
- * candidate's lease.
+ * Returns a hash that identifies a lease. The fencing token alone is not enough, because after a campaign
+ * fails, another candidate can win with the same token.
  */
 static uint64_t lease_id(struct str leader, uint64_t token)
 {
@@ -43,8 +52,8 @@ static size_t slot_count(const struct redis_worker *worker)
 }
 
 /*
- * Returns the lease's cache entry. If it has none, returns the oldest entry of the set, which a new one would
- * replace.
+ * Returns the cache entry for a lease. If the lease is not cached, returns the entry to evict for it, which
+ * is the oldest in its set.
  */
 static struct leader_entry *slot_of(struct redis_worker *worker, uint64_t hash, uint64_t lease)
 {
@@ -70,7 +79,7 @@ static const struct leader_entry *find(struct redis_worker *worker, uint64_t has
     return entry->hash == hash && entry->lease == lease ? entry : NULL;
 }
 
-/* Takes ownership of entry->text. */
+/* Stores an entry in the cache, which takes ownership of entry->text. */
 static void put(struct redis_worker *worker, const struct leader_entry *entry)
 {
     struct leader_entry *slot = slot_of(worker, entry->hash, entry->lease);
@@ -119,7 +128,10 @@ static bool begins_lease(const struct quorum_command *command)
     return command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER;
 }
 
-/* Older agents reject a change notice with more fields, so the metadata goes ahead of it in a message of its own. */
+/*
+ * Publishes a new leader's metadata just before the leader change itself is published. The metadata needs a
+ * separate message, because older agents reject a leader change message that has extra fields.
+ */
 void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command)
 {
     const struct quorum_names *names = command->names;
@@ -172,7 +184,8 @@ struct leader_fetch {
     struct election_request *request;
     void (*done)(struct election_request *request);
     struct leader_entry entry;
-    char leader[]; /* a copy, because the quorum's string is valid only during its callback */
+    /* a copy of the leader's name, because the original is valid only during the quorum's callback */
+    char leader[];
 };
 
 static void apply(struct redis_worker *worker, struct election_request *request,

@@ -12,7 +12,10 @@
 
 /* --- Candidates (candidates.c) --- */
 
-/* Notes a candidate that lost a campaign. redis_candidates_flush() then sends the group's notes in one call. */
+/*
+ * Queues a record of a candidate that lost a campaign. redis_candidates_flush() sends the queued records to
+ * each node in one script call.
+ */
 void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority);
 void redis_candidates_flush(struct redis_group *group);
 
@@ -27,7 +30,10 @@ void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_com
 /* Sends the request's options to the nodes, unless this worker has done so recently. */
 void redis_options_send(struct redis_group *group, const struct election_request *request);
 
-/* Cache the options that a node returned, either parsed or as the text from a script's reply. */
+/*
+ * These two functions cache the options that a node returned. The first takes parsed options, and the second
+ * takes the text from a script's reply.
+ */
 void redis_options_remember(struct redis_worker *worker, uint64_t hash, const struct stored_options *stored);
 void redis_options_on_reply(struct redis_worker *worker, const struct quorum_names *names,
                             const struct resp_value *text);
@@ -38,14 +44,22 @@ struct election_options redis_options_cached(const struct redis_worker *worker, 
 
 /* --- Leader metadata (leader.c) --- */
 
-/* Metadata and options can change during a lease, so responses use cached values only up to this age. */
+/*
+ * The maximum age of the cached metadata and options that a response may use. Both can change during a lease.
+ */
 #define LEADER_FRESH_MS 1000
 
-/* Call these directly before and after writing a command that has metadata to the server's connection. */
+/*
+ * Publish and store the leader's metadata. When a lease command carries metadata, call the first function
+ * directly before writing the command to the server's connection, and the second directly after.
+ */
 void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command);
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command);
 
-/* Caches an announcement received over pub/sub. Returns false if `message` is something else. */
+/*
+ * Caches the metadata in a pub/sub message that leader_metadata_announce() published. Returns false for any
+ * other message.
+ */
 bool leader_metadata_receive(struct redis_worker *worker, struct str message);
 
 /* Returns the cached metadata of a lease, or an empty string. It is valid until the worker handles its next reply. */
@@ -66,7 +80,10 @@ void leader_metadata_fini(struct redis_worker *worker);
 struct mono redis_info_lease_deadline(const struct redis_group *group,
                                       const struct election_request *request);
 
-/* Adds history and candidates to an OP_INFO request that has the quorum's result, then calls request->done. */
+/*
+ * Adds history and candidates to an OP_INFO request whose lease has already been read, then calls
+ * request->done.
+ */
 void redis_info_add_history(struct redis_group *group, struct election_request *request);
 
 /*
@@ -89,7 +106,10 @@ void redis_standby_state(struct store *store, struct standby_state_request *requ
 /* The caller frees the result with mem_free(), after the store's connections have closed. */
 struct redis_store_id *redis_store_id_new(struct redis_store *store);
 
-/* Start and stop exchanging the ID with the nodes. Worker 0 must be open before the start. */
+/*
+ * Start and stop the periodic synchronization of the store ID with the nodes. Worker 0 must be open before it
+ * is started.
+ */
 void redis_store_id_start(struct redis_store *store);
 void redis_store_id_stop(struct redis_store *store);
 

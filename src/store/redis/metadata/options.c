@@ -1,9 +1,9 @@
 /*
- * Stores election options (election_request.options) on the nodes for all agents.
+ * Stores election options (election_request.options) in Redis, so that all agents use the same ones.
  *
- * Options are sent ahead of the campaign on the same connections, so a majority has replied when the
- * campaign completes. A campaign without options needs no extra command, because the grant script returns
- * the stored ones.
+ * The options are sent just before the campaign, on the same connections. Redis replies in order, so a
+ * majority has processed them by the time the campaign completes. A campaign without options needs no extra
+ * command, because the script that grants the lease also returns the stored options.
  */
 #include <string.h>
 

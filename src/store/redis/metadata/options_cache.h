@@ -1,7 +1,9 @@
 /*
- * A fixed-size, expiring cache of election options (core/options.h). Nodes store them as "SINCE OPTIONS". If
- * nodes disagree, the earliest entry applies. The module does no I/O. The caller owns the cache, which starts
- * zeroed, and uses it on one thread.
+ * A fixed-size, expiring cache of election options (core/options.h). Redis nodes store the options as "SINCE
+ * OPTIONS", where SINCE is the time at which they were first set. If nodes disagree, the options with the
+ * lowest SINCE apply.
+ *
+ * The module does no I/O. The caller owns the cache, zeroes it before use, and uses it on one thread.
  */
 #pragma once
 
@@ -11,9 +13,10 @@
 #include "base/clock.h"
 #include "core/options.h"
 
-#define OPTIONS_CACHE_ENTRIES    2048  /* must be a power of two */
-#define OPTIONS_CACHE_TTL_MS     60000 /* an entry expires if it is not updated for this long */
-#define OPTIONS_CACHE_RESEND_MS  60000 /* options are sent again in case a node has lost its data */
+#define OPTIONS_CACHE_ENTRIES 2048  /* must be a power of two */
+#define OPTIONS_CACHE_TTL_MS  60000 /* an entry expires if it is not updated for this long */
+/* how often options are sent again, in case a node has lost its data */
+#define OPTIONS_CACHE_RESEND_MS  60000
 #define OPTIONS_CACHE_TEXT_BYTES (21 + ELECTION_OPTIONS_TEXT_BYTES)
 
 /* An election's options, as a node stores them. */
@@ -22,7 +25,7 @@ struct stored_options {
     struct election_options options;
 };
 
-/* Replaces *stored with *other if that is earlier, or if *stored is empty (zeroed). */
+/* Replaces *stored with *other if *other was set earlier, or if *stored is empty (zeroed). */
 void stored_options_merge(struct stored_options *stored, const struct stored_options *other);
 
 /* Formats the options as a node stores them, and returns the length. */
@@ -45,5 +48,8 @@ void options_cache_put(struct options_cache *cache, uint64_t hash, const struct 
 /* Returns the cached options. Their `since` is 0 if there are none. */
 struct stored_options options_cache_find(const struct options_cache *cache, uint64_t hash, struct mono now);
 
-/* Returns true if the options are due to be sent to the nodes, and then records that they were. */
+/*
+ * Returns true if the options are due to be sent to the nodes. In that case it also records `now` as the time
+ * they were sent.
+ */
 bool options_cache_should_send(struct options_cache *cache, uint64_t hash, struct mono now);

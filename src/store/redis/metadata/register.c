@@ -15,19 +15,23 @@
 #include "store/redis/worker/broadcast.h"
 
 /*
- * A read waits this long for the remaining nodes, because the first majority can include one that restarted
- * without its data.
+ * How long a read waits for the remaining nodes after a majority has replied. That majority can include a
+ * node that restarted and lost the newest value.
  */
 #define READ_LINGER_MS 250
 
 /*
- * Versions advance by a random step up to this size, so that concurrent writes are unlikely to get the same
- * one.
+ * The maximum amount by which a write changes the version. The step is random, so that concurrent writes are
+ * unlikely to choose the same version.
  */
 #define STEP_MAX 100000
 
 struct stored_checkpoint {
-    uint64_t token; /* at least the fencing token of the writer's lease, or 0 if there is no checkpoint */
+    /*
+     * The fencing token of the leader that wrote the checkpoint, or the previous checkpoint's if that was
+     * higher. 0 if there is no checkpoint.
+     */
+    uint64_t token;
     uint64_t sequence;
     struct str text;
 };
@@ -77,7 +81,7 @@ static void finish(void *user, const char *failure)
     election_request_clear(request, missing ? EA_NOT_FOUND : EA_OK, STR(""));
     request->info.checkpoint = op->checkpoint.text;
     if (request->op == OP_GET_CHECKPOINT) {
-        /* a list of checkpoints also shows each leader (catalog/list.c) */
+        /* Return the leader too, because catalog/list.c shows it next to each checkpoint. */
         request->lease.leader = op->leader;
     }
     request->done(request);
@@ -104,8 +108,9 @@ static void write_checkpoint(struct register_operation *op)
     size_t n = 4;
     if (request->op == OP_SET_CHECKPOINT) {
         /*
-         * Never lower the stored token. It can exceed the lease's if a host with a wrong clock wrote it, and
-         * the election's fence key has since expired.
+         * Use the higher of the lease's token and the stored checkpoint's, because nodes reject a checkpoint
+         * with a lower token. The stored token can be higher if it came from a host with a wrong clock, and
+         * the key that keeps tokens increasing (the fence key) has since expired.
          */
         uint64_t token =
             op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
@@ -127,7 +132,10 @@ static void write_options(struct register_operation *op)
 {
     char text[OPTIONS_CACHE_TEXT_BYTES];
     struct loop *loop = op->group->worker->loop;
-    /* For options, the lowest `since` is the newest version, so a change decreases it. */
+    /*
+     * When nodes disagree, the options with the lowest `since` apply. To replace the stored options, write a
+     * lower `since` than theirs.
+     */
     uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
     if (since <= 1) {
         finish(op, "cannot change the options: their stored version was set to 1 by hand; delete the field "

@@ -1,4 +1,7 @@
-/* Stores the standby state that all agents with the same name share, as a versioned field. Runs on worker 0. */
+/*
+ * Stores an agent's standby state (whether it is active or on standby) in Redis, where all agents with the
+ * same name share it. versioned_field.c replicates the value. Runs on worker 0.
+ */
 #include <stdio.h>
 #include <string.h>
 

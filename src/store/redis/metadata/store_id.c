@@ -1,7 +1,8 @@
 /*
- * Maintains the store ID, which is a versioned field of the node key. A newer ID gets a lower version, so all
- * processes converge on the oldest one, and a running process restores it after a data loss. Runs on worker
- * 0.
+ * Creates the store ID and keeps it synchronized with the Redis nodes (versioned_field.h). Runs on worker 0.
+ *
+ * The value with the highest version wins, and an older ID has a higher version. All processes therefore
+ * converge on the oldest ID, and a running process restores that ID if Redis loses its data.
  */
 #include <string.h>
 
@@ -11,9 +12,12 @@
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
 
-#define VERSION_MAX (INT64_C(1) << 53) /* the largest integer that a Lua number represents exactly */
+#define VERSION_MAX (INT64_C(1) << 53) /* Lua numbers represent integers exactly only up to this value */
 #define CONNECT_MS  20
-/* The interval after a failure, and after a new ID in case another process created one at the same time. */
+/*
+ * The delay before the next synchronization if the last one failed or returned a new ID. A new ID is checked
+ * again soon because another process may have created a different one at the same time.
+ */
 #define SOON_MS    1000
 #define REFRESH_MS 30000
 
@@ -21,7 +25,7 @@ struct redis_store_id {
     struct redis_store *store;
     struct versioned_field field;
     struct loop_timer timer;
-    unsigned confirmations;    /* how many exchanges in a row have returned `text` */
+    unsigned confirmations;    /* how many consecutive synchronizations have returned the ID in `text` */
     char text[STORE_ID_BYTES]; /* guarded by the store's lock */
 };
 
@@ -47,8 +51,8 @@ static void on_other_lease(void *user, const struct resp_value *value)
 static void ignore_outcome(void *user, const char *failure) {}
 
 /*
- * Warns if the election also has a leader under the other default key prefix. That mistake is easy to make,
- * because libelection's default differs from that of the agent and electctl.
+ * Warns if this client's election also has a leader under another key prefix. Using two prefixes by accident
+ * is easy, because libelection has a different default prefix than the agent and electctl.
  */
 static void check_other_prefix(struct redis_store *store)
 {

@@ -19,7 +19,7 @@ bool throttle_pass(struct throttle *throttle, uint64_t hash, struct mono now)
     }
     struct mono free_at = mono_before(throttle->free_at, now) ? now : throttle->free_at;
     if (mono_sub(free_at, now) > (THROTTLE_BURST - 1) * THROTTLE_GAP_US) {
-        return false; /* nothing is recorded, so its next campaign can try again */
+        return false; /* over the total rate limit; the candidate's next campaign can try again */
     }
     throttle->free_at = mono_add_us(free_at, THROTTLE_GAP_US);
     *entry = (struct throttle_entry){hash, now};

@@ -10,19 +10,23 @@
 
 #include "base/clock.h"
 
-#define THROTTLE_INTERVAL_MS 10000        /* the minimum interval for one candidate */
+#define THROTTLE_INTERVAL_MS 10000        /* the minimum time between two records of the same candidate */
 #define THROTTLE_ENTRIES     16384        /* the number of candidates remembered; must be a power of two */
-#define THROTTLE_GAP_US      INT64_C(500) /* the average interval between any two candidates */
-#define THROTTLE_BURST       256          /* how many candidates may pass at once */
+#define THROTTLE_GAP_US      INT64_C(500) /* the minimum average time between records, over all candidates */
+#define THROTTLE_BURST       256          /* the maximum number of records in a burst */
 
-/* When a candidate last passed. */
+/* The time at which one candidate was last recorded. */
 struct throttle_entry {
     uint64_t hash;
     struct mono at;
 };
 
 struct throttle {
-    struct mono free_at; /* advances by THROTTLE_GAP_US for each pass, so it is in the future after a burst */
+    /*
+     * The state of the overall rate limit. Each record advances it by THROTTLE_GAP_US, so after a burst it is
+     * in the future.
+     */
+    struct mono free_at;
     struct throttle_entry entries[THROTTLE_ENTRIES];
 };
 

@@ -32,7 +32,10 @@ void versioned_field_exchange(struct redis_store *store, struct versioned_field 
     }
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write_node(&store->deployment.keys, deployment_slot_tag(&store->deployment, 0), key);
-    /* After the others have lost their data, the slowest node may be the only one with the newest version. */
+    /*
+     * Accept replies that arrive after a majority has replied. If those nodes have lost their data, the
+     * slowest node may be the only one with the newest version.
+     */
     const struct broadcast broadcast = {.group = store->workers[0].groups[0],
                                         .deadline = MONO_NEVER,
                                         .reply = on_reply,

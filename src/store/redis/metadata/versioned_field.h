@@ -1,6 +1,7 @@
 /*
- * A text that all processes share, stored with a version number in a field of the node key. The field is on the
- * first shard, or in slot 0 of a Redis Cluster. Every read also writes the newest known version, which repairs
+ * A string that all processes share through Redis. Each node stores it with a version number, as a field of
+ * the hash that holds the node's own state (the node key). The highest version wins. The hash is on the first
+ * shard, or in slot 0 of a Redis Cluster. Every read also writes the highest known version, which repairs
  * nodes that missed a write or lost data.
  *
  * The caller owns the struct, which must outlive the store's connections. Use it only on worker 0.
@@ -12,7 +13,7 @@
 struct versioned_field {
     uint64_t version; /* the highest version seen, or 0 if there is none */
     char text[STORE_STANDBY_STATE_BYTES];
-    /* Completes an exchange. `ok` is true if a majority of the nodes replied. */
+    /* Called when versioned_field_exchange() completes. `ok` is true if a majority of the nodes replied. */
     void (*done)(void *user, bool ok);
     void *user;
 };

@@ -11,7 +11,10 @@
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
 
-/* This can be long, because a broken connection or a MOVED error reveals a failover sooner. */
+/*
+ * How often the slot map is refreshed while the cluster is healthy. The interval can be long, because a
+ * broken connection or a MOVED error reveals a failover sooner.
+ */
 #define REFRESH_MS       INT64_C(10000)
 #define REFRESH_MIN_MS   INT64_C(100)
 #define UNUSED_SERVER_MS INT64_C(15000)
@@ -23,7 +26,8 @@ struct redis_cluster {
     struct redis_server **owners; /* indexed by slot; an entry is NULL if the owner is unknown */
     bool refreshing;
     bool has_map;
-    bool source_suspect; /* the map from `source` may be wrong, so the next request goes to another server */
+    /* True if the slot map from `source` may be wrong. The next refresh then uses another server. */
+    bool source_suspect;
     struct loop_timer refresh;
     struct redis_server *source; /* the server that was last asked for the map, or NULL */
 };
@@ -114,8 +118,9 @@ static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_
 }
 
 /*
- * Closes the servers that own no slot and that no map or redirect has named for a while, so that they are not
- * retried forever. Seeds always stay, because they are configured.
+ * Closes the servers that own no slot and have not appeared in a slot map or a redirect for UNUSED_SERVER_MS.
+ * Otherwise the worker would keep reconnecting to servers that have left the cluster. The configured seeds
+ * are never closed.
  */
 static void close_unused_servers(struct redis_cluster *cluster)
 {
@@ -200,8 +205,8 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
 }
 
 /*
- * Keeps using the same server for the slot map unless its map is suspect. Otherwise the map could alternate
- * between two views during a network partition.
+ * Chooses the server from which to request the slot map. The previous server is preferred unless its map is
+ * suspect, because during a network partition, different servers can return conflicting maps.
  */
 static struct redis_server *choose_source(const struct redis_cluster *cluster)
 {
@@ -248,7 +253,9 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
     }
     cluster->source_suspect = cluster->source_suspect || !complete;
     request_slot_map(cluster);
-    /* is_up() may have been waiting for a connection that has now failed */
+    /*
+     * The worker's startup may have been waiting for a connection attempt that has since failed. See is_up().
+     */
     health_update_worker(cluster->worker);
     schedule_refresh(cluster, complete ? REFRESH_MS : 5 * REFRESH_MIN_MS);
 }
@@ -302,7 +309,10 @@ static void on_up(struct redis_server *server)
         request_slot_map(cluster);
     }
     if (server->members == NULL && first != NULL && first->members[server->node].state == QUORUM_NODE_READY) {
-        /* no group uses this server, so none would report that it is back */
+        /*
+         * A server's state is normally reported by the quorum groups that use it. This server has none, so
+         * report the connection here.
+         */
         health_report_server(server, QUORUM_NODE_READY, "connected");
     }
     health_update_worker(server->worker);
@@ -343,8 +353,9 @@ static bool has_connecting_majority(const struct redis_worker *worker)
 }
 
 /*
- * The group of slot 0 involves only one server per cluster, but the first request may be for any slot. At
- * startup, the worker therefore also waits for the other connection attempts.
+ * Returns true if the worker can serve requests, which requires a quorum for slot 0. At startup, the worker
+ * also waits for pending connections to the owners of the other slots, because the first request may be for
+ * any slot.
  */
 static bool is_up(const struct redis_worker *worker)
 {
@@ -370,7 +381,10 @@ static void open_worker(struct redis_worker *worker)
         }
         schedule_refresh(cluster, 5 * REFRESH_MIN_MS);
     }
-    /* this group is permanent, and shows whether there is a quorum */
+    /*
+     * Keep the quorum group of slot 0 open permanently. is_up() uses it to determine whether the store is
+     * available.
+     */
     worker->groups[0] = group_new(worker, 0);
 }
 

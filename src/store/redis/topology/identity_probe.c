@@ -10,13 +10,13 @@
 
 #define INTERVAL_MS INT64_C(30000)
 /*
- * The interval for a replicated server. It is shorter because a failover does not always close existing
- * connections.
+ * The probe interval for a server with replicas. It is shorter because after a failover, existing connections
+ * may stay open to the former primary.
  */
 #define REPLICATED_MS INT64_C(2000)
 /*
- * At startup, and after reaching a different server than the data connection uses, the next few probes come
- * sooner.
+ * How often and how many times to probe in quick succession. This is done at startup, and after a probe
+ * reaches a different server than the main connection.
  */
 #define FAST_INTERVAL_MS INT64_C(500)
 #define FAST_PROBES      5
@@ -33,8 +33,8 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
     probe->fast_probes_left -= probe->fast_probes_left > 0;
     if (strcmp(conn->hello.run_id, probe->server->conn.hello.run_id) != 0) {
         /*
-         * Check whether the data connection's server is still running too. If it is, the address leads to two
-         * servers.
+         * The probe reached a different server than the main connection did. Check whether the main
+         * connection's server still responds. If it does, the address leads to two servers.
          */
         conn_recheck(&probe->server->conn);
         probe->fast_probes_left = FAST_PROBES;
@@ -46,7 +46,7 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
 }
 
 static void on_probe_down(struct redis_conn *conn, const char *reason) {
-} /* the data connection reports failures */
+} /* Does nothing, because the server's main connection reports failures. */
 
 void identity_probes_open(struct redis_worker *worker)
 {

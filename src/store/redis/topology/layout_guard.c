@@ -1,10 +1,13 @@
 /*
- * Keeps older versions from electing a second leader in a Redis Cluster with the shared layout.
+ * Prevents older versions of this agent from electing a second leader in a Redis Cluster that uses the key
+ * layout REDIS_SHARED.
  *
- * Older versions do not check a cluster's layout, and would store the same election under other keys in
- * another slot. No version grants a fencing token at or below the value of an election's fence key, so this
- * sets the fence key that they would use above every possible token. Outside cluster mode, the shard position
- * stored on each server already rejects them.
+ * Older versions do not check a cluster's layout, and would store the same election under other keys.
+ * However, every version grants only fencing tokens above the value in the election's fence key. This file
+ * blocks older versions by setting the fence key that they use to a value that no token can exceed.
+ *
+ * Outside cluster mode this is unnecessary, because older versions reject the shard position that each server
+ * stores.
  */
 #include "base/hlc.h"
 #include "store/redis/topology/topology.h"
@@ -17,7 +20,8 @@ void layout_guard_write(struct redis_server *server, const struct quorum_command
     if (!keys.tags || keys.layout != REDIS_SHARED) {
         return;
     }
-    keys.layout = REDIS_KIND; /* REDIS_FLAT uses the same fence key */
+    /* Build the fence key that older versions use. It is the same in REDIS_KIND and REDIS_FLAT. */
+    keys.layout = REDIS_KIND;
     char text[REDIS_KEY_BYTES_MAX];
     struct str key =
         redis_key_str(&keys, REDIS_KEY_FENCE, command->names->kind, command->names->election, text);

@@ -1,7 +1,10 @@
 /*
- * Detects the key layout before the workers open. Each node stores it on its first shard, or in slot 0 of a
- * Redis Cluster, and schema/layout.c evaluates the replies. If no node has one, all servers are scanned for
- * the keys of other election agents. The probe runs on worker 0, with temporary connections.
+ * Detects the key layout (the naming scheme of the Redis keys) before the workers start.
+ *
+ * Each node stores the layout on its first shard, or in slot 0 of a Redis Cluster. This file reads it from
+ * the nodes, and schema/layout.c evaluates the replies. If no node has a layout yet, all servers are scanned
+ * for keys written by other implementations of the election agent. The probe runs on worker 0, with temporary
+ * connections.
  */
 #include <string.h>
 
@@ -13,7 +16,10 @@
 #include "store/redis/worker/health.h"
 #include "store/redis/worker/scan.h"
 
-/* How long to wait for unreachable servers. It equals the connect timeout. */
+/*
+ * How long to wait for unreachable servers before continuing without them. The value equals the connect
+ * timeout.
+ */
 #define UNREACHABLE_MS INT64_C(1000)
 #define RETRY_MS       200
 
@@ -26,8 +32,8 @@ struct probed_server {
     bool owns_address;
     bool stores_layout;
     bool pending; /* a command or scan is in progress */
-    bool failed;  /* its last reply was an error */
-    bool paused;  /* send nothing until the retry timer fires */
+    bool failed;  /* true if the server's last reply was an error */
+    bool paused;  /* if true, nothing is sent to the server until the retry timer fires */
     bool scanned;
     struct redis_conn conn;
     struct redis_scan scan;
@@ -81,8 +87,9 @@ static void on_up(struct redis_conn *conn)
 }
 
 /*
- * Falls back to a seed after the server that stores the layout has failed, and to the next seed if that was a
- * seed. Any server of a cluster can redirect to the right one.
+ * Called when the connection to the cluster server that stores the layout fails. Switches to a seed (a
+ * configured address), or to the next seed if the failed server was one. The seed then redirects to the
+ * server that now stores the layout.
  */
 static void try_next_seed(struct probed_server *server)
 {
@@ -153,11 +160,11 @@ static struct probed_server *find_or_add_server(struct probed_server *from, stru
     return server;
 }
 
-/* --- Commands --- */
+/* --- Reading the layout and scanning keys --- */
 
 /*
- * After MOVED, the layout is read from the server that the error names. Any other error is reported, and the
- * command is retried later.
+ * Handles an error reply. After MOVED, the layout is read from the server that the error names. Any other
+ * error is reported, and the command is retried later.
  */
 static void handle_rejection(struct probed_server *server, struct str error)
 {
@@ -177,7 +184,10 @@ static void handle_rejection(struct probed_server *server, struct str error)
     char message[REDIS_MESSAGE_BYTES];
     redis_error_message(error, message);
     report_rejection(server, failure, message);
-    /* This server may have been removed from its cluster, so drop the connection to try another seed. */
+    /*
+     * CLUSTERDOWN can mean that this server was removed from its cluster. If there are other seeds, drop the
+     * connection so that the next one is tried.
+     */
     if (is_cluster(server->probe) && redis_error_is(failure, "CLUSTERDOWN") &&
         server->probe->store->deployment.urls[server->node].n_servers > 1) {
         conn_abort(&server->conn, failure->advice);
@@ -214,7 +224,10 @@ static void send_layout_script(struct probed_server *server, enum layout_value l
     conn_flush(&server->conn);
 }
 
-/* One key of another election agent is enough, so all scans stop when any of them finds one. */
+/*
+ * Returns the COUNT for the next SCAN, or 0 to stop. All scans stop as soon as one of them finds a key of
+ * another election agent, because one such key decides the layout.
+ */
 static unsigned next_scan_count(struct redis_scan *scan)
 {
     return CONTAINER_OF(scan, struct probed_server, scan)->probe->foreign ? 0 : WIRE_SCAN_COUNT;
@@ -248,7 +261,10 @@ static void scan_keys(struct probed_server *server)
     redis_scan_start(&server->scan);
 }
 
-/* Each primary of a cluster holds some of the elections, so all of them must be scanned. */
+/*
+ * Handles the reply to CLUSTER SLOTS. It adds every primary to the servers to scan, because each holds only
+ * part of the keys.
+ */
 static enum err on_slots_reply(void *user, const struct resp_value *value)
 {
     struct probed_server *server = user;

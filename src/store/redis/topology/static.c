@@ -1,4 +1,7 @@
-/* The topology of the single and sharding modes: one configured address per node and shard. */
+/*
+ * The topology for redis.mode "single" and "sharding", in which the servers are fixed. Each node has one
+ * configured address per shard.
+ */
 #include "base/mem.h"
 #include "store/redis/topology/topology.h"
 

@@ -6,7 +6,10 @@
 
 #include "store/redis/worker/group.h"
 
-/* The single and sharding modes. A Sentinel URL counts as a static address that each connection resolves. */
+/*
+ * The topology for redis.mode "single" and "sharding". It also covers Sentinel URLs, which each connection
+ * resolves to the current primary.
+ */
 extern const struct redis_topology_ops redis_topology_static;
 
 extern const struct redis_topology_ops redis_topology_cluster;
@@ -46,5 +49,8 @@ void layout_probe_close(struct redis_layout_probe *probe);
 bool layout_probe_is_closed(const struct redis_layout_probe *probe);
 void layout_probe_free(struct redis_layout_probe *probe);
 
-/* Prevents older versions, which use another key layout, from electing a leader for the command's election. */
+/*
+ * Prevents older versions of the agent, which use another key layout, from electing a second leader for the
+ * election in `command`. It has an effect only in a Redis Cluster.
+ */
 void layout_guard_write(struct redis_server *server, const struct quorum_command *command);
