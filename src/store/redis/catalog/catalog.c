@@ -23,23 +23,23 @@
  * time.
  */
 #define SCAN_COUNT_BACKGROUND 100
-#define TICK_MS               INT64_C(5) /* the pause between batches when finished elections are removed */
+#define SWEEP_PAUSE_MS        INT64_C(5) /* the pause between batches when finished elections are removed */
 /* how long to wait for the pub/sub connections before starting a scan */
 #define SUBSCRIBE_WAIT_MS INT64_C(250)
 /*
- * The pause between two scans of all servers (rounds) is at least ROUND_MS, and at least ROUND_PAUSE_FACTOR
+ * The pause between two scans of all servers (rounds) is at least ROUND_PAUSE_MIN_MS, and at least ROUND_PAUSE_FACTOR
  * times the duration of the last scan.
  */
-#define ROUND_MS           INT64_C(30000)
+#define ROUND_PAUSE_MIN_MS INT64_C(30000)
 #define ROUND_PAUSE_FACTOR 20
 /*
  * The pause between scans while the catalog is idle. It is idle if there has been no list request for this
  * same length of time.
  */
-#define IDLE_ROUND_MS INT64_C(3600000)
+#define IDLE_ROUND_PAUSE_MS INT64_C(3600000)
 /* How long the catalog is kept after the last list request before it is emptied. */
-#define UNUSED_MS   (24 * IDLE_ROUND_MS)
-#define SWEEP_BATCH 1000
+#define UNUSED_TIMEOUT_MS (24 * IDLE_ROUND_PAUSE_MS)
+#define SWEEP_BATCH       1000
 
 static const char scan_command_name[] = "scan";
 
@@ -54,15 +54,15 @@ struct redis_catalog {
     struct redis_worker *worker;
     struct redis_names names;
     struct loop_message message;
-    atomic_bool posted;
+    atomic_bool update_queued;
     /* every election whose lease was granted before this time is in `names` */
     atomic_int_least64_t complete_until_us;
     atomic_int_least64_t requested_us; /* the time of the latest list request */
     atomic_bool full;
     struct loop_timer timer;
     struct mono first_requested;
-    struct mono began; /* when the current or most recent scan of all servers started */
-    struct mono ended;
+    struct mono round_started_at; /* when the current or most recent scan of all servers started */
+    struct mono round_ended_at;
     bool active;
     bool rescan_due; /* true if a pub/sub connection was restored, so leader changes may have been missed */
     bool sweeping;
@@ -132,7 +132,7 @@ bool catalog_is_current(struct redis_catalog *catalog, struct mono requested_at)
     if (atomic_load_explicit(&catalog->complete_until_us, memory_order_acquire) >= requested_at.us) {
         return true;
     }
-    if (!atomic_exchange_explicit(&catalog->posted, true, memory_order_acq_rel)) {
+    if (!atomic_exchange_explicit(&catalog->update_queued, true, memory_order_acq_rel)) {
         loop_post(catalog->store->workers[0].loop, &catalog->message);
     }
     return false;
@@ -197,7 +197,7 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     const struct catalog_scan *scan = CONTAINER_OF(keys, struct catalog_scan, keys);
     struct redis_catalog *catalog = scan->catalog;
     if (complete) {
-        scan->server->scanned = catalog->began;
+        scan->server->scanned = catalog->round_started_at;
         write_probe_note_accepted(scan->server, scan_command_name);
     } else if (error.n > 0) {
         write_probe_note_error(scan->server, scan_command_name, error);
@@ -207,17 +207,17 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     if (--catalog->pending_scans > 0) {
         return;
     }
-    catalog->ended = loop_now(catalog->worker->loop);
+    catalog->round_ended_at = loop_now(catalog->worker->loop);
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /*
      * If a majority of every group's servers was scanned, any election that the scans did not find has ended.
      * Start a sweep to remove those.
      */
-    catalog->sweeping =
-        atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >= catalog->began.us;
+    catalog->sweeping = atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >=
+                        catalog->round_started_at.us;
     catalog->sweep_cursor = (struct redis_names_cursor){.kind_n = 0};
-    schedule_within(catalog, TICK_MS);
+    schedule_within(catalog, SWEEP_PAUSE_MS);
 }
 
 static bool is_scannable(const struct redis_server *server)
@@ -233,8 +233,8 @@ static void start_round(struct redis_catalog *catalog)
     while ((server = worker_next_server(catalog->worker, server)) != NULL) {
         n += is_scannable(server);
     }
-    catalog->began = clock_mono(loop_clock(catalog->worker->loop));
-    catalog->ended = catalog->began;
+    catalog->round_started_at = clock_mono(loop_clock(catalog->worker->loop));
+    catalog->round_ended_at = catalog->round_started_at;
     catalog->rescan_due = false;
     if (n == 0) {
         schedule_within(catalog, SUBSCRIBE_WAIT_MS);
@@ -289,28 +289,29 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     struct redis_catalog *catalog = CONTAINER_OF(timer, struct redis_catalog, timer);
     struct mono now = loop_now(loop);
     struct mono requested = {atomic_load_explicit(&catalog->requested_us, memory_order_relaxed)};
-    int64_t took_ms = mono_sub(catalog->ended, catalog->began) / 1000;
-    int64_t pause_ms = took_ms * ROUND_PAUSE_FACTOR > ROUND_MS ? took_ms * ROUND_PAUSE_FACTOR : ROUND_MS;
-    if (mono_sub(now, requested) > IDLE_ROUND_MS * 1000 && pause_ms < IDLE_ROUND_MS) {
-        pause_ms = IDLE_ROUND_MS;
+    int64_t took_ms = mono_sub(catalog->round_ended_at, catalog->round_started_at) / 1000;
+    int64_t pause_ms =
+        took_ms * ROUND_PAUSE_FACTOR > ROUND_PAUSE_MIN_MS ? took_ms * ROUND_PAUSE_FACTOR : ROUND_PAUSE_MIN_MS;
+    if (mono_sub(now, requested) > IDLE_ROUND_PAUSE_MS * 1000 && pause_ms < IDLE_ROUND_PAUSE_MS) {
+        pause_ms = IDLE_ROUND_PAUSE_MS;
     }
     if (catalog->pending_scans > 0 || !catalog->active || catalog->store->closing) {
         return;
     }
     if (catalog->sweeping) {
-        catalog->sweeping =
-            !redis_names_sweep(&catalog->names, catalog->began, &catalog->sweep_cursor, SWEEP_BATCH);
-        schedule_within(catalog, TICK_MS);
-    } else if (mono_sub(now, requested) > UNUSED_MS * 1000) {
+        catalog->sweeping = !redis_names_sweep(&catalog->names, catalog->round_started_at,
+                                               &catalog->sweep_cursor, SWEEP_BATCH);
+        schedule_within(catalog, SWEEP_PAUSE_MS);
+    } else if (mono_sub(now, requested) > UNUSED_TIMEOUT_MS * 1000) {
         deactivate(catalog);
-    } else if (catalog->began.us == 0 && !all_subscribed(catalog) &&
+    } else if (catalog->round_started_at.us == 0 && !all_subscribed(catalog) &&
                mono_sub(now, catalog->first_requested) < SUBSCRIBE_WAIT_MS * 1000) {
         schedule_within(catalog, 1);
-    } else if (catalog->began.us == 0 || catalog->rescan_due || has_waiting_list(catalog) ||
-               mono_sub(now, catalog->ended) >= pause_ms * 1000) {
+    } else if (catalog->round_started_at.us == 0 || catalog->rescan_due || has_waiting_list(catalog) ||
+               mono_sub(now, catalog->round_ended_at) >= pause_ms * 1000) {
         start_round(catalog);
     } else {
-        schedule_within(catalog, pause_ms - mono_sub(now, catalog->ended) / 1000);
+        schedule_within(catalog, pause_ms - mono_sub(now, catalog->round_ended_at) / 1000);
     }
 }
 
@@ -322,13 +323,13 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 static void on_list_requested(struct loop *loop, struct loop_message *message)
 {
     struct redis_catalog *catalog = CONTAINER_OF(message, struct redis_catalog, message);
-    atomic_store_explicit(&catalog->posted, false, memory_order_release);
+    atomic_store_explicit(&catalog->update_queued, false, memory_order_release);
     if (catalog->store->closing || !catalog->worker->open) {
         return;
     }
     if (!catalog->active) {
         catalog->active = true;
-        catalog->began.us = 0;
+        catalog->round_started_at.us = 0;
         catalog->first_requested = loop_now(loop);
     }
     struct redis_server *server = NULL;
@@ -345,7 +346,7 @@ static void on_list_requested(struct loop *loop, struct loop_message *message)
 void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 {
     update_completeness(catalog);
-    if (subscribed && catalog->active && catalog->began.us != 0) {
+    if (subscribed && catalog->active && catalog->round_started_at.us != 0) {
         catalog->rescan_due = true; /* leader changes published while the connection was down were missed */
         schedule_within(catalog, SUBSCRIBE_WAIT_MS);
     }
@@ -382,7 +383,7 @@ struct redis_catalog *catalog_new(struct redis_store *store)
 
 bool catalog_is_idle(const struct redis_catalog *catalog)
 {
-    return !atomic_load_explicit(&catalog->posted, memory_order_acquire);
+    return !atomic_load_explicit(&catalog->update_queued, memory_order_acquire);
 }
 
 void catalog_free(struct redis_catalog *catalog)

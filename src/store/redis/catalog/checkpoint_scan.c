@@ -12,13 +12,14 @@
 #include "store/redis/worker/scan.h"
 
 /*
- * A scan visits every key of the database. If it takes longer than SLOW_MS, its result is reused for
+ * A scan visits every key of the database. If it takes longer than SLOW_SCAN_MS, its result is reused for
  * REUSE_FACTOR times the scan's duration. This keeps scanning below 2% of the time.
  */
-#define SLOW_MS      250
+#define SLOW_SCAN_MS 250
 #define REUSE_FACTOR 50
 #define RETRY_MS     250
-#define PAGING_MS    10000 /* how long the later pages of a list may reuse the scan made for its first page */
+#define PAGING_REUSE_MS \
+    10000 /* how long the later pages of a list may reuse the scan made for its first page */
 
 struct server_scan {
     struct redis_scan keys;
@@ -113,7 +114,7 @@ static void release(struct checkpoint_scan *scan)
     int64_t took_ms = mono_sub(now, scan->began) / 1000;
     if (!scan->worker->store->closing && covers_all_groups(scan)) {
         keep_distinct(&scan->found, &scan->names);
-        scan->slow = took_ms > SLOW_MS;
+        scan->slow = took_ms > SLOW_SCAN_MS;
         scan->valid_until = scan->slow ? mono_add_ms(now, REUSE_FACTOR * took_ms) : scan->began;
     } else {
         scan->retry_at = mono_add_ms(now, RETRY_MS);
@@ -142,9 +143,9 @@ static void on_key(struct redis_scan *keys, struct str key)
 
 static void on_scan_done(struct redis_scan *keys, bool complete, struct str error)
 {
-    struct server_scan *one = CONTAINER_OF(keys, struct server_scan, keys);
-    one->complete = complete;
-    release(one->scan);
+    struct server_scan *server_scan = CONTAINER_OF(keys, struct server_scan, keys);
+    server_scan->complete = complete;
+    release(server_scan->scan);
 }
 
 static void start(struct checkpoint_scan *scan)
@@ -160,17 +161,17 @@ static void start(struct checkpoint_scan *scan)
     scan->pending = 1; /* an extra count, so that the scan cannot finish before the loop below has ended */
     while ((server = worker_next_server(scan->worker, server)) != NULL) {
         if (conn_is_ready(&server->conn) && server->conn.hello.master) {
-            struct server_scan *one = &scan->servers[scan->n_servers++];
-            *one = (struct server_scan){.keys = {.conn = &server->conn,
-                                                 .next_count = next_scan_count,
-                                                 .on_key = on_key,
-                                                 .done = on_scan_done},
-                                        .scan = scan,
-                                        .server = server};
+            struct server_scan *server_scan = &scan->servers[scan->n_servers++];
+            *server_scan = (struct server_scan){.keys = {.conn = &server->conn,
+                                                         .next_count = next_scan_count,
+                                                         .on_key = on_key,
+                                                         .done = on_scan_done},
+                                                .scan = scan,
+                                                .server = server};
             scan->pending++;
-            one->keys.pattern_bytes =
-                redis_key_write_checkpoints_pattern(&scan->worker->store->deployment.keys, one->keys.pattern);
-            redis_scan_start(&one->keys);
+            server_scan->keys.pattern_bytes = redis_key_write_checkpoints_pattern(
+                &scan->worker->store->deployment.keys, server_scan->keys.pattern);
+            redis_scan_start(&server_scan->keys);
         }
     }
     release(scan);
@@ -186,7 +187,7 @@ bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
     }
     struct checkpoint_scan *scan = worker->checkpoints;
     if (mono_before(scan->valid_until,
-                    request->after.n > 0 ? mono_add_ms(requested_at, -PAGING_MS) : requested_at)) {
+                    request->after.n > 0 ? mono_add_ms(requested_at, -PAGING_REUSE_MS) : requested_at)) {
         if (scan->pending == 0 && !mono_before(loop_now(worker->loop), scan->retry_at)) {
             start(scan);
         }

@@ -11,7 +11,8 @@
 
 #define READS_MAX 256 /* the maximum number of concurrent reads for one list request */
 #define POLL_MS   1   /* how often a waiting request checks whether the election names are available */
-#define MARGIN_MS 5   /* how long before its deadline a request stops waiting, because timers can be late */
+#define DEADLINE_MARGIN_MS \
+    5 /* how long before its deadline a request stops waiting, because timers can be late */
 
 struct list_read {
     struct election_request request;
@@ -247,7 +248,7 @@ static void advance(struct redis_list *list)
 {
     struct redis_worker *worker = list->worker;
     struct redis_catalog *catalog = worker->store->catalog;
-    struct mono end = mono_add_ms(list->request->deadline, -MARGIN_MS);
+    struct mono end = mono_add_ms(list->request->deadline, -DEADLINE_MARGIN_MS);
     bool checkpoints = list->request->op == OP_LIST_CHECKPOINTS;
     if (worker->store->closing) {
         fail(list, EA_UNAVAILABLE, STR("the store is shutting down"));

@@ -67,13 +67,13 @@ struct redis_examination {
 enum {
     STEP_INFO,
     STEP_TIME,
-    STEP_PROBE = STEP_TIME + EXAMINE_TIMES,
+    STEP_PROBE = STEP_TIME + EXAMINE_CLOCK_SAMPLES,
     STEP_LAYOUT,
     STEP_NODE,
     STEP_MIN_REPLICAS,
     STEP_PAUSE,
     STEP_TIME_AGAIN,
-    STEP_COUNT = STEP_TIME_AGAIN + EXAMINE_TIMES
+    STEP_COUNT = STEP_TIME_AGAIN + EXAMINE_CLOCK_SAMPLES
 };
 
 static const char *const step_commands[STEP_PAUSE] = {"INFO",    "TIME", "TIME", "TIME",
@@ -331,9 +331,9 @@ static bool is_first_phase_done(const struct redis_examination *exam, struct mon
 
 static void begin_second_phase(struct redis_examination *exam, struct mono now)
 {
-    bool kind = findings_layout(exam->facts, exam->n) == LAYOUT_KIND;
+    bool is_kind_layout = findings_layout(exam->facts, exam->n) == LAYOUT_KIND;
     exam->trials_began = now;
-    deployment_set_layout(&exam->deployment, kind ? REDIS_SHARED : REDIS_FLAT);
+    deployment_set_layout(&exam->deployment, is_kind_layout ? REDIS_SHARED : REDIS_FLAT);
     for (size_t i = 0; i < exam->n; i++) {
         if (exam->facts[i].responds) {
             start_trials(&exam->servers[i]);
@@ -343,7 +343,7 @@ static void begin_second_phase(struct redis_examination *exam, struct mono now)
 
 static bool poll_second_phase(struct redis_examination *exam, struct mono now)
 {
-    bool late = mono_sub(now, exam->trials_began) > TIMEOUT_MS * 1000;
+    bool timed_out = mono_sub(now, exam->trials_began) > TIMEOUT_MS * 1000;
     bool finished = true;
     for (size_t i = 0; i < exam->n; i++) {
         struct examined_server *server = &exam->servers[i];
@@ -362,7 +362,7 @@ static bool poll_second_phase(struct redis_examination *exam, struct mono now)
             finished = finished && (server->trials[j].finished || !server->trials[j].begun);
         }
     }
-    return finished || late;
+    return finished || timed_out;
 }
 
 /* Closes all connections. Returns true once they have all ended. */

@@ -24,13 +24,14 @@ static uint64_t number_of(struct str info, const char *name)
 
 void findings_read_info(struct server_facts *facts, struct str info)
 {
-    struct str other = handshake_info_field(info, "valkey_version");
-    struct str version = other.n > 0 ? other : handshake_info_field(info, "redis_version");
+    struct str valkey_version = handshake_info_field(info, "valkey_version");
+    struct str version = valkey_version.n > 0 ? valkey_version : handshake_info_field(info, "redis_version");
     struct str rest = handshake_info_field(info, "redis_version");
     struct str part;
     char shown[32];
     (void)str_escape(version, shown, sizeof shown);
-    (void)snprintf(facts->version, sizeof facts->version, "%s %s", other.n > 0 ? "Valkey" : "Redis", shown);
+    (void)snprintf(facts->version, sizeof facts->version, "%s %s", valkey_version.n > 0 ? "Valkey" : "Redis",
+                   shown);
     (void)!(str_split(&rest, '.', &part) && str_to_u64(part, &facts->major));
     facts->replicas = number_of(info, "connected_slaves");
     facts->limits_writes = handshake_info_field(info, "min_slaves_good_slaves").n > 0;
@@ -309,25 +310,25 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
 {
     struct finding_context context = {.options = options};
     size_t nodes = n / shards;
-    bool old = false;
-    bool dead_shard = false;
-    size_t good[REDIS_SERVERS_MAX] = {0};
+    bool has_old_redis = false;
+    bool lacks_quorum = false;
+    size_t usable[REDIS_SERVERS_MAX] = {0};
     for (size_t i = 0; i < n; i++) {
         context.facts = &facts[i];
-        good[facts[i].position] += check_server(&context, facts);
-        old |= facts[i].responds && facts[i].major < 7;
+        usable[facts[i].position] += check_server(&context, facts);
+        has_old_redis |= facts[i].responds && facts[i].major < 7;
     }
     for (size_t i = 0; i < shards; i++) {
-        dead_shard |= good[i] < nodes / 2 + 1;
+        lacks_quorum |= usable[i] < nodes / 2 + 1;
     }
     context.facts = NULL;
     check_layouts(&context, facts, n);
-    if (dead_shard) {
+    if (lacks_quorum) {
         emit(&context, REDIS_WRONG, "no quorum: %zu of %zu nodes must be usable", nodes / 2 + 1, nodes);
     } else {
         describe_setup(&context, facts, nodes);
     }
-    if (old) {
+    if (has_old_redis) {
         emit(&context, REDIS_NOTE, "before Redis 7.0 some commands are replaced by scripts, which is slower");
     }
 }

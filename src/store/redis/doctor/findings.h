@@ -9,8 +9,8 @@
 #include "store/redis/schema/layout.h"
 
 /* the number of TIME commands per clock reading; the fastest round trip is used */
-#define EXAMINE_TIMES      3
-#define EXAMINE_HANDSHAKES 5 /* the number of trial connections per server; the first one tests pub/sub */
+#define EXAMINE_CLOCK_SAMPLES 3
+#define EXAMINE_HANDSHAKES    5 /* the number of trial connections per server; the first one tests pub/sub */
 
 /* One reading of a server's clock. */
 struct clock_sample {

@@ -16,17 +16,17 @@
  * How long to keep a change that a majority has not confirmed. The grant that caused it may still be in
  * progress.
  */
-#define UNCONFIRMED_MS 5000
-#define RETRY_MS       1000 /* the delay before repeating an inconclusive read */
-#define BUSY_MS        10   /* the delay before retrying a read that could not be started */
+#define UNCONFIRMED_TTL_MS 5000
+#define RETRY_MS           1000 /* the delay before repeating an inconclusive read */
+#define BUSY_RETRY_MS      10   /* the delay before retrying a read that could not be started */
 /* a lease with less than this time left is checked for expiry exactly at its deadline */
-#define SOON_MS 1000
+#define EXACT_EXPIRY_MS 1000
 /* expiry checks that are further away are rounded down to a multiple of this, to batch them */
 #define BATCH_WINDOW_MS 250
 /* how long a vacant election is remembered, so that late messages about it are not reported twice */
-#define VACANT_KEPT_MS 60000
-#define PENDING_MAX    64 /* the maximum number of unconfirmed changes per election */
-#define SWEEP_BUCKETS  64 /* how many hash buckets one step visits when all elections are reread */
+#define VACANT_TTL_MS 60000
+#define PENDING_MAX   64 /* the maximum number of unconfirmed changes per election */
+#define SWEEP_BUCKETS 64 /* how many hash buckets one step visits when all elections are reread */
 
 /* A change that at least one node has published, but that has not been reported yet. */
 struct merge_change {
@@ -34,7 +34,7 @@ struct merge_change {
     enum election_action action;
     uint64_t token;
     struct wall at;
-    struct mono seen;
+    struct mono received_at;
     int32_t term_ms;
     uint16_t nodes; /* a bit mask of the nodes that have published it */
     bool confirmed; /* true if reading the lease from the quorum has confirmed the change */
@@ -58,7 +58,7 @@ struct merge_item {
      * The fencing token of a lease whose resignation was dropped from a full `pending` list. That lease's end
      * is still reported as a resignation.
      */
-    uint64_t resigned;
+    uint64_t resigned_token;
     char *leader;
     uint8_t leader_bytes;
     struct mono expires;
@@ -108,7 +108,7 @@ bool merge_notice_read(struct str text, struct merge_notice *out)
 
 /* --- Elections and their pending changes --- */
 
-static char *put(char **at, struct str s)
+static char *copy_bytes(char **at, struct str s)
 {
     char *out = *at;
     if (s.n > 0) {
@@ -165,7 +165,7 @@ static void free_item(struct merge *merge, struct merge_item *item)
     mem_free(item);
 }
 
-static bool is_end(enum election_action action)
+static bool is_resignation(enum election_action action)
 {
     return action == ACTION_RESIGNED;
 }
@@ -175,13 +175,13 @@ static bool is_end(enum election_action action)
  * before its end. Returns 0 if both describe the same change. Two candidates can have the same token if one's
  * campaign failed, and their changes stay in order of arrival.
  */
-static int order(const struct merge_notice *notice, const struct merge_change *change)
+static int compare_change(const struct merge_notice *notice, const struct merge_change *change)
 {
     if (notice->token != change->token) {
         return notice->token < change->token ? -1 : 1;
     }
-    if (is_end(notice->action) != is_end(change->action)) {
-        return is_end(notice->action) ? 1 : -1;
+    if (is_resignation(notice->action) != is_resignation(change->action)) {
+        return is_resignation(notice->action) ? 1 : -1;
     }
     return str_eq(notice->leader, change->leader) ? 0 : 1;
 }
@@ -209,10 +209,10 @@ static void add_pending(struct merge_item *item, struct mono now, unsigned node,
                         const struct merge_notice *notice)
 {
     struct merge_change **at = &item->pending;
-    while (*at != NULL && order(notice, *at) > 0) {
+    while (*at != NULL && compare_change(notice, *at) > 0) {
         at = &(*at)->next;
     }
-    if (*at != NULL && order(notice, *at) == 0) {
+    if (*at != NULL && compare_change(notice, *at) == 0) {
         (*at)->nodes |= (uint16_t)(1U << node);
         return;
     }
@@ -222,11 +222,11 @@ static void add_pending(struct merge_item *item, struct mono now, unsigned node,
     change->action = notice->action;
     change->token = notice->token;
     change->at = notice->at;
-    change->seen = now;
+    change->received_at = now;
     change->term_ms = notice->term_ms;
     change->nodes = (uint16_t)(1U << node);
-    change->leader = (struct str){put(&bytes, notice->leader), notice->leader.n};
-    change->previous = (struct str){put(&bytes, notice->previous), notice->previous.n};
+    change->leader = (struct str){copy_bytes(&bytes, notice->leader), notice->leader.n};
+    change->previous = (struct str){copy_bytes(&bytes, notice->previous), notice->previous.n};
     *at = change;
     item->n_pending++;
 }
@@ -256,7 +256,7 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
                       struct wall at)
 {
     item->has_leader = false;
-    emit_event(merge, item, item->resigned == item->token ? ACTION_RESIGNED : action, leader_of(item),
+    emit_event(merge, item, item->resigned_token == item->token ? ACTION_RESIGNED : action, leader_of(item),
                (struct str){NULL, 0}, item->token, at);
 }
 
@@ -292,7 +292,7 @@ static void begin_lease(struct merge *merge, struct merge_item *item, enum elect
 static void apply(struct merge *merge, struct merge_item *item, const struct merge_change *change,
                   struct mono now)
 {
-    if (!is_end(change->action)) {
+    if (!is_resignation(change->action)) {
         begin_lease(merge, item, change->action, change->leader, change->previous, change->token, change->at);
         item->expires = mono_add_ms(now, change->term_ms);
         item->expires_at.us = change->at.us + (int64_t)change->term_ms * 1000;
@@ -336,7 +336,7 @@ static bool can_be_confirmed(const struct merge *merge, const struct merge_chang
  */
 static struct mono expiry_check_time(const struct merge_item *item, struct mono now)
 {
-    bool soon = mono_before(item->expires, mono_add_ms(now, SOON_MS));
+    bool soon = mono_before(item->expires, mono_add_ms(now, EXACT_EXPIRY_MS));
     return mono_add_us(item->expires, soon ? 0 : -(item->expires.us % (BATCH_WINDOW_MS * INT64_C(1000))));
 }
 
@@ -347,7 +347,7 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
         at = mono_min(at, expiry_check_time(item, now));
     }
     if (item->pending != NULL) {
-        at = mono_min(at, mono_add_ms(item->pending->seen, CONFIRM_WAIT_MS));
+        at = mono_min(at, mono_add_ms(item->pending->received_at, CONFIRM_WAIT_MS));
     }
     /*
      * A scheduled retry or recheck (read_at) takes precedence even if it is later. Otherwise an overdue lease
@@ -357,7 +357,7 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
         at = item->read_at;
     }
     if (at.us == MONO_NEVER.us) {
-        item->forget_at = mono_add_ms(now, VACANT_KEPT_MS);
+        item->forget_at = mono_add_ms(now, VACANT_TTL_MS);
         at = item->forget_at;
     }
     wheel_start(&merge->wheel, &item->timer, item->reading ? MONO_NEVER : at);
@@ -374,10 +374,11 @@ static void report_lag(const struct merge *merge, const struct merge_item *item)
  * Handles a change that is dropped because more than PENDING_MAX are waiting for confirmation. This happens
  * after a stall, when the agent reads one node's whole backlog of messages before any from the other nodes.
  */
-static void overflow(const struct merge *merge, struct merge_item *item, const struct merge_change *dropped)
+static void handle_overflow(const struct merge *merge, struct merge_item *item,
+                            const struct merge_change *dropped)
 {
-    if (is_end(dropped->action) && dropped->token == item->token) {
-        item->resigned = dropped->token;
+    if (is_resignation(dropped->action) && dropped->token == item->token) {
+        item->resigned_token = dropped->token;
     }
     report_lag(merge, item);
 }
@@ -390,14 +391,14 @@ static void emit_confirmed(struct merge *merge, struct merge_item *item, struct 
 {
     while (item->pending != NULL) {
         struct merge_change *change = item->pending;
-        bool stale = is_stale(item, change->token, is_end(change->action));
+        bool stale = is_stale(item, change->token, is_resignation(change->action));
         if (!stale && (change->confirmed || popcount(change->nodes) >= merge->quorum)) {
             apply(merge, item, change, now);
         } else if (!stale && can_be_confirmed(merge, change)) {
             if (item->n_pending <= PENDING_MAX) {
                 break;
             }
-            overflow(merge, item, change);
+            handle_overflow(merge, item, change);
         }
         drop_first(item);
     }
@@ -412,7 +413,7 @@ void merge_on_notice(struct merge *merge, struct merge_now now, unsigned node,
     if (item != NULL && contradicts(item, notice->token, notice->leader)) {
         item->read_at = mono_min(item->read_at, mono_add_ms(now.mono, CONFIRM_WAIT_MS));
         schedule(merge, item, now.mono);
-    } else if (item != NULL && !is_stale(item, notice->token, is_end(notice->action))) {
+    } else if (item != NULL && !is_stale(item, notice->token, is_resignation(notice->action))) {
         add_pending(item, now.mono, node, notice);
         emit_confirmed(merge, item, now.mono);
     }
@@ -430,12 +431,12 @@ static void reconcile_pending(struct merge_item *item, struct merge_now now, uin
     struct merge_change **at = &item->pending;
     while (*at != NULL) {
         struct merge_change *change = *at;
-        bool ends_known_lease = is_end(change->action) && item->known && change->token == item->token;
-        bool old = mono_sub(now.mono, change->seen) >= UNCONFIRMED_MS * INT64_C(1000);
+        bool ends_known_lease = is_resignation(change->action) && item->known && change->token == item->token;
+        bool old = mono_sub(now.mono, change->received_at) >= UNCONFIRMED_TTL_MS * INT64_C(1000);
         bool failed = change->token == token && !str_eq(change->leader, leader);
         bool obsolete = (token != 0 && change->token < token && !ends_known_lease) || old || failed;
         change->confirmed = change->confirmed ||
-                            (!is_end(change->action) && change->token == token && !failed) ||
+                            (!is_resignation(change->action) && change->token == token && !failed) ||
                             (ends_known_lease && change->token != token);
         if (obsolete && !change->confirmed) {
             *at = change->next;
@@ -513,7 +514,7 @@ void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item 
     item->reading = false;
     item->read_at = MONO_NEVER;
     bool decided = false;
-    if (lease->result == MERGE_LED) {
+    if (lease->result == MERGE_HAS_LEADER) {
         decided = apply_leader(merge, item, now, lease);
     } else if (lease->result == MERGE_VACANT) {
         apply_vacancy(merge, item, now);
@@ -528,7 +529,7 @@ void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item 
 void merge_track(struct merge *merge, struct merge_now now, struct str kind, struct str election,
                  const struct merge_lease *lease)
 {
-    if (lease->result != MERGE_LED || lease->token == 0) {
+    if (lease->result != MERGE_HAS_LEADER || lease->token == 0) {
         return;
     }
     struct merge_item *item = find_or_add(merge, kind, election);
@@ -573,7 +574,7 @@ static void on_item_timer(struct merge *merge, struct merge_item *item, struct m
     item->reading = true;
     if (!merge->hooks.read(merge->hooks.arg, item, item->key.kind, item->key.election)) {
         item->reading = false;
-        item->read_at = mono_add_ms(now.mono, BUSY_MS);
+        item->read_at = mono_add_ms(now.mono, BUSY_RETRY_MS);
     }
     schedule(merge, item, now.mono);
 }

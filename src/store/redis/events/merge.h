@@ -42,7 +42,7 @@ struct merge_notice {
 bool merge_notice_read(struct str text, struct merge_notice *out);
 
 /* The result of reading an election's lease from the quorum. */
-enum merge_result { MERGE_LED, MERGE_VACANT, MERGE_UNDECIDED };
+enum merge_result { MERGE_HAS_LEADER, MERGE_VACANT, MERGE_UNDECIDED };
 
 struct merge_lease {
     enum merge_result result;

@@ -14,8 +14,8 @@ struct node_subscription {
     struct redis_pubsub *pubsub;
     struct redis_conn conn;
     unsigned node;
-    size_t address;   /* in cluster mode, the index of the seed in use */
-    bool loss_logged; /* the loss of this subscription has been logged */
+    size_t seed_index; /* in cluster mode, the index of the seed in use */
+    bool loss_logged;  /* the loss of this subscription has been logged */
 };
 
 struct lease_read {
@@ -94,7 +94,7 @@ static void finish_read(struct election_request *request)
     struct lease_read *read = request->user;
     struct redis_pubsub *pubsub = read->pubsub;
     struct merge_lease lease = {
-        .result = request->err == EA_OK          ? MERGE_LED
+        .result = request->err == EA_OK          ? MERGE_HAS_LEADER
                   : request->err == EA_NOT_FOUND ? MERGE_VACANT
                                                  : MERGE_UNDECIDED,
         .leader = request->lease.leader,
@@ -171,7 +171,7 @@ static void on_message(struct redis_conn *conn, struct str text)
  * At startup, requests wait for the pub/sub connections so that observers miss no change (request.c). This
  * ends that wait once a majority of every shard's servers is subscribed, or once every server has been tried.
  */
-static void note_progress(struct redis_pubsub *pubsub)
+static void update_subscribed_flag(struct redis_pubsub *pubsub)
 {
     size_t missing = 0;
     size_t untried = 0;
@@ -215,7 +215,7 @@ static void on_up(struct redis_conn *conn)
     if (ends_gap(subscription)) {
         on_lagged(subscription->pubsub, STR(""), STR(""));
     }
-    note_progress(subscription->pubsub);
+    update_subscribed_flag(subscription->pubsub);
     merge_on_subscribed(&subscription->pubsub->merge, merge_now_of(subscription->pubsub));
     schedule_update(subscription->pubsub);
 }
@@ -230,15 +230,15 @@ static void on_down(struct redis_conn *conn, const char *reason)
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)),
                  LOG_TEXT("why", reason));
     }
-    note_progress(subscription->pubsub);
+    update_subscribed_flag(subscription->pubsub);
     /*
      * In a Redis Cluster, reconnect to the next configured address. Any server of the cluster receives all
      * messages.
      */
     if (store->redis.mode == REDIS_CLUSTER) {
         const struct redis_url *url = &store->deployment.urls[subscription->node];
-        subscription->address = (subscription->address + 1) % url->n_servers;
-        conn->options.address = &url->servers[subscription->address];
+        subscription->seed_index = (subscription->seed_index + 1) % url->n_servers;
+        conn->options.address = &url->servers[subscription->seed_index];
     }
 }
 
@@ -308,7 +308,7 @@ static void on_leader_update(struct loop *loop, struct loop_message *message)
     mem_free(update);
 }
 
-static struct str put(char **at, struct str s)
+static struct str copy_bytes(char **at, struct str s)
 {
     struct str out = {*at, s.n};
     memcpy(*at, s.p, s.n);
@@ -326,9 +326,10 @@ void pubsub_track_leader(struct redis_store *store, const struct election_reques
         mem_alloc(sizeof *update + request->kind.n + request->election.n + lease->leader.n);
     char *at = update->bytes;
     *update = (struct leader_update){.message.deliver = on_leader_update, .store = store};
-    update->kind = put(&at, request->kind);
-    update->election = put(&at, request->election);
-    update->lease = (struct merge_lease){MERGE_LED, put(&at, lease->leader), lease->token, lease->expires};
+    update->kind = copy_bytes(&at, request->kind);
+    update->election = copy_bytes(&at, request->election);
+    update->lease =
+        (struct merge_lease){MERGE_HAS_LEADER, copy_bytes(&at, lease->leader), lease->token, lease->expires};
     atomic_fetch_add_explicit(&store->pending_updates, 1, memory_order_relaxed);
     loop_post(store->workers[0].loop, &update->message);
 }

@@ -16,7 +16,7 @@
 #include "store/redis/topology/topology.h"
 
 /* the maximum unsent output, in bytes, at which a server still gets these writes */
-#define BACKLOG_MAX ((size_t)64 * 1024)
+#define BACKLOG_BYTES_MAX ((size_t)64 * 1024)
 /* the average interval between refreshes of a meta key's expiry (six hours) */
 #define TTL_REFRESH_MS INT64_C(21600000)
 #define WEEK_MS        INT64_C(604800000)
@@ -27,7 +27,7 @@
  */
 static bool has_capacity(const struct redis_server *server)
 {
-    return server != NULL && conn_backlog(&server->conn) <= BACKLOG_MAX;
+    return server != NULL && conn_backlog(&server->conn) <= BACKLOG_BYTES_MAX;
 }
 
 /* --- Lost campaigns --- */

@@ -6,12 +6,12 @@
 
 #include "core/names.h"
 
-#define CANDIDATES_KEPT   64 /* the maximum number of candidates reported, not counting the leader */
-#define CANDIDATE_KEPT_US INT64_C(60000000)
+#define CANDIDATES_REPORTED_MAX 64 /* the maximum number of candidates reported, not counting the leader */
+#define CANDIDATE_MAX_AGE_US    INT64_C(60000000)
 /*
  * How long an election's fence key (its highest fencing token) outlives the lease. It must match common.lua.
  */
-#define WEEK_US INT64_C(604800000000)
+#define FENCE_RETENTION_US INT64_C(604800000000)
 
 void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena)
 {
@@ -21,7 +21,7 @@ void redis_history_init(struct redis_history *history, unsigned nodes, struct ar
     history->candidates = arena_alloc(arena, ((size_t)nodes * REDIS_HISTORY_CANDIDATES_MAX + 2) *
                                                  sizeof history->candidates[0]);
     for (unsigned i = 0; i < nodes; i++) {
-        history->oldest[i] = UINT64_MAX;
+        history->oldest_token[i] = UINT64_MAX;
     }
 }
 
@@ -107,18 +107,18 @@ static bool is_same_lease(const struct election_event *a, const struct election_
 static void add_event(struct redis_history *history, unsigned node, struct election_event *event)
 {
     uint16_t bit = (uint16_t)(1U << node);
-    if (event->token < history->oldest[node]) {
-        history->oldest[node] = event->token;
+    if (event->token < history->oldest_token[node]) {
+        history->oldest_token[node] = event->token;
     }
     event->leader = arena_str(history->arena, event->leader);
     event->previous = arena_str(history->arena, event->previous);
     for (size_t i = 0; i < history->n_events; i++) {
-        struct redis_history_event *kept = &history->events[i];
-        if (is_same_lease(&kept->event, event) &&
-            starts_lease(kept->event.action) == starts_lease(event->action)) {
-            kept->nodes |= bit;
-            if (is_more_detailed(event, &kept->event)) {
-                kept->event = *event;
+        struct redis_history_event *existing = &history->events[i];
+        if (is_same_lease(&existing->event, event) &&
+            starts_lease(existing->event.action) == starts_lease(event->action)) {
+            existing->nodes |= bit;
+            if (is_more_detailed(event, &existing->event)) {
+                existing->event = *event;
             }
             return;
         }
@@ -132,7 +132,7 @@ enum err redis_history_add_meta(struct redis_history *history, unsigned node, co
     int32_t term_ms = 0;
     int32_t priority = PRIORITY_DEFAULT;
     unsigned events = 0;
-    struct stored_options kept = {.since = 0};
+    struct stored_options options = {.since = 0};
     if (value->type == RESP_ERROR) {
         return EA_OK;
     }
@@ -153,7 +153,7 @@ enum err redis_history_add_meta(struct redis_history *history, unsigned node, co
         } else if (str_eq(field, STR("elected_at"))) {
             (void)parse_wall(text, &elected_at);
         } else if (str_eq(field, STR("options"))) {
-            (void)!stored_options_read(text, &kept);
+            (void)!stored_options_read(text, &options);
         } else if (str_starts(field, STR("e")) && events < ELECTION_EVENTS_KEPT &&
                    parse_event(text, &event)) {
             add_event(history, node, &event);
@@ -161,7 +161,7 @@ enum err redis_history_add_meta(struct redis_history *history, unsigned node, co
         }
     }
     history->has_data = history->has_data || value->n > 0;
-    stored_options_merge(&history->options, &kept);
+    stored_options_merge(&history->options, &options);
     if (elected_at.us > history->elected_at.us) {
         history->elected_at = elected_at;
         history->term_ms = term_ms > 0 ? term_ms : 0;
@@ -231,9 +231,9 @@ enum err redis_history_add_fence(struct redis_history *history, const struct res
     if (!resp_to_i64(value, &left_ms)) {
         return EA_PROTOCOL;
     }
-    if (left_ms > 0 && left_ms <= 2 * (WEEK_US / 1000)) {
+    if (left_ms > 0 && left_ms <= 2 * (FENCE_RETENTION_US / 1000)) {
         assert(history->n_ended < history->nodes);
-        history->ended_at[history->n_ended++].us = now.us + left_ms * 1000 - WEEK_US;
+        history->ended_at[history->n_ended++].us = now.us + left_ms * 1000 - FENCE_RETENTION_US;
     }
     return EA_OK;
 }
@@ -262,7 +262,7 @@ static bool may_have_had_quorum(const struct redis_history *history, const struc
         nodes |= is_same_lease(&history->events[i].event, event) ? history->events[i].nodes : 0;
     }
     for (unsigned i = 0; i < history->nodes; i++) {
-        n += (nodes >> i & 1) != 0 || history->oldest[i] > event->token;
+        n += (nodes >> i & 1) != 0 || history->oldest_token[i] > event->token;
     }
     return n >= history->quorum;
 }
@@ -441,7 +441,8 @@ static void fill_candidates(struct redis_history *history, struct wall now, stru
     info->candidates = history->candidates;
     for (size_t i = 0; i < history->n_candidates; i++) {
         const struct election_candidate *candidate = &history->candidates[i];
-        bool fresh = now.us - candidate->last_seen.us < CANDIDATE_KEPT_US && others < CANDIDATES_KEPT;
+        bool fresh =
+            now.us - candidate->last_seen.us < CANDIDATE_MAX_AGE_US && others < CANDIDATES_REPORTED_MAX;
         if (candidate->leading || fresh) {
             others += candidate->leading ? 0 : 1;
             info->candidates[info->n_candidates++] = *candidate;

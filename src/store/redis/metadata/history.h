@@ -43,7 +43,7 @@ struct redis_history {
     struct wall ended_at[QUORUM_NODES_MAX];
     unsigned n_ended;
     /* the lowest fencing token in each node's history, or UINT64_MAX if it is empty */
-    uint64_t oldest[QUORUM_NODES_MAX];
+    uint64_t oldest_token[QUORUM_NODES_MAX];
     struct redis_history_event *events;
     size_t n_events;
     struct election_candidate *candidates;

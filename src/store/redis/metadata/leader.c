@@ -14,20 +14,20 @@
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/broadcast.h"
 
-#define SLOTS_AGENT   32768
-#define SLOTS_LIBRARY 16 /* the cache size in libelection, where each instance has only one election */
-#define WAYS          4  /* the cache is set-associative, with this many slots per set */
-#define FETCH_MS      500
+#define AGENT_CACHE_SLOTS   32768
+#define LIBRARY_CACHE_SLOTS 16 /* the cache size in libelection, where each instance has only one election */
+#define CACHE_WAYS          4  /* the cache is set-associative, with this many slots per set */
+#define FETCH_TIMEOUT_MS    500
 /*
  * The prefix of the pub/sub message that carries a new leader's metadata. It is followed by "HASH LEASE
  * TEXT".
  */
-#define ANNOUNCEMENT "metadata\t"
+#define MESSAGE_PREFIX "metadata\t"
 
 struct leader_entry {
     uint64_t hash;  /* the hash of the election */
     uint64_t lease; /* identifies the lease; see lease_id() */
-    struct mono at;
+    struct mono cached_at;
     /*
      * true if the entry was read from the nodes; false if the read failed or the entry came from pub/sub,
      * which carries no options
@@ -48,7 +48,7 @@ static uint64_t lease_id(struct str leader, uint64_t token)
 
 static size_t slot_count(const struct redis_worker *worker)
 {
-    return worker->store->redis.heartbeats ? SLOTS_LIBRARY : SLOTS_AGENT;
+    return worker->store->redis.heartbeats ? LIBRARY_CACHE_SLOTS : AGENT_CACHE_SLOTS;
 }
 
 /*
@@ -60,13 +60,13 @@ static struct leader_entry *slot_of(struct redis_worker *worker, uint64_t hash, 
     if (worker->leaders == NULL) {
         worker->leaders = mem_zalloc(slot_count(worker) * sizeof *worker->leaders);
     }
-    struct leader_entry *set = &worker->leaders[hash % (slot_count(worker) / WAYS) * WAYS];
+    struct leader_entry *set = &worker->leaders[hash % (slot_count(worker) / CACHE_WAYS) * CACHE_WAYS];
     struct leader_entry *oldest = set;
-    for (struct leader_entry *entry = set; entry < set + WAYS; entry++) {
+    for (struct leader_entry *entry = set; entry < set + CACHE_WAYS; entry++) {
         if (entry->hash == hash && entry->lease == lease) {
             return entry;
         }
-        if (mono_before(entry->at, oldest->at)) {
+        if (mono_before(entry->cached_at, oldest->cached_at)) {
             oldest = entry;
         }
     }
@@ -137,7 +137,7 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
     const struct quorum_names *names = command->names;
     char message[METADATA_BYTES_MAX + 64];
     if (begins_lease(command)) {
-        (void)snprintf(message, sizeof message, ANNOUNCEMENT "%" PRIu64 " %" PRIu64 " %.*s",
+        (void)snprintf(message, sizeof message, MESSAGE_PREFIX "%" PRIu64 " %" PRIu64 " %.*s",
                        redis_hash(names->kind, names->election), lease_id(names->candidate, command->token),
                        STR_ARG(names->metadata));
         (void)server_command(
@@ -149,11 +149,11 @@ void leader_metadata_announce(struct redis_server *server, const struct quorum_c
 
 bool leader_metadata_receive(struct redis_worker *worker, struct str message)
 {
-    if (!str_starts(message, STR(ANNOUNCEMENT))) {
+    if (!str_starts(message, STR(MESSAGE_PREFIX))) {
         return false;
     }
-    struct str rest = str_from(message.p + strlen(ANNOUNCEMENT), message.n - strlen(ANNOUNCEMENT));
-    struct leader_entry entry = {.at = loop_now(worker->loop)};
+    struct str rest = str_from(message.p + strlen(MESSAGE_PREFIX), message.n - strlen(MESSAGE_PREFIX));
+    struct leader_entry entry = {.cached_at = loop_now(worker->loop)};
     if (read_number(&rest, &entry.hash) && read_number(&rest, &entry.lease)) {
         entry.text = copy_text(rest);
         put(worker, &entry);
@@ -237,7 +237,7 @@ void leader_metadata_fill(struct redis_worker *worker, struct election_request *
     uint64_t hash = redis_hash(request->kind, request->election);
     uint64_t id = lease_id(lease->leader, lease->token);
     const struct leader_entry *entry = find(worker, hash, id);
-    if (entry != NULL && entry->fetched && mono_sub(now, entry->at) / 1000 < max_age_ms) {
+    if (entry != NULL && entry->fetched && mono_sub(now, entry->cached_at) / 1000 < max_age_ms) {
         apply(worker, request, entry);
         done(request);
         return;
@@ -246,14 +246,14 @@ void leader_metadata_fill(struct redis_worker *worker, struct election_request *
     fetch->worker = worker;
     fetch->request = request;
     fetch->done = done;
-    fetch->entry = (struct leader_entry){.hash = hash, .lease = id, .at = now, .fetched = true};
+    fetch->entry = (struct leader_entry){.hash = hash, .lease = id, .cached_at = now, .fetched = true};
     lease->leader.p = memcpy(fetch->leader, lease->leader.p, lease->leader.n);
     char key[REDIS_KEY_BYTES_MAX];
     struct str meta =
         redis_key_str(&worker->store->deployment.keys, REDIS_KEY_META, request->kind, request->election, key);
     const struct broadcast broadcast = {
         .group = group_of(worker, request->kind, request->election),
-        .deadline = mono_min(request->deadline, mono_add_ms(now, FETCH_MS)),
+        .deadline = mono_min(request->deadline, mono_add_ms(now, FETCH_TIMEOUT_MS)),
         .reply = on_reply,
         .done = on_fetched,
         .user = fetch,

@@ -24,7 +24,7 @@
  * The maximum amount by which a write changes the version. The step is random, so that concurrent writes are
  * unlikely to choose the same version.
  */
-#define STEP_MAX 100000
+#define VERSION_STEP_MAX 100000
 
 struct stored_checkpoint {
     /*
@@ -96,7 +96,7 @@ static void write_register(struct register_operation *op, struct resp_argv argv)
 
 static uint64_t random_step(const struct register_operation *op)
 {
-    return 1 + rng_below(loop_rng(op->group->worker->loop), STEP_MAX);
+    return 1 + rng_below(loop_rng(op->group->worker->loop), VERSION_STEP_MAX);
 }
 
 static void write_checkpoint(struct register_operation *op)

@@ -12,13 +12,13 @@
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
 
-#define VERSION_MAX (INT64_C(1) << 53) /* Lua numbers represent integers exactly only up to this value */
-#define CONNECT_MS  20
+#define VERSION_MAX      (INT64_C(1) << 53) /* Lua numbers represent integers exactly only up to this value */
+#define STARTUP_RETRY_MS 20
 /*
  * The delay before the next synchronization if the last one failed or returned a new ID. A new ID is checked
  * again soon because another process may have created a different one at the same time.
  */
-#define SOON_MS    1000
+#define RECHECK_MS 1000
 #define REFRESH_MS 30000
 
 struct redis_store_id {
@@ -35,7 +35,7 @@ static void schedule(struct redis_store *store, int64_t ms)
     loop_timer_start(loop, &store->id->timer, mono_add_ms(loop_now(loop), ms));
 }
 
-static void on_other_lease(void *user, const struct resp_value *value)
+static void on_other_prefix_reply(void *user, const struct resp_value *value)
 {
     struct redis_store *store = user;
     if (value->type == RESP_STRING && store->redis.other_prefix != NULL) {
@@ -67,8 +67,8 @@ static void check_other_prefix(struct redis_store *store)
     }
     struct str grant = redis_key_str(&keys, REDIS_KEY_GRANT, kind, election, key);
     broadcast_send(&(struct broadcast){.group = group_of(worker, kind, election),
-                                       .deadline = mono_add_ms(loop_now(worker->loop), SOON_MS),
-                                       .reply = on_other_lease,
+                                       .deadline = mono_add_ms(loop_now(worker->loop), RECHECK_MS),
+                                       .reply = on_other_prefix_reply,
                                        .done = ignore_outcome,
                                        .user = store},
                    RESP_ARGV(STR("GET"), grant));
@@ -104,7 +104,7 @@ static void on_exchanged(void *user, bool ok)
         return;
     }
     if (!ok) {
-        schedule(store, store->workers[0].was_up ? SOON_MS : CONNECT_MS);
+        schedule(store, store->workers[0].was_up ? RECHECK_MS : STARTUP_RETRY_MS);
     } else if (id->field.version == 0 && !store->options.read_only) {
         id->field.version = (uint64_t)(VERSION_MAX - loop_wall(store->workers[0].loop).us);
         store_id_generate(id->field.text);
@@ -112,7 +112,7 @@ static void on_exchanged(void *user, bool ok)
     } else {
         publish(store, str_of(id->field.text));
         check_other_prefix(store);
-        schedule(store, id->confirmations == 0 ? SOON_MS : REFRESH_MS);
+        schedule(store, id->confirmations == 0 ? RECHECK_MS : REFRESH_MS);
     }
 }
 

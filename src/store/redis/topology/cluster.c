@@ -15,9 +15,9 @@
  * How often the slot map is refreshed while the cluster is healthy. The interval can be long, because a
  * broken connection or a MOVED error reveals a failover sooner.
  */
-#define REFRESH_MS       INT64_C(10000)
-#define REFRESH_MIN_MS   INT64_C(100)
-#define UNUSED_SERVER_MS INT64_C(15000)
+#define REFRESH_MS               INT64_C(10000)
+#define REFRESH_MIN_MS           INT64_C(100)
+#define UNUSED_SERVER_TIMEOUT_MS INT64_C(15000)
 
 struct redis_cluster {
     struct redis_worker *worker;
@@ -118,7 +118,7 @@ static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_
 }
 
 /*
- * Closes the servers that own no slot and have not appeared in a slot map or a redirect for UNUSED_SERVER_MS.
+ * Closes the servers that own no slot and have not appeared in a slot map or a redirect for UNUSED_SERVER_TIMEOUT_MS.
  * Otherwise the worker would keep reconnecting to servers that have left the cluster. The configured seeds
  * are never closed.
  */
@@ -127,7 +127,7 @@ static void close_unused_servers(struct redis_cluster *cluster)
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
         int64_t unused_us = mono_sub(loop_now(cluster->worker->loop), server->named_at);
         if (server->owns_address && !server->leaving && server->members == NULL &&
-            unused_us >= UNUSED_SERVER_MS * 1000 && !owns_a_slot(cluster, server)) {
+            unused_us >= UNUSED_SERVER_TIMEOUT_MS * 1000 && !owns_a_slot(cluster, server)) {
             server->leaving = true;
             server_close(server);
         }

@@ -13,7 +13,7 @@
  * The probe interval for a server with replicas. It is shorter because after a failover, existing connections
  * may stay open to the former primary.
  */
-#define REPLICATED_MS INT64_C(2000)
+#define REPLICATED_INTERVAL_MS INT64_C(2000)
 /*
  * How often and how many times to probe in quick succession. This is done at startup, and after a probe
  * reaches a different server than the main connection.
@@ -40,7 +40,7 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
         probe->fast_probes_left = FAST_PROBES;
     }
     conn->options.probe_interval_ms = probe->fast_probes_left > 0 ? FAST_INTERVAL_MS
-                                      : conn->replicated          ? REPLICATED_MS
+                                      : conn->replicated          ? REPLICATED_INTERVAL_MS
                                                                   : INTERVAL_MS;
     return EA_OK;
 }

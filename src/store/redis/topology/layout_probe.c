@@ -20,8 +20,8 @@
  * How long to wait for unreachable servers before continuing without them. The value equals the connect
  * timeout.
  */
-#define UNREACHABLE_MS INT64_C(1000)
-#define RETRY_MS       200
+#define UNREACHABLE_WAIT_MS INT64_C(1000)
+#define RETRY_MS            200
 
 struct probed_server {
     struct redis_layout_probe *probe;
@@ -46,9 +46,9 @@ struct redis_layout_probe {
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
     bool scanning;
-    unsigned flat_leases; /* the number of nodes that were initialized by a process with the flat layout */
+    unsigned n_flat_nodes; /* the number of nodes that were initialized by a process with the flat layout */
     bool rejected;
-    bool foreign;
+    bool found_foreign_key;
     bool timed_out;
     bool finished;
     struct loop_timer timer;
@@ -209,7 +209,7 @@ static enum err on_layout_reply(void *user, const struct resp_value *value)
     } else {
         server->failed = false;
         report_rejection(server, NULL, NULL);
-        probe->flat_leases += str_eq(value->str, STR("flat leases"));
+        probe->n_flat_nodes += str_eq(value->str, STR("flat leases"));
         probe->values[server->node] = layout_parse(value->str);
     }
     schedule_evaluation(probe);
@@ -230,21 +230,21 @@ static void send_layout_script(struct probed_server *server, enum layout_value l
  */
 static unsigned next_scan_count(struct redis_scan *scan)
 {
-    return CONTAINER_OF(scan, struct probed_server, scan)->probe->foreign ? 0 : WIRE_SCAN_COUNT;
+    return CONTAINER_OF(scan, struct probed_server, scan)->probe->found_foreign_key ? 0 : WIRE_SCAN_COUNT;
 }
 
 static void on_key(struct redis_scan *scan, struct str key)
 {
     struct redis_layout_probe *probe = CONTAINER_OF(scan, struct probed_server, scan)->probe;
     size_t prefix = probe->store->deployment.keys.prefix.n + 1;
-    probe->foreign |= key.n > prefix && layout_is_foreign(str_from(key.p + prefix, key.n - prefix));
+    probe->found_foreign_key |= key.n > prefix && layout_is_foreign(str_from(key.p + prefix, key.n - prefix));
 }
 
 static void on_scan_done(struct redis_scan *scan, bool complete, struct str error)
 {
     struct probed_server *server = CONTAINER_OF(scan, struct probed_server, scan);
     server->pending = false;
-    server->scanned = complete || server->probe->foreign;
+    server->scanned = complete || server->probe->found_foreign_key;
     if (error.n > 0) {
         handle_rejection(server, error);
     }
@@ -332,7 +332,7 @@ static enum layout_value layout_for_new_deployment(const struct redis_layout_pro
     if (probe->store->redis.layout == REDIS_FLAT) {
         return LAYOUT_FLAT;
     }
-    if (probe->store->redis.layout == REDIS_SHARED || probe->foreign) {
+    if (probe->store->redis.layout == REDIS_SHARED || probe->found_foreign_key) {
         return LAYOUT_KIND;
     }
     return probe->scanning && is_scan_complete(probe) ? LAYOUT_FLAT : LAYOUT_UNKNOWN;
@@ -347,42 +347,45 @@ static void send_commands(struct redis_layout_probe *probe, const struct layout_
         bool writes = decision->step == LAYOUT_WRITE && server->node == decision->node;
         if (server->stores_layout && (writes || probe->values[server->node] == LAYOUT_UNKNOWN)) {
             send_layout_script(server, writes ? decision->layout : LAYOUT_NONE);
-        } else if (probe->scanning && !server->scanned && !probe->foreign) {
+        } else if (probe->scanning && !server->scanned && !probe->found_foreign_key) {
             start_scan(server);
         }
     }
 }
 
-static void reject(struct redis_layout_probe *probe, bool kind)
+static void reject(struct redis_layout_probe *probe, bool is_kind_layout)
 {
     struct error error;
-    (void)handshake_layout_error(kind, &error);
+    (void)handshake_layout_error(is_kind_layout, &error);
     probe->rejected = true;
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         report_state(server, QUORUM_NODE_UNFIT, error.text);
     }
 }
 
-static void finish(struct redis_layout_probe *probe, bool kind)
+static void finish(struct redis_layout_probe *probe, bool is_kind_layout)
 {
-    enum redis_layout wanted = probe->store->redis.layout;
+    enum redis_layout configured = probe->store->redis.layout;
     layout_probe_close(probe);
-    if (kind ? wanted == REDIS_FLAT
-             : wanted == REDIS_SHARED && probe->flat_leases > probe->store->deployment.n_nodes / 2) {
-        reject(probe, kind);
+    if (is_kind_layout
+            ? configured == REDIS_FLAT
+            : configured == REDIS_SHARED && probe->n_flat_nodes > probe->store->deployment.n_nodes / 2) {
+        reject(probe, is_kind_layout);
         return;
     }
-    if (probe->foreign) {
+    if (probe->found_foreign_key) {
         log_info("redis",
                  "another election agent's keys are here; using key layout kind to respect its leases");
     } else {
-        log_debug("redis", "key layout detected", LOG_TEXT("layout", kind ? "kind" : "flat"));
+        log_debug("redis", "key layout detected", LOG_TEXT("layout", is_kind_layout ? "kind" : "flat"));
     }
-    if (wanted == REDIS_SHARED && !kind && probe->store->redis.mode != REDIS_SINGLE) {
+    if (configured == REDIS_SHARED && !is_kind_layout && probe->store->redis.mode != REDIS_SINGLE) {
         log_warning("redis", "this deployment uses an older key layout that other election agents do not "
                              "share in this redis.mode; running both can result in two leaders");
     }
-    probe->on_layout(probe->store, kind ? REDIS_SHARED : wanted == REDIS_SHARED ? REDIS_KIND : REDIS_FLAT);
+    probe->on_layout(probe->store, is_kind_layout               ? REDIS_SHARED
+                                   : configured == REDIS_SHARED ? REDIS_KIND
+                                                                : REDIS_FLAT);
 }
 
 static void evaluate(struct loop *loop, struct loop_task *task)
@@ -428,7 +431,7 @@ struct redis_layout_probe *layout_probe_new(struct redis_store *store,
     probe->worker = &store->workers[0];
     probe->evaluate.run = evaluate;
     probe->timer.fire = on_timer;
-    loop_timer_start(loop, &probe->timer, mono_add_ms(loop_now(loop), UNREACHABLE_MS));
+    loop_timer_start(loop, &probe->timer, mono_add_ms(loop_now(loop), UNREACHABLE_WAIT_MS));
     for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         add_server(probe, i, 0, &store->deployment.urls[i].servers[0])->stores_layout = true;
     }

@@ -167,7 +167,7 @@ static void a_read_confirms_only_the_claim_of_the_leader(void **state)
     heard(t, 0, ACTION_ELECTED, "X", 5);
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, 100);
-    answer(t, MERGE_LED, "A", 5, TERM_MS);
+    answer(t, MERGE_HAS_LEADER, "A", 5, TERM_MS);
     expect(t, "elected A 5 after P; ");
 }
 
@@ -178,7 +178,7 @@ static void observers_resynchronize_when_a_reported_claim_was_undone_and_its_tok
     expect(t, "elected X 5 after P; ");
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, 100);
-    answer(t, MERGE_LED, "A", 5, TERM_MS);
+    answer(t, MERGE_HAS_LEADER, "A", 5, TERM_MS);
     assert_int_equal(t->lags, 1);
     heard_by_two(t, ACTION_RESIGNED, "A", 5);
     expect(t, "resigned A 5; ");
@@ -201,7 +201,7 @@ static void what_one_node_says_is_asked_for_after_a_moment(void **state)
     advance_ms(t, 99);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, MERGE_LED, "A", 5, 4900);
+    answer(t, MERGE_HAS_LEADER, "A", 5, 4900);
     expect(t, "elected A 5 after P; ");
     heard(t, 0, ACTION_RESIGNED, "A", 5);
     advance_ms(t, 100);
@@ -230,7 +230,7 @@ static void a_resignation_that_did_not_reach_a_majority_is_none(void **state)
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     heard(t, 0, ACTION_RESIGNED, "A", 5);
     advance_ms(t, 100);
-    answer(t, MERGE_LED, "A", 5, 60000);
+    answer(t, MERGE_HAS_LEADER, "A", 5, 60000);
     expect(t, "elected A 5 after P; ");
 }
 
@@ -242,7 +242,7 @@ static void an_expiry_is_noticed_and_an_extension_is_none(void **state)
     advance_ms(t, TERM_MS - 1);
     assert_null(t->asked);
     advance_ms(t, 1);
-    answer(t, MERGE_LED, "A", 5, 3000);
+    answer(t, MERGE_HAS_LEADER, "A", 5, 3000);
     advance_ms(t, 2999);
     assert_null(t->asked);
     advance_ms(t, 1);
@@ -273,7 +273,7 @@ static void another_tenure_than_the_one_that_is_extended_here_is_asked_for(void 
     t->valid_until = 7;
     t->runs_until = mono_add_ms(t->now.mono, 60000);
     advance_ms(t, TERM_MS);
-    answer(t, MERGE_LED, "B", 7, 2000);
+    answer(t, MERGE_HAS_LEADER, "B", 7, 2000);
     expect(t, "elected A 5 after P; expired A 5; elected B 7 after A; ");
     heard(t, 0, ACTION_RESIGNED, "B", 7); /* and so is what somebody has put in doubt */
     advance_ms(t, 100);
@@ -287,7 +287,7 @@ static void elections_are_asked_for_together_and_once_more_when_they_end(void **
     advance_ms(t, 100);
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS - 100);
-    answer(t, MERGE_LED, "A", 5, 100); /* nobody has extended it */
+    answer(t, MERGE_HAS_LEADER, "A", 5, 100); /* nobody has extended it */
     advance_ms(t, 99);
     assert_null(t->asked);
     advance_ms(t, 1);
@@ -303,7 +303,7 @@ static void an_expiry_comes_before_what_follows_it(void **state)
     advance_ms(t, TERM_MS);
     heard_by_two(t, ACTION_ELECTED, "B", 9);
     expect(t, "elected A 5 after P; expired A 5; elected B 9 after A; ");
-    answer(t, MERGE_LED, "B", 9, 1000);
+    answer(t, MERGE_HAS_LEADER, "B", 9, 1000);
     expect(t, "");
 }
 
@@ -321,7 +321,7 @@ static void lost_notices_are_made_up_for_at_the_expected_expiry(void **state)
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS);
-    answer(t, MERGE_LED, "B", 7, 2000); /* nothing of that was heard */
+    answer(t, MERGE_HAS_LEADER, "B", 7, 2000); /* nothing of that was heard */
     expect(t, "elected A 5 after P; expired A 5; elected B 7 after A; ");
     heard_by_two(t, ACTION_ELECTED, "B", 7); /* late */
     expect(t, "");
@@ -340,7 +340,7 @@ static void when_a_node_is_heard_again_every_election_is_asked_for(void **state)
 static void what_somebody_learnt_is_followed_and_is_no_news(void **state)
 {
     struct table *t = *state;
-    struct merge_lease lease = {MERGE_LED, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
+    struct merge_lease lease = {MERGE_HAS_LEADER, STR("A"), 5, mono_add_ms(t->now.mono, 300)};
     merge_track(&t->merge, t->now, STR("default"), STR("e"), &lease);
     expect(t, "");
     advance_ms(t, 300);
@@ -359,7 +359,7 @@ static void a_quorum_that_cannot_say_is_asked_again(void **state)
     assert_null(t->asked);
     t->busy = false;
     advance_ms(t, 10);
-    answer(t, MERGE_LED, "A", 0, 0); /* on too few nodes to tell its token */
+    answer(t, MERGE_HAS_LEADER, "A", 0, 0); /* on too few nodes to tell its token */
     expect(t, "elected A 5 after P; ");
     advance_ms(t, 1000);
     answer(t, MERGE_VACANT, "", 0, 0);
@@ -371,7 +371,7 @@ static void a_foreign_leader_ends_a_tenure_of_ours(void **state)
     struct table *t = *state;
     heard_by_two(t, ACTION_ELECTED, "A", 5);
     advance_ms(t, TERM_MS);
-    answer(t, MERGE_LED, "foreign", 0, 0);
+    answer(t, MERGE_HAS_LEADER, "foreign", 0, 0);
     expect(t, "elected A 5 after P; expired A 5; ");
 }
 
