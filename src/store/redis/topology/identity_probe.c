@@ -45,8 +45,8 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
     return EA_OK;
 }
 
-static void on_probe_down(struct redis_conn *conn, const char *reason) {
-} /* Does nothing, because the server's main connection reports failures. */
+/* Does nothing, because the server's main connection reports failures. */
+static void on_probe_down(struct redis_conn *conn, const char *reason) {}
 
 void identity_probes_open(struct redis_worker *worker)
 {
