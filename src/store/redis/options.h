@@ -17,34 +17,41 @@ enum redis_mode { REDIS_SINGLE, REDIS_SHARDING, REDIS_CLUSTER };
 /* Selects how lease keys are named. store/redis/schema/keys.h shows the formats. */
 enum redis_layout {
     REDIS_FLAT,
-    /* The original form of the setting `kind`. It remains only for deployments that predate REDIS_SHARED. */
+    /*
+     * The behavior of `redis.key_layout: kind` in early releases, which placed elections on different shards
+     * and slots than REDIS_SHARED does. It remains only for deployments that those releases created.
+     */
     REDIS_KIND,
     /*
-     * The setting `kind`. Its lease keys and their placement match those of other election agents in every
-     * mode.
+     * `redis.key_layout: kind`. Lease keys have the same names, shards and slots as in third-party election
+     * agents, so both can share a deployment.
      */
     REDIS_SHARED,
     /*
-     * Use the stored layout. A new deployment gets REDIS_SHARED if it contains keys of other election agents,
-     * and otherwise REDIS_FLAT.
+     * Use the layout that is stored in Redis. A new deployment gets REDIS_SHARED if it contains keys of
+     * third-party election agents, and otherwise REDIS_FLAT.
      */
     REDIS_AUTO,
 };
 
 struct redis_options {
     enum redis_mode mode;
-    enum redis_layout layout; /* REDIS_SHARED falls back to REDIS_KIND on an older deployment */
-    const char *const *urls;  /* one for each node of the quorum */
+    /* if REDIS_SHARED, a deployment that was created as REDIS_KIND keeps that layout */
+    enum redis_layout layout;
+    const char *const *urls; /* one for each node of the quorum */
     size_t n_urls;
     const char *prefix;
     int64_t operation_timeout_ms;
     /*
-     * store.holdoff: with a single node, the shortest term that is assumed for a lease that may have been
-     * lost
+     * The setting store.holdoff: the minimum wait before new leases are granted, after a deployment's only
+     * node may have lost data.
      */
     int64_t holdoff_ms;
     bool allow_eviction;
-    /* Set if every candidate calls store_heartbeat(), so that lost campaigns need not be recorded. */
+    /*
+     * True if every candidate calls store_heartbeat(). The store then does not need to record the losers of
+     * campaigns in order to list the candidates.
+     */
     bool heartbeats;
     bool old_servers; /* for tests: treat every server as older than Redis 7.0 */
     /* The paths of PEM files. If tls_ca is NULL, the system's CA certificates are used. */
@@ -53,8 +60,9 @@ struct redis_options {
     const char *tls_key;
     const char *tls_server_name; /* if NULL, the host of the URL is used */
     /*
-     * If `other_prefix` is set, the store logs a warning when this election also has a leader under that key
-     * prefix. The strings must outlive the store.
+     * Optional. Detects processes that use different key prefixes by mistake. The store logs a warning if the
+     * election named by `kind` and `election` also has a leader under `other_prefix`. The strings must
+     * outlive the store.
      */
     const char *other_prefix;
     const char *kind;

@@ -25,10 +25,13 @@
 #include "store/redis/topology/topology.h"
 #include "store/redis/worker/health.h"
 
-/* How long closing waits, in real time, for the quorums to undo incomplete operations. */
+/* The maximum time that closing the store waits for incomplete operations to be rolled back on the nodes. */
 #define CLOSE_TIMEOUT_US INT64_C(500000)
 #define STEP_PAUSE_NS    200000
-/* How long opening waits for the key layout. If it is still unknown then, requests fail until it is known. */
+/*
+ * The maximum time that opening the store waits to read the key layout from Redis. After that the store opens
+ * anyway, and requests fail until the layout is known.
+ */
 #define OPEN_TIMEOUT_US INT64_C(1500000)
 
 static struct redis_store *redis_of(struct store *store)
@@ -154,7 +157,7 @@ static void reload(struct store *store)
 static void subscribe_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *self = CONTAINER_OF(message, struct redis_store, subscribe_message);
-    bool is_open = self->workers[0].open; /* otherwise start_worker() subscribes later */
+    bool is_open = self->workers[0].open; /* if worker 0 is not open yet, start_worker() subscribes later */
     if (!self->closing && is_open && self->pubsub == NULL) {
         self->pubsub = pubsub_new(self);
     }
@@ -340,8 +343,8 @@ static enum err check_options(const struct store_options *options, struct error 
 static void find_layout(struct redis_store *self)
 {
     /*
-     * These layouts need no probe. Outside cluster mode, each handshake verifies the flat layout against the
-     * stored shard position.
+     * For these configured layouts, the workers can start without first reading the stored layout. If the
+     * layout is flat, each connection's handshake still rejects a server that stores the kind layout.
      */
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {
@@ -427,7 +430,7 @@ static bool is_idle(const struct redis_store *self)
     return true;
 }
 
-/* Returns true while a start message to a worker is in flight. */
+/* Returns true if a worker has been sent its start message and has not processed it yet. */
 static bool is_starting(const struct redis_store *self)
 {
     return self->layout_known && atomic_load_explicit(&self->pending_starts, memory_order_acquire) > 0;

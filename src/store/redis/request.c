@@ -15,7 +15,8 @@
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/worker/health.h"
 
-#define DEFER_MAX_MS  1000 /* how long requests wait for the first pub/sub subscription */
+/* the maximum time that requests wait for the store to subscribe to leader changes */
+#define DEFER_MAX_MS  1000
 #define REQUESTS_KEEP 256
 
 struct redis_request {
@@ -26,9 +27,9 @@ struct redis_request {
     size_t next_step;
     struct redis_request *next; /* the next request in worker->deferred */
 
-    /* The lock delay steps use the remaining fields. */
+    /* The remaining fields are used only to enforce the election's lock_delay. */
     struct election_options
-        options; /* the election's options if they are known, and otherwise the candidate's */
+        options; /* the election's stored options if they are known, and otherwise those in the campaign */
     struct election_request *subrequest; /* a history read or a resignation; NULL until one is needed */
     struct mono locked_until;
 };
@@ -88,8 +89,9 @@ static void poll_deferred(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Defers a request while the first pub/sub subscription is being established. Otherwise an observer could read
- * the current leader and miss the notice of the next change. Deferred requests keep their order.
+ * Defers a request until the store has first subscribed to the pub/sub channel for leader changes. Otherwise
+ * an observer could read the current leader and then miss the next change. Deferred requests keep their
+ * order.
  */
 static enum step_result wait_for_subscription(struct redis_request *self)
 {
@@ -139,7 +141,10 @@ static enum step_result run_register(struct redis_request *self)
 
 /* --- Lease requests --- */
 
-/* The options travel ahead of the lease commands on the same connections, so they add no round trip. */
+/*
+ * Sends the election options that the request specifies. They go out just before the lease commands on the
+ * same connections, so they add no round trip.
+ */
 static enum step_result send_options(struct redis_request *self)
 {
     if (election_options_are_set(&self->copy.options)) {
@@ -178,9 +183,9 @@ static enum step_result add_cached_options(struct redis_request *self)
 }
 
 /*
- * Adds the leader's metadata and the current options, which can take a round trip. A winning campaign normally
- * skips this, because a new grant returns the options. It is needed only if the campaign renewed the lease of an
- * election that has options, which may have changed.
+ * Adds the leader's metadata and the election's current options to the result, which can take a round trip. A
+ * winning campaign normally skips this, because a new grant already returns the options. The exception is a
+ * campaign that only renewed its lease, in an election whose options may have changed since.
  */
 static enum step_result add_leader_metadata(struct redis_request *self)
 {
@@ -196,7 +201,8 @@ static enum step_result add_leader_metadata(struct redis_request *self)
 
 static enum step_result add_history(struct redis_request *self)
 {
-    self->copy.deadline = self->caller->deadline; /* run_quorum() may have shortened it */
+    /* restore the deadline, which run_quorum() may have shortened */
+    self->copy.deadline = self->caller->deadline;
     redis_info_add_history(self->group, &self->copy);
     return STEP_WAIT;
 }
@@ -250,7 +256,10 @@ static void adopt_options(struct redis_request *self, const struct election_opti
     }
 }
 
-/* Evaluates the history that the subrequest has read, and sets `locked_until`. */
+/*
+ * Returns true if a lock delay is in effect, according to the election history that the subrequest has read.
+ * Sets `locked_until` to the end of the delay.
+ */
 static bool is_locked(struct redis_request *self)
 {
     const struct election_info *info = &self->subrequest->info;
@@ -286,7 +295,11 @@ static enum step_result reject_early_campaign(struct redis_request *self)
     if (self->subrequest == NULL || self->subrequest->err != EA_OK) {
         return STEP_NEXT;
     }
-    self->options = self->copy.options; /* the cached options may since have been cleared on the nodes */
+    /*
+     * Discard the cached options. They may have been cleared on the nodes, and is_locked() applies the stored
+     * ones.
+     */
+    self->options = self->copy.options;
     bool locked = is_locked(self);
     return locked && self->subrequest->lease.leader.n == 0 ? report_lock_delay(self) : STEP_NEXT;
 }
@@ -301,7 +314,11 @@ static enum step_result read_history_after_grant(struct redis_request *self)
     if (self->options.lock_delay_ms <= 0) {
         return STEP_FINISH;
     }
-    campaign->lease.leader = campaign->candidate; /* the quorum's copy is valid only during its callback */
+    /*
+     * The leader's name points into the quorum's memory, which is valid only during its callback. Use the
+     * candidate's equal name instead.
+     */
+    campaign->lease.leader = campaign->candidate;
     return submit_subrequest(self, OP_INFO);
 }
 

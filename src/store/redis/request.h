@@ -6,12 +6,18 @@
 
 #include "store/redis/worker/state.h"
 
-/* Set up and release a worker's request state. All requests must be complete before redis_requests_fini(). */
+/*
+ * These set up and release a worker's request state. All requests must be complete before
+ * redis_requests_fini().
+ */
 void redis_requests_init(struct redis_worker *worker);
 void redis_requests_fini(struct redis_worker *worker);
 
 /* Calls request->done exactly once, possibly before returning. */
 void redis_request_submit(struct redis_worker *worker, struct election_request *request);
 
-/* Restarts the requests that wait for the first pub/sub subscription. They fail if the store is closing. */
+/*
+ * Restarts the requests that were put on hold until the store has subscribed to leader changes. If the store
+ * is closing, they fail.
+ */
 void redis_requests_restart_deferred(struct redis_worker *worker);

@@ -15,8 +15,9 @@
 typedef enum err redis_reply_fn(void *user, const struct resp_value *reply);
 
 /*
- * Appends a command to the output of a ready connection. The next conn_flush() sends it. If `callback` is NULL,
- * the reply is ignored. A NOSCRIPT reply reloads the scripts, but the command is not retried.
+ * Appends a command to the output of a ready connection. The next conn_flush() sends it. If `callback` is
+ * NULL, the reply is ignored. If the server replies NOSCRIPT, the Lua scripts are reloaded but the command is
+ * not retried.
  */
 void redis_command(struct redis_conn *conn, struct resp_argv argv, redis_reply_fn *callback, void *user);
 

@@ -10,17 +10,27 @@
 
 #define BACKOFF_MIN_MS 50
 #define BACKOFF_MAX_MS 1000
-#define LOOKUP_TIMEOUT_MS \
-    30000 /* Long enough for the resolver to retry a lost DNS query several times, which it does every 5 s. */
+/*
+ * How long a DNS lookup may take. The system retries a lost query every 5 s, and this allows several
+ * retries.
+ */
+#define LOOKUP_TIMEOUT_MS 30000
+
 #define LOOKUP_SLOW_MS     2000
 #define CONNECT_TIMEOUT_MS 1000
-#define FOLLOW_MS          250 /* how often the resolver is checked for a new primary */
-#define FIRST_VOTE_POLL_MS 2   /* how often the resolver is checked until the Sentinels first reply */
+#define FOLLOW_MS          250 /* how often a connection checks whether the Sentinels report a new primary */
+/* how often a connection checks for the primary's address until the Sentinels first reply */
+#define FIRST_VOTE_POLL_MS 2
 #define SENTINEL_POLL_MS   INT64_C(400)
 #define RECHECK_MASTER_MS  INT64_C(10000)
-#define RECHECK_UNFIT_MS   INT64_C(1000) /* for a replica or an evicting server, which may become usable */
-#define INFO_FRESH_MS      INT64_C(100)  /* conn_recheck_first() trusts an INFO reply up to this age */
-/* If a timer fires this much too late, this process was paused, so the silence is not the server's fault. */
+/* the INFO interval for a replica or a server that can evict keys, which may become usable */
+#define RECHECK_UNFIT_MS INT64_C(1000)
+/* conn_recheck_first() sends no INFO if the last one is more recent than this */
+#define INFO_FRESH_MS INT64_C(100)
+/*
+ * The delay after which a late timer is taken to mean that this process was paused. The server is then given
+ * more time to reply.
+ */
 #define LATE_MS INT64_C(500)
 
 enum { WAITING, CONNECTING, IDENTIFYING, PREPARING, READY, CLOSING, STATES };
@@ -97,8 +107,8 @@ static void report_down(struct redis_conn *conn, const char *reason)
     (void)error_set(&error, EA_UNAVAILABLE, "%s", reason);
     conn_name_peer(conn, &error);
     /*
-     * Add the resolver's error, if any, because the address may be out of date when the Sentinels have no
-     * majority.
+     * Append the Sentinels' error, if any. Without a Sentinel majority, the address that failed may no longer
+     * be the primary's.
      */
     if (conn->primary != NULL) {
         unsigned version;
@@ -171,8 +181,8 @@ static const char *handshake_timeout_text(const struct redis_conn *conn)
 }
 
 /*
- * Sets conn->reason after the server or the TLS layer closed the connection, with advice where the cause is
- * likely known.
+ * Sets conn->reason after the server or the TLS layer closed the connection. For common misconfigurations,
+ * the text includes advice.
  */
 static void record_close_reason(struct redis_conn *conn, const struct stream *stream, enum err reason)
 {
@@ -214,8 +224,9 @@ static void on_closed(struct stream *stream, enum err reason)
 }
 
 /*
- * Returns true if the connection leads to the current primary. Otherwise it drops the connection, and
- * reconnecting resolves the address again. `observed` is true if conn->server was just updated from INFO.
+ * Returns true if the server is still the current primary. Otherwise it drops the connection, so that the
+ * reconnect looks up the address again. Pass true for `observed` if conn->server was just updated from an
+ * INFO reply.
  */
 static bool stays_on_primary(struct redis_conn *conn, bool observed)
 {
@@ -244,8 +255,8 @@ static bool stays_on_primary(struct redis_conn *conn, bool observed)
 /* --- Replies --- */
 
 /*
- * A subscribed connection receives ["message", channel, text] without a call. Returns true if `value` is such
- * a message.
+ * Delivers a pub/sub message, ["message", channel, text], which a subscribed connection receives without
+ * having sent a command. Returns false if `value` is anything else.
  */
 static bool handle_message(struct redis_conn *conn, const struct resp_value *value)
 {
@@ -341,8 +352,8 @@ static enum err ping_reply(struct redis_conn *conn, struct redis_call *call, con
 }
 
 /*
- * Errors are ignored here. A script that failed to load returns NOSCRIPT when it is next called, and is
- * reported then.
+ * Handles a reply to SCRIPT LOAD, ignoring errors. A script that failed to load returns NOSCRIPT when it is
+ * next called, and the failure is reported then.
  */
 static enum err loading_reply(struct redis_conn *conn, struct redis_call *call,
                               const struct resp_value *value)
@@ -472,7 +483,10 @@ static enum err sentinel_reply(struct redis_conn *conn, struct redis_call *call,
     return EA_OK;
 }
 
-/* Sends the next query, unless the last one has timed out. */
+/*
+ * Asks the Sentinel for the primary's address. If the previous query is still unanswered, it drops the
+ * connection instead.
+ */
 static void poll_sentinel(struct redis_conn *conn)
 {
     if (conn->handshake.replies > 0 && conn_is_ready(conn)) {
@@ -486,7 +500,10 @@ static void poll_sentinel(struct redis_conn *conn)
     set_timer(conn, conn->options.timeout_ms);
 }
 
-/* Abandons the connection, attempt or backoff when the resolver has a new primary. */
+/*
+ * Checks periodically whether the Sentinels report a new primary. If so, it abandons the current connection,
+ * connection attempt or backoff, and connects to the new address.
+ */
 static void follow_primary(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_conn *conn = CONTAINER_OF(timer, struct redis_conn, follow_timer);
@@ -572,7 +589,10 @@ static void on_connected(void *user, struct stream *stream, enum err err, const 
     set_timer(conn, conn->options.timeout_ms);
 }
 
-/* Returns NULL, and schedules another attempt, if the Sentinels have not reported a primary yet. */
+/*
+ * Returns the primary's address according to the Sentinels. If none is known yet, it schedules another
+ * attempt and returns NULL.
+ */
 static const struct redis_address *resolve(struct redis_conn *conn)
 {
     struct error error;
@@ -626,7 +646,8 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
             report_down(conn, "waiting for the name server (DNS)");
         }
     } else if (is_open(conn) && late) {
-        conn->last_received = loop_now(loop); /* the replies may be waiting unread in the socket */
+        /* This process was paused, so replies may be waiting unread in the socket. Restart the timeout. */
+        conn->last_received = loop_now(loop);
         set_timer(conn, LATE_MS);
     } else if (conn_is_ready(conn) && is_sentinel(conn)) {
         poll_sentinel(conn);

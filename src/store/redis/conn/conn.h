@@ -38,8 +38,8 @@ struct redis_call {
     struct redis_call *next;
     unsigned replies; /* the number of replies that are still expected */
     /*
-     * Receives each reply, when call->replies is the number that follow it. Returning EA_PROTOCOL closes the
-     * connection.
+     * Called for each reply. During the call, call->replies is the number of replies that are still to come.
+     * Returning EA_PROTOCOL closes the connection.
      */
     enum err (*reply)(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value);
     void (*lost)(struct redis_conn *conn, struct redis_call *call);
@@ -56,32 +56,36 @@ struct redis_conn_options {
     bool force_edition_6;          /* treat the server as older than Redis 7.0 */
     struct str shard_position_key; /* the key in which the server stores its shard position */
     /*
-     * The expected shard position, such as "2 of 3". The handshake fails if the server has a different one.
-     * If this is empty, it is not checked.
+     * The shard that this server is configured to hold, such as "2 of 3". The handshake fails if the server
+     * has stored a different position. If this is empty, the position is not checked.
      */
     struct str shard_position;
     bool read_only;     /* do not store the shard position if the server has none */
     struct str channel; /* If set, the connection subscribes to this channel and carries no other commands. */
     /*
-     * If not 0, the connection only identifies the server, calls `admit` and disconnects. It repeats that at
-     * this interval.
+     * The time between identity probes, or 0 for a normal connection. A probe connects, reads the server's
+     * INFO, calls `admit` and disconnects.
      */
     int64_t probe_interval_ms;
     /* Receives each message on the channel. `text` is valid only during the call. */
     void (*message)(struct redis_conn *conn, struct str text);
     /*
-     * Optional. Called after the handshake and after each recheck of the server's INFO. Returning an error
-     * closes the connection.
+     * Optional. Decides whether the server may be used. It is called after the handshake and after each later
+     * INFO reply. Returning an error closes the connection.
      */
     enum err (*admit)(struct redis_conn *conn, struct error *error);
     /*
-     * Optional. All connections to this address share it, so that they all disconnect from a former primary.
+     * Optional. The record of which primaries have answered at this address. All connections to the address
+     * share it, so that they all disconnect from a former primary.
      */
     struct redis_lineage *lineage;
     uv_mutex_t *lineage_lock;
     /* Set for a Sentinel URL. It supplies the address to connect to, instead of `address`. */
     struct redis_resolver *resolver;
-    /* Set if the peer is a Sentinel. Receives each address that it reports, and frees it. */
+    /*
+     * Set only if the peer is a Sentinel. Called with the primary's address each time the Sentinel reports
+     * it. The callback takes ownership of `primary`.
+     */
     void (*on_primary)(struct redis_conn *conn, struct redis_address *primary);
     /* Called when the connection is ready for commands. */
     void (*up)(struct redis_conn *conn);
@@ -90,8 +94,8 @@ struct redis_conn_options {
      */
     void (*replication_changed)(struct redis_conn *conn);
     /*
-     * Called when the connection has ended or an attempt has failed, after `lost` of every pending call.
-     * `reason` is printable.
+     * Called when the connection has ended or a connection attempt has failed. Every pending call has already
+     * received its `lost` callback. `reason` is safe to log.
      */
     void (*down)(struct redis_conn *conn, const char *reason);
     void *user;
@@ -102,10 +106,16 @@ struct redis_conn {
     struct sm sm;
     struct stream *stream;
     struct connect *connect;
-    /* times the backoff, the handshake or the next liveness check, depending on the state */
+    /*
+     * The timer for the reconnect backoff, the handshake timeout or the next liveness check, depending on the
+     * state.
+     */
     struct loop_timer timer;
     struct mono timer_at;
-    /* When data last arrived, or when a call was sent on the idle connection, whichever is later. */
+    /*
+     * The start of the server's current silence: when data last arrived, or when a call was sent on an idle
+     * connection, whichever is later.
+     */
     struct mono last_received;
     int64_t backoff_ms;
     struct resp_reader reader;
@@ -115,19 +125,21 @@ struct redis_conn {
     struct redis_call loading;
     struct redis_call ping;
     struct redis_call recheck;
-    struct mono rechecked; /* when the last recheck was sent, or the handshake ended */
+    /* when INFO was last sent after the handshake; initially, when the handshake ended */
+    struct mono rechecked;
     /*
-     * Read from the clock and not from the loop's cached time, because lineage.c compares it across threads.
+     * When the latest INFO was sent. lineage.c compares this time across threads, so it is read from the
+     * clock and not from the loop's cached time.
      */
     struct mono info_sent_at;
     bool loading_sent;
     bool ping_sent;
     bool recheck_sent;
     bool closed;
-    bool permanent; /* true if retrying cannot fix the failure that `down` reports */
+    bool permanent; /* true if the last failure cannot be fixed by retrying, such as an invalid password */
     char reason[sizeof((struct error *)0)->text];
 
-    /* These fields are used only with a resolver. */
+    /* The next three fields are used only if Sentinels supply the server's address (options.resolver). */
     struct redis_address *primary; /* the address of the current or last attempt, or NULL if none was known */
     struct loop_timer follow_timer;
     unsigned primary_version;
@@ -138,9 +150,11 @@ struct redis_conn {
     struct lineage_server server;
     bool replicated; /* the server has or had replicas, or was one itself */
 
-    /* The handshake kills the previous connection, so that the server does not execute its commands late. */
-    /* the CLIENT ID of this connection; the next two fields identify the previous one */
-    uint64_t current_client_id;
+    uint64_t current_client_id; /* the server's CLIENT ID for this connection */
+    /*
+     * The CLIENT ID of the last connection that completed its handshake, and the run_id of its server. The
+     * next handshake kills that connection, so that the server does not execute its commands late.
+     */
     uint64_t client_id;
     char client_run_id[QUORUM_ID_BYTES];
 };
@@ -159,11 +173,15 @@ void conn_fini(struct redis_conn *conn);
 bool conn_is_ready(const struct redis_conn *conn);
 
 /*
- * Returns true if the connection is not ready, but no attempt has failed since it was created or last ready.
+ * Returns true during the first connection attempt after startup or after a disconnect, until an attempt
+ * fails.
  */
 bool conn_is_first_attempt(const struct redis_conn *conn);
 
-/* Prefixes an error with the peer's role and address, unless the node's name already identifies the peer. */
+/*
+ * Prefixes an error with the peer's role and address, such as "Sentinel 10.0.0.1:26379". It adds nothing for
+ * a standalone server, whose address is already the node's name in the logs.
+ */
 void conn_name_peer(const struct redis_conn *conn, struct error *error);
 
 /* Registers a call whose commands the caller appends to conn->output. The connection must be ready. */
@@ -180,13 +198,14 @@ void conn_load_scripts(struct redis_conn *conn);
 
 /*
  * Sends INFO to check whether the server's role, replication ID or eviction policy has changed, and
- * reconnects if so. The connection also does this periodically.
+ * reconnects if so. The connection also performs this "recheck" periodically.
  */
 void conn_recheck(struct redis_conn *conn);
 
 /*
- * Queues a recheck ahead of the next commands, unless one was sent very recently. If the server has changed,
- * the connection ends at that reply, so the replies that follow are never attributed to the old server.
+ * Like conn_recheck(), but only queues the INFO in front of the caller's next commands, and skips it if one
+ * was sent in the last 100 ms. If INFO shows a change, the connection closes before the replies to those
+ * commands are processed.
  */
 void conn_recheck_first(struct redis_conn *conn);
 

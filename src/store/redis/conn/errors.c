@@ -130,7 +130,7 @@ void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES])
 {
     struct str message = unwrap_script_error(error);
     size_t n = 0;
-    if (is_script_acl_error(error)) { /* report it with the same code as outside a script */
+    if (is_script_acl_error(error)) { /* Redis omits the NOPERM code inside scripts, so add it */
         n = (size_t)snprintf(out, REDIS_MESSAGE_BYTES, "NOPERM ");
         if (str_starts(message, STR("ERR "))) {
             message = (struct str){message.p + 4, message.n - 4};

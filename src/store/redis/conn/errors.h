@@ -16,12 +16,15 @@
 struct redis_error {
     struct str code; /* the error code, such as "READONLY", or empty to match by `phrase` */
     /*
-     * Text that identifies an error without its own code. An entry with neither a code nor a phrase matches
-     * any error.
+     * A substring that identifies an error that has no code of its own. An entry with neither a code nor a
+     * phrase matches any error.
      */
     struct str phrase;
     const char *advice; /* tells the operator how to fix the error */
-    /* The error goes away by itself or concerns only one slot or key, so the server remains usable. */
+    /*
+     * True if the server remains usable, because the error goes away by itself or concerns only one slot or
+     * key.
+     */
     bool is_transient;
 };
 
@@ -34,11 +37,11 @@ bool redis_error_is(const struct redis_error *failure, const char *code);
 bool redis_error_is_permanent(const struct redis_error *failure);
 
 /*
- * redis_error_message() copies the server's error text, made printable and without the appended script hash
- * or arguments.
+ * redis_error_message() copies the text of an error reply to `out` for logging. It escapes unprintable bytes,
+ * and omits the script hash or command arguments that Redis appends.
  */
 #define REDIS_MESSAGE_BYTES 120
 void redis_error_message(struct str error, char out[REDIS_MESSAGE_BYTES]);
 
-/* Sets the error for a server that is also listed as the node `other`. */
+/* Sets the error for a server that redis.urls lists twice. `other` is the name of its other entry. */
 enum err redis_error_duplicate_node(const char *other, struct error *error);

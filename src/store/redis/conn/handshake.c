@@ -6,7 +6,7 @@
 #include "base/map.h"
 
 #define CLIENT_NAME       "election-agent"
-#define REPLICA_LAG_MAX_S 2 /* replicas acknowledge every second */
+#define REPLICA_LAG_MAX_S 2 /* the maximum lag of a live replica; a healthy one acknowledges every second */
 
 static enum err rejection_error(struct error *error, const char *command, const struct resp_value *value)
 {
@@ -43,8 +43,8 @@ unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out)
 }
 
 /*
- * The reply is a flat array of keys and values. Its client ID is saved so that the next connection can kill
- * this one.
+ * Saves the client ID from the reply to HELLO, so that the next connection can kill this one. The reply is an
+ * array of alternating keys and values.
  */
 static enum err read_hello(struct redis_conn *conn, const struct resp_value *value, struct error *error)
 {
@@ -165,7 +165,10 @@ static bool is_original(struct str info)
     return former.n > 0 && zeros == former.n;
 }
 
-/* A line reads "slave0:ip=10.0.0.2,port=6379,state=online,offset=14,lag=0". */
+/*
+ * Returns true if INFO lists a replica that is online and not lagging. Each replica has a line such as
+ * "slave0:ip=10.0.0.2,port=6379,state=online,offset=14,lag=0".
+ */
 static bool has_live_replica(struct str info)
 {
     for (struct str line; str_split(&info, '\n', &line);) {
@@ -237,8 +240,8 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
 }
 
 /*
- * INFO is sent without a section, because Redis before 7.0 accepts only one. It costs the server about 20
- * microseconds.
+ * Requests the default INFO output, which costs the server about 20 microseconds. Several sections are
+ * needed, and Redis before 7.0 does not accept a list of them.
  */
 void handshake_write_recheck(struct buf *out)
 {
@@ -303,8 +306,8 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
 }
 
 /*
- * Client IDs are valid only within one server process. After a restart, the old ID could belong to another
- * client.
+ * Returns true if there was a previous connection and the server has not restarted since. After a restart,
+ * the old client ID could belong to another client.
  */
 static bool can_kill_previous(const struct redis_conn *conn)
 {
@@ -315,8 +318,8 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
 {
     unsigned replies = 0;
     /*
-     * This is best effort. A late command from the old connection can delay an election, but cannot make it
-     * unsafe.
+     * Kill the previous connection, so that the server does not execute its commands late. This may fail
+     * without harm: a late command can delay an election, but cannot make it unsafe.
      */
     if (can_kill_previous(conn)) {
         resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->client_id)));
@@ -385,7 +388,11 @@ enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
         err = value->type == RESP_ERROR ? rejection_error(error, "SCRIPT LOAD", value) : EA_OK;
     } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shard_position.n > 0) {
         err = check_shards(conn, value, error);
-    } /* Errors from CLIENT KILL and SET are ignored. The write probe reports a server that rejects writes. */
+        /*
+     * Errors from CLIENT KILL and SET are ignored. If the server rejects writes, worker/write_probe.c reports
+     * that.
+     */
+    }
     if (err == EA_OK && remaining == 0) {
         conn->client_id = conn->current_client_id;
         memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);

@@ -12,7 +12,10 @@ unsigned handshake_write_hello(const struct redis_conn *conn, struct buf *out);
 unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out);
 unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out);
 
-/* Process one reply, after which `remaining` more follow. An error explains why the server cannot be used. */
+/*
+ * Each of these processes one handshake reply. `remaining` is the number of replies still to come. They
+ * return an error if the server cannot be used.
+ */
 enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const struct resp_value *value,
                               struct error *error) EA_MUST_CHECK;
 enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
@@ -24,18 +27,22 @@ enum err handshake_layout_error(bool stored_is_kind, struct error *error);
 /* Returns the value of a "name:value" line in an INFO reply, or an empty string if there is none. */
 struct str handshake_info_field(struct str info, const char *name);
 
-/* Updates conn->server and conn->replicated from an INFO reply that matches conn->hello. */
+/*
+ * Updates conn->server and conn->replicated from an INFO reply. conn->hello must already hold the run ID and
+ * replication ID of that reply.
+ */
 void handshake_read_replication(struct redis_conn *conn, struct str info);
 
-/* Appends the INFO command that rechecks the server. It has one reply. */
+/* Appends the INFO command with which a ready connection checks whether the server has changed. */
 void handshake_write_recheck(struct buf *out);
 /*
- * A primary gets a new replication ID, without losing data, when its first replica or a backup connects and
- * when it has had none for a long time. In that case this updates conn->hello and returns true.
+ * Handles a harmless change of the replication ID. A primary gets a new ID, without losing data, when its
+ * first replica or a backup connects, and when it has had no replica for a long time. If the INFO reply shows
+ * such a change, this updates conn->hello and returns true.
  */
 bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_value *value);
 /*
- * Compares an INFO reply with conn->hello. Returns a message that describes the change, or NULL if nothing
- * has changed or the reply is an error.
+ * Checks whether an INFO reply shows a different role, replication ID or eviction policy than conn->hello.
+ * Returns a message that describes the change, or NULL if nothing has changed or the reply is an error.
  */
 const char *handshake_find_change(const struct redis_conn *conn, const struct resp_value *value);

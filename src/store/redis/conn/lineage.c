@@ -21,8 +21,9 @@ static bool succeeds(const struct lineage_entry *a, const struct lineage_entry *
 }
 
 /*
- * Returns true if `a` is the working primary and `b` has only restarted in that role. A replica that restarts
- * as a primary from its RDB file reports the same IDs as a promoted one, and differs only in its uptime.
+ * Returns true if `a` is the real primary, and `b` is a server that has restarted and only claims that role.
+ * A replica that restarts as a primary from its RDB file reports the same IDs as a promoted replica, so the
+ * two are told apart by their uptime.
  */
 static bool outranks(const struct lineage_entry *a, const struct lineage_entry *b, struct mono now)
 {
@@ -73,11 +74,12 @@ void lineage_observe(struct redis_lineage *lineage, const struct lineage_server 
         lineage->entries[i].rejected |= i != index && outranks(entry, &lineage->entries[i], now);
     }
     if (accepted_before && (index == lineage->last || !mono_before(lineage->since, sent_at))) {
-        return; /* no change, or a reply that was already in flight when the other server was seen */
+        /* The primary is unchanged, or this reply was already in flight when another server took over. */
+        return;
     }
     /*
-     * A restart always changes the run_id. Seeing an earlier server again therefore proves that both are
-     * running.
+     * The address has led to this server, then to another, and now to this one again. This server has not
+     * restarted in between, because that would change its run_id, so both are running as primaries.
      */
     if (accepted_before && !lineage->entries[lineage->last].rejected &&
         mono_sub(now, lineage->since) < LINEAGE_OVERLAP_MS * 1000) {

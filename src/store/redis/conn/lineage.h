@@ -20,28 +20,38 @@
  * after an aborted failover.
  */
 #define LINEAGE_REJECT_MS INT64_C(60000)
-/* How long a server counts as alive after it was seen. A server in use is seen every second. */
+/*
+ * How long a server counts as alive after its last INFO reply. A server in use replies to INFO every second.
+ */
 #define LINEAGE_ALIVE_MS INT64_C(5000)
-/* If no new connection reaches a server for this long, the address is assumed to point elsewhere. */
+/*
+ * How long a server may go without receiving a new connection before the address is assumed to point
+ * elsewhere.
+ */
 #define LINEAGE_MOVED_MS INT64_C(60000)
 /*
- * A server with less uptime may have just restarted. Sentinel demotes a restarted primary after about 10 s.
+ * The uptime below which a primary may be one that has just restarted and is about to be demoted. Sentinel
+ * demotes a restarted primary after about 10 s.
  */
 #define LINEAGE_YOUNG_MS INT64_C(60000)
-#define LINEAGE_OVERLAP_MS \
-    INT64_C(               \
-        10000) /* Two primaries that alternate within this time are independent. One that reappears later may have been a replica in between. */
+/*
+ * The time window for detecting a load balancer. If server A replies again this soon after server B did,
+ * they are independent primaries. If A reappears later, it may have been a replica in between.
+ */
+#define LINEAGE_OVERLAP_MS INT64_C(10000)
+
 #define LINEAGE_SPLIT_MS INT64_C(30000) /* how long an address with independent servers is rejected */
 
 enum lineage_status { LINEAGE_CURRENT, LINEAGE_FORMER, LINEAGE_SPLIT };
 
 /* The facts from a primary's INFO reply. The IDs are hashes of the original strings. */
 struct lineage_server {
-    uint64_t id;             /* run_id and master_replid2, so that each promotion counts as a new server */
+    uint64_t id; /* hashes run_id and master_replid2, so that each promotion counts as a new server */
     uint64_t replication_id; /* master_replid */
     uint64_t former_id;      /* master_replid2, or 0 if the server was never promoted */
     bool has_replicas;
-    bool recheck; /* the reply came on an existing connection */
+    /* true if the reply came on an existing connection, and false if it came during a handshake */
+    bool recheck;
     int64_t uptime_ms;
 };
 
@@ -49,16 +59,16 @@ struct lineage_entry {
     struct lineage_server server;
     struct mono started;
     struct mono seen;
-    struct mono reached; /* when a new connection last reached it */
+    struct mono reached; /* when a new connection last reached this server */
     struct mono alive_until;
-    bool young;    /* its uptime was below LINEAGE_YOUNG_MS when it was first seen */
-    bool rejected; /* another entry is considered the current primary */
+    bool young;    /* true if the server's uptime was below LINEAGE_YOUNG_MS when it was first seen */
+    bool rejected; /* true if another entry is considered the current primary */
 };
 
 struct redis_lineage {
     struct lineage_entry entries[LINEAGE_SERVERS];
-    unsigned last;     /* the entry that was accepted last */
-    struct mono since; /* when that entry replaced the previous one */
+    unsigned last;     /* the index of the entry that was last accepted as the primary */
+    struct mono since; /* when entries[last] took over from the previous primary */
     struct mono split_until;
 };
 

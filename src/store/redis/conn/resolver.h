@@ -14,7 +14,10 @@
 struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct tls_identity *tls,
                                     struct str server_name);
 
-/* Closing takes several loop iterations, so free a resolver only once it is closed. All three accept NULL. */
+/*
+ * Closing takes several loop iterations. Call resolver_free() only once resolver_is_closed() returns true.
+ * All three functions accept NULL.
+ */
 void resolver_close(struct redis_resolver *resolver);
 bool resolver_is_closed(const struct redis_resolver *resolver);
 void resolver_free(struct redis_resolver *resolver);
@@ -23,15 +26,16 @@ void resolver_free(struct redis_resolver *resolver);
 unsigned resolver_version(const struct redis_resolver *resolver);
 
 /*
- * Returns a copy of the primary's address and its version, or NULL if no majority has reported one yet. `error` is set while
- * there is no majority, except during the first attempt to reach the Sentinels.
+ * Returns a copy of the primary's address, which the caller frees, or NULL if no primary is known yet. Sets
+ * *version as resolver_version() does. Sets `error` if the Sentinels currently have no majority, unless some
+ * of them are still being contacted for the first time.
  */
 struct redis_address *resolver_primary(struct redis_resolver *resolver, unsigned *version,
                                        struct error *error);
 
 /*
- * These are for `electctl doctor`, and must be called on the resolver's loop. `index` is the Sentinel's
- * position in the URL.
+ * Accessors for `electctl doctor`. Call them only on the resolver's loop. `index` is the Sentinel's position
+ * in the URL.
  */
 void resolver_disable_logging(struct redis_resolver *resolver);
 struct redis_conn *resolver_conn(struct redis_resolver *resolver, size_t index);

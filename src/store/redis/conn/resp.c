@@ -11,8 +11,8 @@
 /* --- Callbacks through which the hiredis reader creates values --- */
 
 /*
- * hiredis 1.x also parses RESP3, which a server never sends on a RESP2 connection. Returning NULL makes the
- * reader fail.
+ * Rejects a reply that is not valid RESP2, by returning NULL to hiredis. hiredis 1.x also parses RESP3 types,
+ * which a server never sends on a RESP2 connection.
  */
 static void *reject_type(const redisReadTask *task)
 {
@@ -27,7 +27,10 @@ static bool is_resp2(int type)
            type == REDIS_REPLY_NIL || type == REDIS_REPLY_STATUS || type == REDIS_REPLY_ERROR;
 }
 
-/* Returns NULL if the reply exceeds the memory limit. hiredis treats that as an allocation failure. */
+/*
+ * Allocates memory for part of a reply. Returns NULL if the reply exceeds the memory limit, which hiredis
+ * treats as an allocation failure.
+ */
 static void *allocate(const redisReadTask *task, size_t n)
 {
     struct resp_reader *reader = task->privdata;
@@ -69,8 +72,8 @@ static void *create_string(const redisReadTask *task, char *p, size_t n)
 }
 
 /*
- * hiredis 1.x passes array sizes as size_t. It also needs the next two callbacks, or it would return an
- * integer in place of the reply pointer.
+ * hiredis 1.x passes array sizes as size_t. It also needs callbacks for the RESP3 types double and bool.
+ * Without them, it would return a small integer in place of the reply pointer.
  */
 #if HIREDIS_MAJOR >= 1
 typedef size_t elements;
@@ -200,7 +203,10 @@ enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t 
 enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out, struct error *error)
 {
     void *reply = NULL;
-    /* The arena can be reset only between replies, because it holds the values of a partly parsed one. */
+    /*
+     * Free the previous reply, unless hiredis is in the middle of one (ridx >= 0), whose values the arena
+     * holds.
+     */
     if (reader->hiredis->ridx == -1) {
         arena_reset(&reader->arena);
         reader->memory = 0;
@@ -228,7 +234,7 @@ enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **
 static char *put_length(char *p, char mark, size_t n)
 {
     *p++ = mark;
-    if (n < 10) { /* the common case */
+    if (n < 10) {
         *p++ = (char)('0' + n);
     } else {
         p += str_from_u64(n, p);

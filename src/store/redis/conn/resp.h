@@ -72,12 +72,18 @@ struct resp_argv {
     size_t n;
 };
 
-/* Makes a struct resp_argv from a list of struct str. Like the numbers below, it is valid in the enclosing block. */
+/*
+ * Makes a struct resp_argv from a list of struct str. The result is valid until the end of the enclosing
+ * block.
+ */
 #define RESP_ARGV(...)                                     \
     ((struct resp_argv){(const struct str[]){__VA_ARGS__}, \
                         sizeof((const struct str[]){__VA_ARGS__}) / sizeof(struct str)})
 
-/* Format a number as an argument for RESP_ARGV(). */
+/*
+ * RESP_U64() and RESP_I64() format a number as an argument for RESP_ARGV(). The result is valid until the end
+ * of the enclosing block.
+ */
 #define RESP_NUMBER_BYTES 21
 #define RESP_U64(number)  resp_format_u64(number, (char[RESP_NUMBER_BYTES]){0})
 #define RESP_I64(number)  resp_format_i64(number, (char[RESP_NUMBER_BYTES]){0})
@@ -89,7 +95,10 @@ void resp_command(struct buf *out, struct resp_argv argv);
 
 /* --- Reading values --- */
 
-/* Convert an integer reply, or a string reply that contains a decimal number. */
+/*
+ * These convert an integer reply, or a string reply that contains a decimal number. They return false for any
+ * other reply.
+ */
 bool resp_to_u64(const struct resp_value *value, uint64_t *out);
 bool resp_to_i64(const struct resp_value *value, int64_t *out);
 static inline bool resp_is_text(const struct resp_value *value)

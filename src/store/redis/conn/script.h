@@ -12,8 +12,8 @@
 #include "base/str.h"
 
 /*
- * The second argument is true if the script is sent in full with EVAL, and false if it is called with
- * EVALSHA.
+ * The Lua scripts, as SCRIPT(NAME, sent_in_full). `sent_in_full` is true if each call sends the source with
+ * EVAL, and false if it uses EVALSHA.
  */
 #define REDIS_SCRIPTS(SCRIPT)     \
     SCRIPT(SET, false)            \
@@ -45,8 +45,8 @@ enum redis_script_name {
 };
 
 /*
- * Each script has two editions. Edition 6 is for servers older than Redis 7.0 and those that deny
- * PEXPIRETIME.
+ * Each script exists in two variants, called editions. Edition 7 needs the PEXPIRETIME command of Redis 7.0.
+ * Edition 6 is for servers that lack or deny that command.
  */
 enum redis_edition { REDIS_EDITION_6, REDIS_EDITION_7, REDIS_EDITIONS };
 

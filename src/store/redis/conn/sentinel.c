@@ -8,7 +8,10 @@
 unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, struct buf *out)
 {
     authenticate = authenticate && url->sentinel_password != NULL;
-    /* The reply to AUTH is ignored, because often only the data servers have a password. */
+    /*
+     * The URL's password is often meant only for the data servers. AUTH then fails on the Sentinel, so its
+     * reply is ignored.
+     */
     if (authenticate) {
         resp_command(out, RESP_ARGV(STR("AUTH"),
                                     url->sentinel_user != NULL ? str_of(url->sentinel_user) : STR("default"),
@@ -45,8 +48,8 @@ enum err sentinel_read_primary(const struct resp_value *value, struct redis_addr
 }
 
 /*
- * Appends the Sentinels' errors, and then the addresses that they report. Entries that do not fit are
- * omitted, but the first one is truncated instead.
+ * Appends each Sentinel's result to the error text: first the failures, then the reported addresses. Entries
+ * that do not fit are omitted, except that the first entry is truncated.
  */
 static void list_votes(const struct sentinel_vote *votes, size_t n, struct error *error)
 {
@@ -91,7 +94,10 @@ const struct redis_address *sentinel_majority(const struct sentinel_vote *votes,
         failed += votes[i].error.code != EA_OK;
         denied += votes[i].error.code == EA_CONFIG;
     }
-    /* Half is enough because it overlaps every majority that can authorize a failover. */
+    /*
+     * Exactly half of the Sentinels is enough if the others have failed. A failover needs a majority, so at
+     * least one Sentinel of this half would have taken part in it.
+     */
     if (2 * best_votes > n || (2 * best_votes == n && failed == best_votes)) {
         return best;
     }

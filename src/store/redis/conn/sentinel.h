@@ -10,22 +10,27 @@
 struct sentinel_vote {
     const char *sentinel; /* the Sentinel's address */
     struct redis_address *primary;
-    struct error error; /* EA_CONFIG if retrying cannot help */
+    /* why the Sentinel could not be queried; the code is EA_CONFIG if retrying cannot help */
+    struct error error;
 };
 
 /*
- * Appends the query for the primary's address, and returns the number of replies. Only the last reply
- * matters.
+ * Appends the query for the primary's address, preceded by AUTH if needed, and returns the number of replies.
+ * Pass the last reply to sentinel_read_primary().
  */
 unsigned sentinel_write_query(const struct redis_url *url, bool authenticate, struct buf *out);
 
-/* Parses the reply to that query. The caller frees *primary. Returns EA_CONFIG if retrying cannot help. */
+/*
+ * Parses a Sentinel's reply with the primary's address. The caller frees *primary. Returns EA_CONFIG if
+ * retrying cannot help.
+ */
 enum err sentinel_read_primary(const struct resp_value *value, struct redis_address **primary,
                                struct error *error) EA_MUST_CHECK;
 
 /*
  * Returns the address that more than half of the Sentinels report, or exactly half if all others have failed.
- * Otherwise returns NULL, and sets `error` unless a first result is still outstanding.
+ * Otherwise it returns NULL. It then also sets `error`, unless some Sentinel has neither replied nor failed
+ * yet.
  */
 const struct redis_address *sentinel_majority(const struct sentinel_vote *votes, size_t n,
                                               struct error *error);

@@ -37,7 +37,10 @@ static size_t scheme_end(struct str text)
     return found != NULL ? (size_t)(found - text.p) + 3 : 0;
 }
 
-/* A password may contain an @, so the credentials end at the last one. */
+/*
+ * Returns the offset of the @ that ends the credentials, or 0 if there is none. The last @ is used, because a
+ * password may contain one.
+ */
 static size_t credentials_end(struct str text)
 {
     const char *at = text.n > 0 ? memrchr(text.p, '@', text.n) : NULL;
@@ -179,7 +182,7 @@ static void free_secret(char *secret)
     mem_free(secret);
 }
 
-/* An empty value clears the field. */
+/* Replaces *field with a copy of `value`, or with NULL if `value` is empty. */
 static void set_text(char **field, struct str value)
 {
     free_secret(*field);
@@ -192,7 +195,10 @@ static bool parse_bool(bool *out, struct str value)
     return *out || str_eq_nocase(value, STR("false")) || str_eq(value, STR("0"));
 }
 
-/* Sets *misplaced to the error that applies if the URL turns out to have no master_name. */
+/*
+ * Applies one query parameter. Some parameters are valid only together with master_name, which may come later
+ * in the URL. For those, it sets *misplaced to the error to report if master_name never appears.
+ */
 static const char *parse_parameter(struct redis_url *url, struct str name, struct str value,
                                    const char **misplaced)
 {
@@ -234,7 +240,7 @@ static const char *parse_query(struct redis_url *url, struct str query)
     for (struct str part; problem == NULL && str_split(&query, '&', &part);) {
         struct str name = {part.p, prefix_length(part, "=")};
         struct str raw = name.n < part.n ? str_from(part.p + name.n + 1, part.n - name.n - 1) : STR("");
-        /* In a literal IPv6 address, % starts the zone. */
+        /* Do not percent-decode an IPv6 address, in which % introduces the zone, as in [fe80::1%eth0]. */
         bool literal = str_eq(name, STR("addr")) && str_starts(raw, STR("["));
         char *value = literal ? mem_text(raw) : decode(raw);
         problem = value != NULL ? parse_parameter(url, name, str_of(value), &misplaced)

@@ -17,7 +17,7 @@
 #include "store/redis/options.h"
 
 #define REDIS_NODES_MAX   15
-#define REDIS_SERVERS_MAX 64 /* the number of addresses in one URL */
+#define REDIS_SERVERS_MAX 64 /* the maximum number of addresses in one URL */
 #define REDIS_PORT        6379
 #define REDIS_DB_MAX      65535
 
@@ -28,12 +28,13 @@ struct redis_address {
 };
 
 struct redis_url {
-    char *name; /* the node's name in logs and metrics; set only for Sentinel URLs */
+    char *name; /* the node's name in logs and metrics; NULL unless this is a Sentinel URL */
     bool tls;
     bool sentinel_tls;
     bool skip_verify;
-    bool is_unix;      /* a Unix socket, whose host has the form "unix:/path" */
-    char *master_name; /* if set, `servers` are Sentinels */
+    bool is_unix; /* true for a Unix socket, whose `host` has the form "unix:/path" */
+    /* the name under which Sentinels monitor the primary; if set, `servers` lists the Sentinels */
+    char *master_name;
     char *sentinel_user;
     char *sentinel_password;
     char *user;     /* NULL for the default user */

@@ -55,8 +55,9 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
                                struct error *error)
 {
     /*
-     * In cluster mode the braces would prevent a collision, but the rule applies in every mode so that a
-     * deployment can change its mode.
+     * A lease key of the form PREFIX/NAME must not look like one of the store's other keys, such as
+     * PREFIX/fence/... In cluster mode the braces around NAME would prevent that, but the rule applies in
+     * every mode so that a deployment can change its mode.
      */
     for (size_t i = 0; has_short_lease_key(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
         if (str_starts(election, reserved[i])) {
@@ -118,7 +119,10 @@ static char *put_head(const struct redis_keys *keys, enum redis_key which, struc
     return out;
 }
 
-/* Writes a key such as p/fence/{TAG}/KIND/NAME, whose tag places it in the slot of the untagged lease key. */
+/*
+ * Writes a key such as PREFIX/fence/{TAG}/KIND/NAME. TAG is chosen so that the key is in the same cluster
+ * slot as the election's lease key, which has no hash tag in this layout.
+ */
 static size_t write_with_slot_tag(const struct redis_keys *keys, enum redis_key which, struct str kind,
                                   struct str election, char *out)
 {
@@ -197,8 +201,9 @@ static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 }
 
 /*
- * In the flat layout, a lease key of the default kind looks like any other key under the prefix, so those
- * elections are found by their grant keys. The pattern [lt]e* matches only the segments `lease` and `tenure`.
+ * Elections are normally found by their lease keys, PREFIX/lease/KIND/NAME. In the flat layout, the default
+ * kind uses PREFIX/NAME, which no pattern can single out, so those elections are found by their grant keys.
+ * The glob [lt]e* covers both segments, `lease` and `tenure`.
  */
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
 {

@@ -32,8 +32,9 @@
 #define REDIS_PREFIX_BYTES_MAX 200
 
 /*
- * The keys of an election, each with its path segment. The grant key holds the fencing token, owner and
- * leader of the current lease.
+ * The Redis keys of one election, as KEY(NAME, path segment). LEASE holds the leader's name. GRANT holds the
+ * lease's fencing token, the ID of the operation that last wrote it, and the leader's name. FENCE holds the
+ * highest token so far.
  */
 #define REDIS_KEYS(KEY)                \
     KEY(LEASE, "lease")                \
@@ -55,8 +56,9 @@ enum redis_key {
 struct redis_keys {
     struct str prefix;
     enum redis_layout layout;
-    bool tags;                 /* true in cluster mode, where keys have hash tags */
-    const uint32_t *slot_tags; /* needed for the shared layout in cluster mode; see redis_slot_tags() */
+    bool tags; /* true in cluster mode, where keys have hash tags */
+    /* a hash tag for each cluster slot, from redis_slot_tags(); needed only with REDIS_SHARED */
+    const uint32_t *slot_tags;
 };
 
 /* Returns EA_CONFIG if the prefix is empty, too long or contains characters that are not allowed. */
@@ -80,29 +82,36 @@ static inline struct str redis_key_str(const struct redis_keys *keys, enum redis
     return (struct str){out, redis_key_write(keys, which, kind, election, out)};
 }
 
-/* Writes the node key. `tag` comes from redis_slot_tags(), and is ignored outside cluster mode. */
+/*
+ * Writes the name of the node key, PREFIX/info/node, which holds a server's recovery state. In cluster mode,
+ * `tag` is the slot's hash tag from redis_slot_tags(). Otherwise it is ignored.
+ */
 size_t redis_key_write_node(const struct redis_keys *keys, uint32_t tag, char *out);
 
 /*
- * Writes a key that never exists, for the write probe. It is in the same slot as the node key with that tag.
+ * Writes the name of a key that never exists, on which write_probe.c tries out write commands. In cluster
+ * mode, `tag` selects its slot.
  */
 size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *out);
 
 /*
- * Patterns for SCAN MATCH. The first function matches every key under the prefix. The second matches a key of
- * each election that has a leader, and few others.
+ * These write patterns for SCAN MATCH. The first pattern matches every key under the prefix. The second
+ * matches at least one key of each election that has a leader, and few other keys.
  */
 #define REDIS_PATTERN_BYTES_MAX (2 * REDIS_KEY_BYTES_MAX)
 size_t redis_key_write_any(const struct redis_keys *keys, char *out);
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out);
 
 /*
- * Extracts the kind and election from a key that matched the names pattern. Returns false if it is not an
- * election's key.
+ * Extracts the kind and election from a key that matched redis_key_write_names_pattern(). Returns false if
+ * the key does not identify an election.
  */
 bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election);
 
-/* Write the SCAN pattern for checkpoint keys, and extract the kind and election from such a key. */
+/*
+ * The first function writes the SCAN pattern for checkpoint keys. The second extracts the kind and election
+ * from such a key.
+ */
 size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *out);
 bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, struct str *kind,
                                 struct str *election);
@@ -115,8 +124,8 @@ unsigned redis_slot(struct str key);
 unsigned redis_slot_of(const struct redis_keys *keys, struct str kind, struct str election);
 
 /*
- * Fills `tags`, an array of REDIS_SLOTS, with the lowest number for each slot whose decimal form hashes to
- * that slot.
+ * Computes a hash tag for every cluster slot, so that a key can be placed in any chosen slot. tags[slot]
+ * becomes the lowest number whose decimal form hashes to that slot. `tags` must have REDIS_SLOTS elements.
  */
 void redis_slot_tags(uint32_t *tags);
 

@@ -33,8 +33,9 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
         return (struct layout_decision){.step = LAYOUT_DECIDED, .layout = LAYOUT_KIND};
     }
     /*
-     * Wait for the missing nodes. If none of the others is empty, they disagree, and only a missing node can
-     * complete a majority.
+     * Wait for the nodes that have not replied if there is still time, if fewer than a majority have replied,
+     * or if every node that replied already has a layout. In the last case they disagree, and only another
+     * reply can complete a majority.
      */
     if ((unknown > 0 && !timed_out) || n - unknown < majority || first_none == n) {
         return (struct layout_decision){.step = LAYOUT_WAIT};

@@ -1,8 +1,8 @@
 /*
- * Determines a deployment's key layout (keys.h) from the `layout` field of the first node key. Deployments
- * older than that field are flat. The layout never changes: the first agent writes it to the first reachable
- * server, and every agent copies it to the others. The functions are stateless, and topology/layout_probe.c
- * does the I/O.
+ * Determines a deployment's key layout (keys.h) from the `layout` field that each node stores in
+ * PREFIX/info/node. Deployments older than that field are flat. The layout never changes: the first agent
+ * writes it to the first reachable server, and every agent copies it to the others. The functions are
+ * stateless, and topology/layout_probe.c does the I/O.
  */
 #pragma once
 
@@ -20,8 +20,8 @@ enum layout_value {
 
 enum layout_step {
     LAYOUT_WAIT,
-    LAYOUT_SCAN,    /* the deployment is new, so check whether other election agents use it */
-    LAYOUT_WRITE,   /* store `layout` on `node`, unless it has one by then */
+    LAYOUT_SCAN,    /* the deployment is new, so scan it for keys of third-party election agents */
+    LAYOUT_WRITE,   /* store `layout` on `node`, unless another agent stores one first */
     LAYOUT_DECIDED, /* a majority agrees on `layout` */
 };
 
@@ -32,18 +32,18 @@ struct layout_decision {
 };
 
 /*
- * Chooses the next step from the values of the n nodes. `timed_out` means that the caller has stopped waiting
- * for unreachable nodes. `fresh` is the layout for a new deployment, or LAYOUT_UNKNOWN if that is not known
- * yet.
+ * Chooses the next step in determining the layout, given what each of the `n` nodes has reported. `timed_out`
+ * means that the caller has stopped waiting for unreachable nodes. `fresh` is the layout to use if the
+ * deployment is new, or LAYOUT_UNKNOWN if that is not known yet.
  */
 struct layout_decision layout_decide(const enum layout_value *values, unsigned n, bool timed_out,
                                      enum layout_value fresh);
 
 /*
- * Returns true if a key, given without the prefix and its slash, looks like a lease or state key of another
- * election agent. This is meaningful only on a deployment that this store has not used yet.
+ * Returns true if a key looks like a lease or state key of a third-party election agent. Pass the key without
+ * the leading "PREFIX/". The result is meaningful only on a deployment that this store has not used yet.
  */
 bool layout_is_foreign(struct str key);
 
-/* Converts the reply of layout.lua. */
+/* Parses the layout name that layout.lua returns. An empty reply means that the server stores none. */
 enum layout_value layout_parse(struct str reply);

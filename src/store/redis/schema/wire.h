@@ -22,8 +22,8 @@
 #define WIRE_READS_MAX    128
 #define WIRE_MARKER_BYTES 128
 /*
- * The COUNT of one SCAN step, and the limit for listing a cluster slot in a single command. The listing fails
- * if the slot has that many keys.
+ * WIRE_SCAN_COUNT is the COUNT argument of each SCAN. WIRE_SLOT_KEYS_MAX is the number of keys requested when
+ * a cluster slot is listed with one command. The listing fails if it reaches that limit.
  */
 #define WIRE_SCAN_COUNT    1000
 #define WIRE_SLOT_KEYS_MAX 20000
@@ -31,18 +31,22 @@
 /* The settings of the deployment that affect how commands are encoded. */
 struct wire {
     const struct redis_keys *keys;
-    struct str channel; /* the pub/sub channel for change notices */
-    bool single;        /* the deployment has only one node */
+    struct str channel; /* the pub/sub channel on which the scripts publish leader changes */
+    bool single;        /* true if the deployment has only one node */
     bool allow_eviction;
-    bool dry; /* NODE_READ must not write anything; the doctor sets this */
+    bool dry; /* true if QUORUM_NODE_READ must not write anything; set by `electctl doctor` */
 };
 
-/* The facts about one server that its commands depend on. */
+/* The per-server information that is needed to encode commands for that server. */
 struct wire_node {
     enum redis_edition edition;
     const struct quorum_hello *hello;
-    char marker[WIRE_MARKER_BYTES]; /* the marker that the node key holds once this server has recovered */
-    uint32_t tag;                   /* in cluster mode, the hash tag of the slot */
+    /*
+     * The server's run ID and replication ID in marker format. Scripts compare this with the marker that is
+     * stored on the server, to detect data loss.
+     */
+    char marker[WIRE_MARKER_BYTES];
+    uint32_t tag; /* in cluster mode, the hash tag of the slot */
 };
 
 void wire_node_init(struct wire_node *node, enum redis_edition edition, const struct quorum_hello *hello,
@@ -54,14 +58,14 @@ unsigned wire_write(const struct wire *wire, const struct wire_node *node,
 
 /*
  * Returns how many commands like this one fit in a batch, or 0 if it must be sent alone. Renewals and claims
- * are batched in a script, and reads that are not exact in an MGET.
+ * are batched in a script call. Reads are batched in an MGET, unless command->exact is set.
  */
 size_t wire_batch_max(const struct quorum_command *command);
 
 /*
- * Encodes a batch of commands with the same verb, and returns the number of replies. The last reply has one
- * item per command, for wire_read_item(). For reads, it is preceded by one PTTL reply per command, for
- * wire_add_ttl().
+ * Encodes a batch of commands with the same verb, and returns the number of replies to expect. The last reply
+ * has one item per command, which wire_read_item() decodes. A batch of reads first gets one PTTL reply per
+ * command; pass those to wire_add_ttl().
  */
 unsigned wire_write_batch(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *const *commands, size_t n, struct buf *out);
@@ -72,7 +76,10 @@ void wire_write_scan(uint64_t cursor, struct str pattern, unsigned count, struct
 /* Decodes a SCAN reply. Returns the array of keys and sets the next cursor, or returns NULL if it is malformed. */
 const struct resp_value *wire_read_scan(const struct resp_value *value, uint64_t *cursor);
 
-/* Holds the earlier replies of a call until its last reply arrives. */
+/*
+ * Some quorum commands are sent as several Redis commands. This struct holds their earlier replies until the
+ * last one arrives.
+ */
 struct wire_partial {
     bool exists;
     enum quorum_result result;
@@ -89,7 +96,7 @@ void wire_fini(struct wire_partial *partial);
 
 void wire_add_ttl(struct wire_partial *partial, const struct resp_value *value);
 
-/* Discards the earlier replies when the call or the connection has ended. */
+/* Discards the saved replies. Call it when a command has completed or the connection has ended. */
 static inline void wire_partial_reset(struct wire_partial *partial)
 {
     partial->exists = false;
@@ -97,29 +104,35 @@ static inline void wire_partial_reset(struct wire_partial *partial)
 }
 
 /*
- * Decodes one reply to a command, after which `remaining` more follow. The last one completes *reply. An
- * error reply becomes QUORUM_FAILED and sets *failure. Returns EA_PROTOCOL if the reply does not fit the
- * command.
+ * Decodes one reply to a command. `remaining` is the number of replies still to come, and *reply is complete
+ * once it is 0. An error reply becomes QUORUM_FAILED and sets *failure. Returns EA_PROTOCOL if the reply does
+ * not fit the command.
  */
 enum err wire_read(const struct wire *wire, const struct quorum_command *command, enum redis_edition edition,
                    unsigned remaining, const struct resp_value *value, struct wire_partial *partial,
                    struct quorum_reply *reply, const struct redis_error **failure) EA_MUST_CHECK;
 
 /*
- * Decodes item `i` of the reply to a batch of `n` commands. `requester` is the owner that the command
- * specified. Returns EA_PROTOCOL if the reply has the wrong number of items.
+ * Decodes item `i` of the reply to a batch of `n` commands. `requester` is the `owner` field of that item's
+ * command. Returns EA_PROTOCOL if the reply has the wrong number of items.
  */
 enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, const struct resp_value *value,
                         size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,
                         const struct redis_error **failure) EA_MUST_CHECK;
 
-/* Convert markers, hold-off records and owners to and from the text that is stored in Redis. */
+/*
+ * The remaining functions convert struct quorum_marker, quorum_holdoff and quorum_owner to and from the text
+ * that is stored in Redis.
+ */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES]);
 void wire_marker_read(struct str text, struct quorum_marker *marker);
 #define WIRE_HOLDOFF_BYTES 112
 #define WIRE_TIME_MAX_MS   (INT64_C(1) << 48)
 size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HOLDOFF_BYTES]);
-/* Returns a zeroed record, which means no hold-off, if the text is invalid. */
+/*
+ * Parses a stored hold-off record. If the text is invalid, it returns a zeroed record, which means no
+ * hold-off.
+ */
 struct quorum_holdoff wire_holdoff_read(struct str text);
 #define WIRE_OWNER_BYTES 33
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1]);

@@ -21,8 +21,8 @@ static enum err read_error(const struct resp_value *value, struct quorum_reply *
 }
 
 /*
- * A lease key whose value is not a valid candidate name makes the command fail, because the node cannot
- * report a leader.
+ * Fails a command because the lease key holds something that is not a valid candidate name, and so cannot be
+ * reported as the leader.
  */
 static enum err reject_invalid_name(struct quorum_reply *reply, const struct redis_error **failure)
 {
@@ -38,8 +38,8 @@ static bool is_name(struct str name)
 }
 
 /*
- * Reads a fencing token or fence. A missing or damaged value reads as 0. A value above the limit is kept, so
- * that the quorum sees that it is too high.
+ * Reads a fencing token. A missing or damaged value reads as 0. A value above HLC_LIMIT is returned
+ * unchanged, so that the quorum can see that it is too high.
  */
 static uint64_t number_of(const struct resp_value *value)
 {
@@ -48,8 +48,8 @@ static uint64_t number_of(const struct resp_value *value)
 }
 
 /*
- * Returns the fencing token from a grant key, "TOKEN OWNER NAME[\n...]", or 0 if the grant is invalid or
- * belongs to another name.
+ * Returns the fencing token from the value of a grant key, "TOKEN OWNER NAME[\n...]". Returns 0 if the value
+ * is invalid or its NAME differs from `name`.
  */
 static uint64_t token_of(const struct resp_value *grant, struct str name)
 {
@@ -133,9 +133,9 @@ static enum err read_holder(const struct resp_value *value, struct quorum_reply 
 }
 
 /*
- * A successful renewal is the most common reply, so it has no status string. Its items are the fencing token,
- * the previous expiry and the previous owner. The fence and the current owner follow only if they differ from
- * the token and the requester.
+ * Returns true if `value` reports a successful renewal. That is the most common reply, so it omits the status
+ * string to save work. Its items are [token, previous expiry, previous owner], optionally followed by [fence,
+ * current owner].
  */
 static bool is_renewed(const struct resp_value *value)
 {
@@ -152,7 +152,10 @@ static enum err read_renewed(const struct resp_value *value, struct quorum_owner
         return EA_PROTOCOL;
     }
     if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
-        /* the previous owner is unreadable, so use one that matches no earlier version */
+        /*
+         * The previous owner is unreadable. Substitute this operation's own ID, which no earlier write can
+         * have.
+         */
         reply->replaced = requester;
     }
     reply->fence = reply->token;
@@ -192,7 +195,10 @@ static bool read_ms(const struct resp_value *value, int64_t max, int64_t *out)
     return resp_to_i64(value, out) && *out >= 0 && *out <= max;
 }
 
-/* Reads the four additional items that a node returns if it is the only node or can evict keys. */
+/*
+ * Reads the four items that describe possible data loss: [evicted, recent term, last sync time, hold-off]. A
+ * node appends them to its state if it is the only node or can evict keys.
+ */
 static enum err read_loss(const struct resp_value *items, struct quorum_reply *reply)
 {
     if (!read_ms(&items[1], INT32_MAX, &reply->recent_term_ms) ||
@@ -328,8 +334,8 @@ static enum err read_lease(const struct resp_value *lease, enum quorum_result if
 }
 
 /*
- * Reads [lease, fence, grant]. The SET script for older servers adds the lease's remaining time as a fourth
- * item.
+ * Decodes a reply with the values of an election's lease, fence and grant keys. The SET script for servers
+ * older than Redis 7.0 adds the lease's remaining time as a fourth item.
  */
 static enum err read_lease_fence_grant(const struct resp_value *value, enum quorum_result if_absent,
                                        struct quorum_reply *reply, const struct redis_error **failure)
@@ -350,8 +356,8 @@ static enum err read_lease_fence_grant(const struct resp_value *value, enum quor
 }
 
 /*
- * Saves the reply to SET ... NX GET until the call's last reply arrives. It is the existing value, or nil if
- * the key was set.
+ * Decodes the reply to SET ... NX GET, which is the existing leader's name, or nil if the key was set. The
+ * result is kept in `partial` until the replies to the reads that follow the SET have arrived.
  */
 static enum err read_set_reply(const struct resp_value *value, struct wire_partial *partial)
 {
@@ -370,8 +376,8 @@ static enum err read_set_reply(const struct resp_value *value, struct wire_parti
 }
 
 /*
- * Reads the reply [fence, grant] that follows SET. If this read failed, the result of the SET is still
- * reported.
+ * Decodes the reply to the MGET of the fence and grant keys that follows a campaign's SET, and combines it
+ * with the saved result of the SET. If the MGET failed, the result of the SET is still reported.
  */
 static enum err read_fence_and_grant(const struct resp_value *value, struct wire_partial *partial,
                                      struct quorum_reply *reply, const struct redis_error **failure)

@@ -1,11 +1,14 @@
-/* The text forms in which markers, hold-off records and owners are stored in Redis. See wire.h. */
+/*
+ * Converts struct quorum_marker, quorum_holdoff and quorum_owner to and from the text that is stored in
+ * Redis. The functions are declared in wire.h.
+ */
 #include "store/redis/schema/wire.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
-/* The format is "RUN_ID REPLICATION_ID NONCE BLANK". */
+/* Formats a marker as "RUN_ID REPLICATION_ID NONCE BLANK", or as an empty string if it does not exist. */
 size_t wire_marker_write(const struct quorum_marker *marker, char out[WIRE_MARKER_BYTES])
 {
     if (!marker->exists) {
@@ -46,7 +49,7 @@ void wire_marker_read(struct str text, struct quorum_marker *marker)
     marker->blank = blank.p[0] == '1';
 }
 
-/* The format is "NONCE START SYNCED TERM FACTOR". */
+/* Formats a hold-off record as five numbers: "NONCE START_MS SYNCED_MS TERM_MS FACTOR". */
 size_t wire_holdoff_write(const struct quorum_holdoff *holdoff, char out[WIRE_HOLDOFF_BYTES])
 {
     return (size_t)snprintf(out, WIRE_HOLDOFF_BYTES,
@@ -73,8 +76,8 @@ struct quorum_holdoff wire_holdoff_read(struct str text)
 }
 
 /*
- * Equivalent to the format "%016llu.%016llx". It avoids snprintf() because nearly every command contains an
- * owner.
+ * Formats an owner as "%016llu.%016llx" (clock, agent). It avoids snprintf() for speed, because nearly every
+ * command contains an owner.
  */
 void wire_owner_write(struct quorum_owner owner, char out[WIRE_OWNER_BYTES + 1])
 {

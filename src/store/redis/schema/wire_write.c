@@ -25,7 +25,7 @@ static void add_node_key(const struct wire *wire, const struct wire_node *node, 
     resp_add(out, (struct str){key, n});
 }
 
-/* A zero owner is sent as an empty string. */
+/* Appends an owner as an argument. The zero value, which means no owner, is sent as an empty string. */
 static void add_owner(struct quorum_owner owner, struct buf *out)
 {
     char text[WIRE_OWNER_BYTES + 1] = "";
@@ -62,8 +62,9 @@ static void begin_script(const struct wire_node *node, enum redis_script_name na
 }
 
 /*
- * Starts a script call for one election. The keys are the node, lease, grant and fence keys, followed by the
- * meta and candidates keys if `with_history` is set. The first argument is the node's marker.
+ * Starts a script call for one election. It passes the node, lease, grant and fence keys, followed by the
+ * meta and candidates keys if `with_history` is set. It also passes the first argument, node->marker. The
+ * caller must append `args` more arguments.
  */
 static void begin_election(const struct wire *wire, const struct wire_node *node, enum redis_script_name name,
                            const struct quorum_command *command, bool with_history, size_t args,
@@ -96,8 +97,9 @@ static void add_notice(const struct wire *wire, const struct quorum_command *com
 /* --- The first round of a campaign --- */
 
 /*
- * Adds a PTTL of the lease, so that the response can report when it expires, and returns the number of added
- * replies. A redirected command gets none, because ASKING applies to only one command.
+ * Appends a PTTL of the lease key, so that the response can report when the lease expires. Returns the number
+ * of added replies. A command that a cluster redirected gets no PTTL, because ASKING covers only the one
+ * Redis command after it.
  */
 static unsigned write_pttl(const struct wire *wire, const struct quorum_command *command, struct buf *out)
 {
@@ -110,7 +112,10 @@ static unsigned write_pttl(const struct wire *wire, const struct quorum_command 
     return 1;
 }
 
-/* Redis 7.0 and later accept NX together with GET, so they need no script. */
+/*
+ * Encodes a campaign's attempt to take the lease, and the reads of the existing state. Redis 7.0 and later
+ * accept SET with both NX and GET. Older servers need a script.
+ */
 static unsigned write_set(const struct wire *wire, const struct wire_node *node,
                           const struct quorum_command *command, struct buf *out)
 {
@@ -367,8 +372,8 @@ static void write_node(const struct wire *wire, const struct wire_node *node,
 }
 
 /*
- * Lists keys that name every election with a leader, whichever agent granted it. A cluster slot holds few
- * keys, so one command returns them all.
+ * Encodes one step of listing the elections that have a leader. Normally this is a SCAN. In cluster mode only
+ * one slot is listed, which holds so few keys that a single command returns them all.
  */
 static void write_scan(const struct wire *wire, const struct wire_node *node,
                        const struct quorum_command *command, struct buf *out)

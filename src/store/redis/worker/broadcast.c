@@ -9,7 +9,10 @@ struct broadcast_round {
     struct loop *loop;
     struct loop_timer timer;
     size_t nodes;
-    /* The number of outstanding replies. The last one frees the round, which can be long after `done`. */
+    /*
+     * The number of outstanding replies. The struct is freed when the last one arrives, which can be long
+     * after the `done` callback.
+     */
     size_t pending;
     size_t replies;
     bool finished;

@@ -11,7 +11,7 @@ struct broadcast {
     struct redis_group *group;
     struct mono deadline;
     int64_t linger_ms; /* how long to wait for the other nodes once a majority has replied */
-    /* Called for each reply that is not an error, until `done`. */
+    /* Called for each reply that is not an error and arrives before `done` is called. */
     void (*reply)(void *user, const struct resp_value *value);
     /* Called exactly once, possibly before broadcast_send() returns. `failure` is NULL if a majority replied. */
     void (*done)(void *user, const char *failure);
@@ -20,5 +20,5 @@ struct broadcast {
     bool accepts_late_replies;
 };
 
-/* The struct is copied, and the arguments are needed only during the call. */
+/* Sends the command `argv` to the group's nodes. Both arguments need to stay valid only during this call. */
 void broadcast_send(const struct broadcast *broadcast, struct resp_argv argv);

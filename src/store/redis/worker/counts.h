@@ -14,7 +14,8 @@
 #include "base/str.h"
 #include "core/names.h"
 
-#define REDIS_COUNTS_KINDS_MAX 100 /* further kinds are not counted; the metric has the same limit */
+/* the maximum number of kinds that are counted; the metric has the same limit */
+#define REDIS_COUNTS_KINDS_MAX 100
 
 struct redis_counts {
     uv_mutex_t lock; /* guards `kinds` and `n_kinds` */
@@ -26,13 +27,16 @@ struct redis_counts {
     unsigned n_kinds;
     struct map leases; /* keyed by the hash of kind and election */
     struct slab entries;
-    uint64_t cursor; /* where the next sweep continues */
+    uint64_t cursor; /* the position in `leases` at which redis_counts_sweep() continues */
 };
 
 void redis_counts_init(struct redis_counts *counts);
 void redis_counts_fini(struct redis_counts *counts);
 
-/* Count an election as having a leader until `until`, or stop counting it. */
+/*
+ * redis_counts_put() counts an election as having a leader until `until`. redis_counts_remove() stops
+ * counting it.
+ */
 void redis_counts_put(struct redis_counts *counts, uint64_t hash, struct str kind, struct mono until);
 void redis_counts_remove(struct redis_counts *counts, uint64_t hash);
 

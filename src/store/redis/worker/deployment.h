@@ -13,14 +13,15 @@
 struct redis_deployment {
     struct redis_url urls[REDIS_NODES_MAX];
     size_t n_nodes;
-    unsigned shards;          /* 1 unless the mode is sharding */
+    unsigned shards;          /* the number of shards; 1 unless the mode is sharding */
     struct tls_identity *tls; /* NULL if no URL uses TLS */
     struct redis_keys keys;
     char *prefix;
-    char *channel; /* the pub/sub channel for notices and messages between agents */
+    char *channel; /* the pub/sub channel for leader changes and for messages between agents */
     /*
-     * Each server stores its position, such as "2 of 3" or "2 of 3 kind", under shard_position_key. A process
-     * that expects a different shard order or layout fails its handshake, even if it predates the layout field.
+     * Each server stores which shard it holds, such as "2 of 3", under shard_position_key. The kind layout
+     * appends " kind". A process that expects a different shard order or key layout therefore fails its
+     * handshake, even if it is an old release that does not read the stored layout.
      */
     char *shard_position_key;
     char shard_positions[REDIS_SERVERS_MAX][32];

@@ -7,17 +7,18 @@
 #include "store/redis/worker/health.h"
 
 /*
- * In cluster mode each of the 16,384 slots can have its own quorum with few elections, so its limits are
- * lower.
+ * The maximum numbers of remembered leases and pending rollbacks per quorum in cluster mode. They are lower
+ * than the defaults, because each of the 16,384 slots can have its own quorum.
  */
 #define CLUSTER_KNOWN_LEASES 65536
 #define CLUSTER_UNDOS        4096
 
 /*
- * In cluster mode, the group of an unused slot is freed, and created again at its next use. An unused group
- * that is still recovering a node stays, but polls less often.
+ * How long a cluster slot's group must be unused before it is freed. This is longer than any request takes.
+ * The group is created again at the slot's next use.
  */
-#define UNUSED_MS      INT64_C(60000) /* longer than any request takes */
+#define UNUSED_MS INT64_C(60000)
+/* How often an unused group polls its nodes if it cannot be freed yet, for example during a recovery. */
 #define UNUSED_POLL_MS INT64_C(10000)
 
 /* --- Callbacks from the quorum --- */
@@ -90,7 +91,8 @@ static void mark_used(struct redis_group *group, int64_t term_ms)
 }
 
 /*
- * The group of slot 0 is never considered unused, because it shows whether the cluster has a quorum at all.
+ * Returns true if this is the group of a cluster slot that has not been used recently. Slot 0 is exempt,
+ * because its group is kept to monitor whether the store has a quorum.
  */
 static bool is_unused(const struct redis_group *group)
 {
@@ -120,8 +122,8 @@ bool group_is_new(const struct redis_group *group)
 }
 
 /*
- * Logs the nodes that are still recovering. health_report_member() suppressed these reports while the group
- * was new.
+ * Logs the nodes that are still recovering although the group should have started by now.
+ * health_report_member() does not log a recovery while the group is new.
  */
 static void report_slow_start(struct redis_group *group)
 {
@@ -252,7 +254,10 @@ static void publish_counts(struct redis_group *group, uint64_t claims_low, uint6
     }
 }
 
-/* Updates the worker's estimate of when recovery ends. The worker reports the group that takes longest. */
+/*
+ * Updates the worker's estimate of when all recovering nodes will have rejoined, which is exported as a
+ * metric. `wait_ms` is this group's estimate, and the latest time among the worker's groups is kept.
+ */
 static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 {
     struct redis_worker *worker = group->worker;
@@ -265,8 +270,9 @@ static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 }
 
 /*
- * Returns true if a majority of the nodes is ready and accepts writes. If a majority is ready but too many of
- * them reject writes, the quorum is set to fail campaigns immediately with that reason.
+ * Returns true if a majority of the nodes is ready and accepts writes. If the majority is missing only
+ * because nodes reject writes, this also makes the quorum fail campaigns immediately instead of retrying
+ * them.
  */
 static bool check_quorum(struct redis_group *group, const struct quorum_status *status)
 {
@@ -277,7 +283,10 @@ static bool check_quorum(struct redis_group *group, const struct quorum_status *
         bool serves = member->state == QUORUM_NODE_READY || status->holding_off;
         rejecting += serves && member->server != NULL && member->server->rejects_writes;
     }
-    /* The agent stays ready during a hold-off, so that load balancers still deliver renewals. */
+    /*
+     * Count the only node as serving during a hold-off. The agent then stays ready, so load balancers still
+     * deliver renewals to it.
+     */
     unsigned serving = status->holding_off ? 1 : status->ready;
     bool up = serving >= status->quorum + rejecting;
     quorum_set_rejecting(group->quorum, !up && serving >= status->quorum);
@@ -373,11 +382,12 @@ void member_move(struct redis_member *member, struct redis_server *server)
         member->next = server->members;
         server->members = member;
         /*
-         * The timer notifies the quorum later, because this may be running inside a reply from the old
-         * server.
+         * If the quorum was using the old server, defer its notification to the retry timer. This function
+         * may be running inside the handler for a reply from that server.
          */
         if (member->up) {
-            conn_recheck(&server->conn); /* the new server may have been a replica until now */
+            /* refresh the new server's role, because it may have been a replica until now */
+            conn_recheck(&server->conn);
             member->moving = true;
             loop_timer_start(member->group->worker->loop, &member->retry,
                              loop_now(member->group->worker->loop));

@@ -9,7 +9,9 @@
 
 #include "store/redis/worker/server.h"
 
-/* One node of a group, and the server that currently plays that role. */
+/*
+ * A member is one node of a group's quorum, together with the Redis server that currently acts as that node.
+ */
 struct redis_member {
     struct redis_group *group;
     unsigned node;
@@ -17,10 +19,10 @@ struct redis_member {
     enum quorum_node_state state;
     struct redis_member *next; /* the next member that uses the same server */
     struct wire_node wire;
-    bool up; /* the node was reported to the quorum as connected */
+    bool up; /* true if the node has been reported to the quorum as connected */
 
     /* The remaining fields are used only in cluster mode. */
-    bool moving;                   /* `server` has changed, and the quorum has not been notified yet */
+    bool moving;                   /* true if `server` has changed and the quorum has not been notified yet */
     struct redis_queue redirected; /* commands that wait to be sent again after a redirect */
     struct loop_timer retry;
 };
@@ -38,14 +40,20 @@ struct redis_group {
     /* Commands for members that have no usable server. They are dropped at the end of the loop iteration. */
     struct redis_queue unrouted;
     bool was_up;
-    bool is_up; /* a majority of the nodes is usable */
+    bool is_up; /* true if a majority of the nodes is usable */
 
-    /* The amounts that this group has added to the store's counters. */
+    /*
+     * This group's current contribution to the store-wide metrics with the same names. publish_counts() uses
+     * these values to add only the difference.
+     */
     uint64_t reported_claims_low;
     uint64_t reported_undos;
     uint64_t reported_under_replicated;
 
-    /* The candidates that lost a campaign in this loop iteration, encoded as the arguments of one script call. */
+    /*
+     * The candidates that lost a campaign in this loop iteration. They are buffered as the keys and arguments
+     * of one script call, which adds them to their elections' candidate lists.
+     */
     struct buf lost_keys;
     struct buf lost_candidates;
     size_t n_lost;
@@ -60,15 +68,15 @@ void group_free(struct redis_group *group);
 bool group_is_new(const struct redis_group *group);
 
 /*
- * Returns the group of an election. In cluster mode, a group is created on first use and freed about a minute
- * after its last lease has expired. Do not keep the pointer for longer than one request.
+ * Returns the group of servers that holds an election. In cluster mode, a group is created on first use and
+ * freed about a minute after its last lease has expired. Do not keep the pointer for longer than one request.
  */
 struct redis_group *group_of(struct redis_worker *worker, struct str kind, struct str election);
 
 /* Updates the group's timer and status at the end of the loop iteration. Call it after every call into the quorum. */
 void group_schedule_update(struct redis_group *group);
 
-/* Pass a request, or a node's reply to a command, to the quorum. */
+/* group_submit() passes a request to the quorum, and group_reply() passes it a node's reply to a command. */
 void group_submit(struct redis_group *group, struct election_request *request);
 void group_reply(struct redis_member *member, struct quorum_command *command,
                  const struct quorum_reply *reply);
@@ -79,7 +87,10 @@ bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
 /* Assigns a server to the member. `server` is NULL if the slot has no known owner. */
 void member_move(struct redis_member *member, struct redis_server *server);
 
-/* Notify the quorum that the member's server has connected, has a new replication ID, or has disconnected. */
+/*
+ * These notify the quorum that the member's server has connected, has a new replication ID, or has
+ * disconnected.
+ */
 void member_up(struct redis_member *member);
 void member_replication_changed(struct redis_member *member);
 void member_down(struct redis_member *member);
@@ -94,13 +105,17 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
                                      struct str error);
 
 /*
- * Handles a command that `server` rejected without executing it. Returns true if the error is a redirect and the
- * command will be sent again. `target` may be NULL.
+ * Handles a MOVED, ASK or TRYAGAIN error from `server`. Returns true if the command will be sent again, and
+ * false for any other error or if the command may not be retried. `target` is the result of
+ * redirect_target(), and may be NULL.
  */
 bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
               struct redis_server *target);
 
-/* Holds a command until the member is usable again, and checks for that in `ms` milliseconds at the latest. */
+/*
+ * Holds a command back until the member's server is usable. The next attempt to send it is in at most `ms`
+ * milliseconds.
+ */
 void redirect_hold(struct redis_member *member, struct quorum_command *command, int64_t ms);
 
 /* Fails all commands of the member, whether they are held, queued or already sent to any server. */

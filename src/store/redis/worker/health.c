@@ -12,7 +12,10 @@ static struct redis_health *health_of(struct redis_store *store, unsigned node, 
     return &store->health[node * store->deployment.shards + position];
 }
 
-/* Returns true if the state or its reason has changed. The caller holds the store's lock. */
+/*
+ * Stores a server's state. Returns true if the state or its reason has changed. The caller holds the store's
+ * lock.
+ */
 static bool set_state(struct redis_health *health, enum quorum_node_state state, const char *reason)
 {
     bool changed =
@@ -36,7 +39,10 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     uv_mutex_lock(&store->lock);
     enum quorum_node_state before = health->state;
     bool changed = set_state(health, state, reason);
-    /* An unfit replica is not a permanent failure, because it may be promoted. */
+    /*
+     * A server is unfit if it is a replica or can evict any key. Only the second is a permanent failure,
+     * because a replica may be promoted.
+     */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
     bool starting = store->workers_started < store->n_workers;
@@ -86,11 +92,12 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
     struct redis_store *store = group->worker->store;
     const struct redis_server *server = group->members[node].server;
     if (state == QUORUM_NODE_DOWN || server == NULL) {
-        return; /* the server's connection reports this, because it knows the reason */
+        return; /* server.c reports a lost connection itself, because it knows the reason */
     }
     /*
-     * In a cluster, each slot's group checks its nodes when it is created. That is routine and does not mean
-     * that a node has changed, so only the permanent group of slot 0 reports it.
+     * In a cluster, a group is created for each slot in use, and begins by checking its nodes. That is
+     * routine and does not mean that a node has changed, so it is reported only for slot 0, whose group
+     * always exists.
      */
     bool joining = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
     if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
@@ -104,8 +111,8 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
 }
 
 /*
- * A rejection is logged only when the kind of error changes. Errors without an error code are distinguished
- * by their text.
+ * To avoid flooding the log, a rejection is logged only if its error code differs from the previous one.
+ * Errors without a code are compared by their text.
  */
 void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
                              const struct redis_conn *conn, const char *command_name,
@@ -235,7 +242,10 @@ const char *health_explain(struct redis_worker *worker)
     return worker->explanation[0] != '\0' ? worker->explanation : NULL;
 }
 
-/* Sets out->permanent and out->readmitting. The caller holds the store's lock. */
+/*
+ * Sets out->permanent if most nodes of a shard fail in a way that retrying cannot fix, and out->readmitting
+ * if a node is waiting to rejoin the quorum. The caller holds the store's lock.
+ */
 static void classify(struct redis_store *store, struct store_status *out)
 {
     for (unsigned shard = 0; shard < store->deployment.shards; shard++) {

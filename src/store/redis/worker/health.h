@@ -8,7 +8,10 @@
 
 #include "store/redis/worker/group.h"
 
-/* Report the state of a server, which is identified by its configured address, by itself, or as a group's node. */
+/*
+ * These record a server's state, and log it if it has changed. They differ only in how the caller identifies
+ * the server. `node` is the index of its URL, and `position` is its shard.
+ */
 void health_report_address(struct redis_store *store, unsigned node, unsigned position,
                            const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
 void health_report_server(struct redis_server *server, enum quorum_node_state state, const char *reason);
@@ -16,8 +19,8 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
                           const char *reason);
 
 /*
- * Report that a server rejects a command. `message` is the server's error text, and may be empty. If `failure` is
- * NULL, the server accepts the command again.
+ * These record that a server rejects a command, or that it accepts the command again if `failure` is NULL.
+ * `message` is the server's error text, and may be empty.
  */
 void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,
                              const struct redis_conn *conn, const char *command_name,
@@ -25,7 +28,7 @@ void health_report_rejection(struct redis_store *store, unsigned node, unsigned 
 void health_report_server_rejection(struct redis_server *server, const char *command_name,
                                     const struct redis_error *failure, const char *message);
 
-/* Records the result of the write probe. */
+/* Records whether the server failed its latest write test (write_probe.c). */
 void health_set_rejects_writes(struct redis_server *server, bool rejects_writes);
 
 /* Recomputes whether the worker has a quorum, and notifies the store's user if the overall status changes. */
@@ -37,5 +40,7 @@ const char *health_explain(struct redis_worker *worker);
 /* Returns the status of the whole store. Any thread may call it. */
 void health_status(struct redis_store *store, struct store_status *out);
 
-/* Delivers redis_store.status_message on worker 0. */
+/*
+ * The handler for redis_store.status_message. It runs on worker 0 and calls the store's on_status callback.
+ */
 void health_on_status_message(struct loop *loop, struct loop_message *message);

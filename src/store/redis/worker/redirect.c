@@ -14,8 +14,12 @@
 #include "base/mem.h"
 #include "store/redis/worker/group.h"
 
-#define REDIRECTS_MAX \
-    200 /* The limit for one command. The quorum later retries a failed command that has no deadline. */
+/*
+ * The maximum number of redirects for one command, after which it fails. If the command is a rollback,
+ * which has no deadline, the quorum sends it again later.
+ */
+#define REDIRECTS_MAX 200
+
 #define RETRY_MS   20
 #define ARRIVAL_MS 2
 
@@ -69,13 +73,17 @@ void redirect_hold(struct redis_member *member, struct quorum_command *command, 
     schedule_retry(member, ms);
 }
 
-/* QUORUM_FAILED reports to the quorum that the command was not executed. */
+/* Completes a command with QUORUM_FAILED, which means that it was not executed. */
 static void fail_command(struct redis_member *member, struct quorum_command *command)
 {
     group_reply(member, command, &(struct quorum_reply){.result = QUORUM_FAILED, .left_ms = -1});
 }
 
-/* Sends, fails or keeps each held command, depending on the quorum's check of the member's current server. */
+/*
+ * Processes the commands that were held back after a redirect. They keep waiting while the quorum checks the
+ * member's new server. They are then sent if that server is usable, and fail if it is not or if they have
+ * expired.
+ */
 static void resend_redirected(struct redis_member *member)
 {
     bool ready = member->state == QUORUM_NODE_READY;
@@ -125,7 +133,10 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
         server->worker->store->topology->set_owner(target, member->group->index);
         member_move(member, target);
     }
-    /* A command about the node applies to one particular server, so it must not follow MOVED to another. */
+    /*
+     * A command that names no election reads or writes one particular server's recovery state, so it must not
+     * follow MOVED to another server.
+     */
     bool is_node_command = command->names == NULL;
     if (++command->redirects > REDIRECTS_MAX || is_expired(member, command) ||
         (moved && (is_node_command || member->server == server))) {
@@ -151,7 +162,7 @@ static bool drop_redirected(struct redis_member *member)
     return any;
 }
 
-/* Completing a command can make the quorum send more, so this repeats until none is left. */
+/* Failing a command can make the quorum send new ones, so the loop repeats until no command is left. */
 void redirect_drop_all(struct redis_member *member)
 {
     struct redis_worker *worker = member->group->worker;

@@ -15,20 +15,21 @@
 #include "store/redis/worker/health.h"
 
 /*
- * While more than this much output is unsent, commands stay in the queue, where their deadlines can expire.
+ * The amount of unsent output above which new commands stay in the queue, where they can still be dropped at
+ * their deadline.
  */
 #define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)
 #define RETRY_MS          10
 #define GATHER_US         500
 #define CALLS_KEEP        256
 #define FILTER_LENGTH     16
-#define LOADS_MAX         3 /* how often a command is retried after NOSCRIPT */
+#define LOADS_MAX         3 /* the maximum number of retries of a command after NOSCRIPT */
 
 enum call_kind { CALL_SINGLE, CALL_BATCH };
 
 struct call_item {
     struct quorum_command *command; /* NULL once the command has been completed */
-    size_t index;                   /* its position in the batch; identical reads share a position */
+    size_t index; /* the command's position in the batch; identical reads share a position */
 };
 
 /* One call on the connection, which carries either a single quorum command or a batch of them. */
@@ -47,14 +48,18 @@ struct pipeline_entry {
     size_t n_distinct;
 };
 
-/* A Bloom filter of election hashes. A false positive only starts a new batch unnecessarily. */
+/*
+ * A Bloom filter of election hashes. A false positive is harmless: a command starts a new batch although it
+ * could have joined the open one.
+ */
 struct election_filter {
     uint64_t bits[FILTER_LENGTH];
 };
 
 /*
- * The batch that commands of one verb may still join. `open` is NULL if there is none. `blocked` holds the
- * elections that must not join, because they have a command after the batch.
+ * The batch that further commands with this verb may join. `open` is NULL if there is none. `blocked` holds
+ * the elections that already have a command queued behind the batch. Their later commands must not join,
+ * because they would overtake that command.
  */
 struct open_batch {
     enum quorum_verb verb;
@@ -107,8 +112,8 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
         conn_recheck(&server->conn);
     }
     /*
-     * wire_read.c also reports an invalid leader name as WRONGTYPE, and in that case the server sent no error
-     * text.
+     * WRONGTYPE may come from wire_read.c, which uses it for an invalid leader name. server->last_error would
+     * then be unrelated, so it is not logged.
      */
     bool has_message = !redis_error_is(failure, "WRONGTYPE");
     write_probe_note_rejected(server, quorum_verb_name(verb), failure, has_message ? server->last_error : "");
@@ -163,7 +168,10 @@ static void complete_item(struct pipeline_entry *entry, struct call_item *item,
 
 /* --- Handling replies --- */
 
-/* If the election has options, a successful claim or handover returns them as the last item of its reply. */
+/*
+ * Passes the election's options to the options_received hook. If the election has any, a successful claim or
+ * handover returns them as the last item of its reply.
+ */
 static void pass_on_options(const struct pipeline_entry *entry, const struct quorum_command *command,
                             const struct resp_value *value)
 {
@@ -214,7 +222,8 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
         handle_failure(server, verb, failure);
         report_operation(entry, verb, reply.result != QUORUM_FAILED);
     }
-    if (remaining == 0) { /* the connection owns the call until its last reply */
+    /* the connection refers to `entry` until the last reply, so it cannot be freed earlier */
+    if (remaining == 0) {
         if (reply.result == QUORUM_OK) {
             pass_on_options(entry, entry->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
@@ -285,8 +294,8 @@ static void plan_init(struct send_plan *plan)
 }
 
 /*
- * A redirected command is sent alone, because the keys of other commands could make the server reject the
- * whole call.
+ * A command that was redirected is sent alone. While a slot migrates, the server rejects a whole batch if any
+ * of its keys is on the other server.
  */
 static bool may_batch(const struct quorum_command *command)
 {
@@ -333,8 +342,8 @@ static bool is_same_slot(const struct pipeline_entry *batch, const struct quorum
 }
 
 /*
- * Identical reads share one position in the batch. Renewals and claims never do, because each has its own
- * owner.
+ * Returns the position that `command` takes in the batch. A read shares the position of an earlier read of
+ * the same election. Renewals and claims always get a new position, because each writes its own operation ID.
  */
 static size_t index_in_batch(const struct pipeline_entry *batch, const struct quorum_command *command)
 {
@@ -349,8 +358,8 @@ static size_t index_in_batch(const struct pipeline_entry *batch, const struct qu
 }
 
 /*
- * Prevents later commands from overtaking `command` by joining an earlier batch. A command about an election
- * blocks only that election, and a command about the node closes all batches. `except` is the batch that
+ * Prevents later commands from overtaking `command` by joining an earlier batch. A command for an election
+ * blocks only that election. A command for the node as a whole closes all batches. `except` is the batch that
  * `command` itself has joined.
  */
 static void block_batches(struct send_plan *plan, const struct quorum_command *command,
@@ -358,7 +367,7 @@ static void block_batches(struct send_plan *plan, const struct quorum_command *c
 {
     for (size_t i = 0; i < BATCHES; i++) {
         struct open_batch *batch = &plan->batches[i];
-        if (command->names == NULL) { /* a command about the node */
+        if (command->names == NULL) { /* a command for the node as a whole */
             batch->open = NULL;
         } else if (batch != except) {
             filter_add(&batch->blocked, command->names->hash);
@@ -465,8 +474,9 @@ static void drop_queued(struct redis_server *server, bool all)
 }
 
 /*
- * A command about the node compares the stored marker with the IDs from INFO. Those must be current, because
- * a server that was briefly a replica has new ones.
+ * Returns true if the queue has a command for the node as a whole. Such commands detect data loss by
+ * comparing the IDs stored on the server with those from INFO, so the caller refreshes INFO first. The IDs
+ * change if the server has been a replica, even briefly.
  */
 static bool has_node_command(const struct redis_queue *queue)
 {
@@ -500,9 +510,9 @@ static void send_queue(struct redis_server *server)
 }
 
 /*
- * Renewals of many leaders often fall due together, but their timers fire over several loop iterations. The
- * first ones wait briefly for the rest, because a write costs both the agent and the server more than a
- * renewal does.
+ * Returns true if the flush should wait briefly for more commands. Many renewals often fall due together, but
+ * their timers fire over several loop iterations. Sending them in one write is much cheaper for both the
+ * agent and the server.
  */
 static bool is_gathering(const struct redis_server *server, struct loop *loop)
 {
@@ -537,8 +547,8 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * ASKING applies only to the next Redis command. A quorum SET is followed by a read, which the server then
- * rejects. The SET still counts (see wire_read.c).
+ * ASKING covers only the next Redis command. A campaign sends SET followed by MGET, so the server rejects the
+ * MGET. wire_read.c still reports the result of the SET.
  */
 void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {
@@ -605,12 +615,13 @@ static void on_up(struct redis_conn *conn)
     struct redis_server *server = conn->options.user;
     wire_partial_reset(&server->partial);
     /*
-     * Probe before the quorum sends anything, so that a server that rejects writes is never counted as
+     * Test writes before the quorum sends anything, so that a server that rejects them is never counted as
      * usable.
      */
     write_probe_start(server);
     for (struct redis_member *member = server->members; member != NULL; member = member->next) {
-        if (!member->moving) { /* the retry timer in redirect.c handles a moving member */
+        /* a member whose slot has just moved here is brought up by the retry timer in redirect.c */
+        if (!member->moving) {
             member_up(member);
         }
     }
@@ -640,14 +651,18 @@ static void on_down(struct redis_conn *conn, const char *reason)
     }
 }
 
-/* One server that is listed as two nodes would count twice toward a majority. */
+/*
+ * Rejects a connection if another node already uses the same server process, which would count twice toward a
+ * majority.
+ */
 static enum err reject_duplicate_node(struct redis_conn *conn, struct error *error)
 {
     const struct redis_server *server = conn->options.user;
     for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
          other = worker_next_server(server->worker, other)) {
         /*
-         * Two addresses within the same cluster may lead to one server, because both belong to the same node.
+         * Compare only servers of different nodes. A whole cluster is one node, and may know a server under
+         * two addresses.
          */
         if (other->node != server->node && conn_is_ready(&other->conn) &&
             strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
@@ -661,7 +676,10 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
                                              const struct redis_address *address)
 {
     struct redis_store *store = worker->store;
-    /* Clusters and Sentinels report their primary, so only a plain address needs the lineage check. */
+    /*
+     * With a plain address, lineage.c must detect whether the server behind it is a former primary. Clusters
+     * and Sentinels do not need that, because they report the current primary.
+     */
     struct redis_lineage *lineage = NULL;
     if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {
         size_t shard = (size_t)(address - store->deployment.urls[node].servers);

@@ -30,47 +30,52 @@ static inline struct quorum_command *queue_take(struct redis_queue *queue)
     return first;
 }
 
-/* A second connection, which receives the server's notices. catalog/feed.c opens it, and it closes with the server. */
+/*
+ * A second connection to a server, subscribed to its leader changes so that election lists stay current.
+ * catalog/feed.c opens it, and server_close() closes it.
+ */
 struct redis_feed {
     struct redis_conn conn;
     struct redis_server *server;
-    struct mono subscribed_at;  /* 0 while the subscription is down */
-    struct mono complete_until; /* every notice that was published before this time has arrived */
+    struct mono subscribed_at;  /* when the subscription was established, or 0 while it is down */
+    struct mono complete_until; /* all messages that the server published before this time have arrived */
     struct mono ping_sent_at;
     bool ping_pending;
-    bool ping_again; /* another PING was requested while one was pending */
+    bool ping_again; /* true if another PING was requested while one was pending */
 };
 
 struct redis_server {
     struct redis_worker *worker;
-    unsigned node;     /* the index of its URL */
-    unsigned position; /* its shard in sharding mode, and otherwise 0 */
+    unsigned node;     /* the index of the server's URL in redis.urls */
+    unsigned position; /* the server's shard in sharding mode, and otherwise 0 */
     struct redis_address *address;
     struct redis_conn conn;
     struct redis_member *members; /* the group members that use this server */
 
     struct redis_queue queue; /* commands that are not encoded yet */
-    struct mono queued;       /* when the first of them was queued */
+    struct mono queued;       /* when the oldest command in `queue` was added */
     struct loop_task flush;
-    struct loop_timer retry; /* flushes again while the server is not reading its input */
+    struct loop_timer retry; /* schedules another flush while too much output is waiting to be sent */
     struct slab calls;
-    struct wire_partial partial; /* the replies received so far for a call that has several */
+    struct wire_partial partial; /* the replies received so far for a command that has several */
     char last_error[REDIS_MESSAGE_BYTES];
 
-    const struct redis_error *rejection; /* the last rejection that was logged, or NULL */
+    /* the last logged error with which the server rejected a command, or NULL */
+    const struct redis_error *rejection;
     const char *rejected_command;
     struct loop_timer probe_timer;
     bool probing;
-    bool rejects_writes; /* the last write probe failed */
+    bool rejects_writes; /* true if the server failed its latest write test (write_probe.c) */
 
-    struct mono scanned;     /* when the catalog's last complete scan of this server began, or 0 */
-    struct redis_feed *feed; /* NULL until the catalog needs it */
+    struct mono scanned;     /* when the last complete SCAN for elections began on this server, or 0 */
+    struct redis_feed *feed; /* NULL until elections are first listed */
 
     /* The remaining fields are used only in cluster mode. */
     struct redis_server *next; /* the next server of the same cluster */
-    bool owns_address;         /* the server was discovered and is not a seed, so its address must be freed */
-    bool leaving;              /* it has left the cluster, and is freed once its connections have closed */
-    struct mono named_at;      /* when a slot map or a redirect last named it */
+    /* true if the server was discovered rather than configured, so `address` must be freed */
+    bool owns_address;
+    bool leaving; /* true if the server has left the cluster; it is freed once its connections have closed */
+    struct mono named_at; /* when the server last appeared in a slot map or a redirect */
 };
 
 /* Returns the options that all of the store's connections to a server share. The caller adds the callbacks. */
@@ -109,19 +114,26 @@ void server_send_redirected(struct redis_server *server, struct quorum_command *
  */
 bool server_command(struct redis_server *server, struct resp_argv argv, redis_reply_fn *callback, void *user);
 
-/* Like server_command(), but the caller encodes the command into the returned buffer, unless that is NULL. */
+/*
+ * Like server_command(), but returns a buffer into which the caller encodes one command. Returns NULL if
+ * `server` is NULL or not connected.
+ */
 struct buf *server_begin_command(struct redis_server *server, redis_reply_fn *callback, void *user);
 
 /* Registers a call with several replies, and returns the buffer for its commands. The connection must be ready. */
 struct buf *server_call(struct redis_server *server, struct redis_call *call);
 
-/* Start and stop the periodic write probe when the connection comes up and goes down. */
+/*
+ * These start and stop the periodic test of whether the server accepts writes. Call them when the connection
+ * comes up and goes down.
+ */
 void write_probe_start(struct redis_server *server);
 void write_probe_stop(struct redis_server *server);
 
 /*
- * Record that the server rejected or accepted a command, and log the change. A rejection that is not transient
- * also triggers a probe. `command_name` must be a static string, because names are compared by address.
+ * These record that the server rejected or accepted a command, and log the change. A rejection that is not
+ * transient also triggers a write test. `command_name` must be a static string, because names are compared by
+ * address.
  */
 void write_probe_note_rejected(struct redis_server *server, const char *command_name,
                                const struct redis_error *failure, const char *message);

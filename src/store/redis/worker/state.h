@@ -30,13 +30,19 @@ struct redis_worker;
 struct redis_topology_ops {
     /* Creates the worker's first servers and groups. */
     void (*open)(struct redis_worker *worker);
-    /* Called after the servers are freed, even if the worker never opened. */
+    /*
+     * Frees the topology's state for a worker. It is called after the servers are freed, even if `open` never
+     * was.
+     */
     void (*close)(struct redis_worker *worker);
     /* Returns the server of `node` for a shard or slot, or NULL if it is unknown. */
     struct redis_server *(*server_for)(const struct redis_worker *worker, unsigned node, unsigned group);
-    /* Iterates over the servers of an open worker. NULL starts and ends the iteration. */
+    /*
+     * Returns the open worker's next server after `server`, or its first one if `server` is NULL. Returns
+     * NULL after the last.
+     */
     struct redis_server *(*next_server)(const struct redis_worker *worker, const struct redis_server *server);
-    /* Returns true if the groups that exist from the start have a quorum. */
+    /* Returns true if the groups that `open` created have a quorum. */
     bool (*is_up)(const struct redis_worker *worker);
     /* Returns true if elections depend on this server, so that its failure should be reported. */
     bool (*is_needed)(const struct redis_server *server);
@@ -62,7 +68,7 @@ struct redis_hooks {
     /* Called directly before and after a command that carries leader metadata is written to the connection. */
     void (*before_metadata)(struct redis_server *server, const struct quorum_command *command);
     void (*after_metadata)(struct redis_server *server, const struct quorum_command *command);
-    /* Called when a server has renewed a lease. */
+    /* Called when a server confirms the renewal of a lease. */
     void (*renewed)(struct redis_server *server, const struct quorum_command *command);
     /* Called when the reply to a claim or handover contains the election's stored options. */
     void (*options_received)(struct redis_worker *worker, const struct quorum_names *names,
@@ -75,13 +81,15 @@ struct redis_worker {
     struct loop *loop;
     uint64_t agent; /* a random ID, because the quorum protocol treats each worker as a separate agent */
     struct loop_message start;
-    bool open; /* the key layout is known, and the servers and groups exist */
+    bool open; /* true once the key layout is known and the servers and groups exist */
 
     /* Outside cluster mode, the servers are in this array, at index node * shards + shard. */
     struct redis_server **servers;
-    struct redis_cluster *clusters;         /* one per node in cluster mode, and NULL in the other modes */
-    struct redis_group **groups;            /* indexed by shard or slot; NULL for a slot that is not in use */
-    struct identity_probe *identity_probes; /* only worker 0 has any */
+    struct redis_cluster *clusters; /* one per node in cluster mode; NULL in the other modes */
+    /* the quorum instances, indexed by shard or slot; NULL for a slot that is not in use */
+    struct redis_group **groups;
+    /* detect an address that leads to several servers; only on worker 0 */
+    struct identity_probe *identity_probes;
     size_t n_identity_probes;
 
     unsigned groups_down; /* the number of groups that had a quorum and have lost it */
@@ -95,14 +103,16 @@ struct redis_worker {
     struct redis_counts counts;
 
     struct slab requests;
-    QUEUE(struct redis_request) deferred; /* requests that wait for the first pub/sub subscription */
+    /* requests that wait until the store has subscribed to leader changes */
+    QUEUE(struct redis_request) deferred;
     struct mono deferred_until;
     struct loop_timer deferred_timer;
 
-    struct throttle *candidate_throttle; /* NULL if candidates send heartbeats instead */
+    /* limits how often the losers of campaigns are recorded; NULL if candidates send heartbeats instead */
+    struct throttle *candidate_throttle;
     struct leader_entry *leaders;        /* the cache of leader metadata; NULL until its first use */
     struct options_cache *options_cache; /* NULL until an election has options */
-    struct redis_list *lists;            /* list requests that wait for a scan or for the catalog */
+    struct redis_list *lists;            /* list requests that are waiting for their data */
     struct checkpoint_scan *checkpoints; /* NULL until checkpoints are first listed */
 };
 
@@ -111,10 +121,10 @@ struct redis_health {
     const char *name; /* "host:port" of the server, or of the cluster's first seed */
     enum quorum_node_state state;
     char reason[sizeof((struct error *)0)->text];
-    const struct redis_error *failure;               /* the error with which it rejects commands, or NULL */
+    const struct redis_error *failure; /* the error with which the server rejects commands, or NULL */
     char rejection[sizeof((struct error *)0)->text]; /* the message and advice for `failure` */
-    bool rejects_writes;                             /* it fails the write probe */
-    bool permanent;                                  /* it is down for a reason that retrying cannot fix */
+    bool rejects_writes;                             /* true if the server failed its latest write test */
+    bool permanent;                                  /* true if retrying cannot make the server usable */
     struct redis_lineage lineage;
 };
 
@@ -131,13 +141,16 @@ struct redis_store {
     struct redis_catalog *catalog;
     struct redis_store_id *id;
 
-    /* These run on worker 0. Each is NULL until it is needed. */
+    /* The next four components run on worker 0. Each pointer is NULL until the component is needed. */
     struct redis_resolver *resolvers[REDIS_NODES_MAX]; /* one for each Sentinel URL */
     struct redis_layout_probe *layout_probe;
     struct redis_pubsub *pubsub;
     struct redis_standby_state *standby_state;
 
-    bool layout_known; /* the layout probe has finished, and the workers were sent their start messages */
+    /*
+     * true once the key layout has been read from Redis and the workers have been sent their start messages
+     */
+    bool layout_known;
     atomic_uint pending_starts; /* the number of workers that have not processed their start message */
 
     uv_mutex_t lock; /* guards the next three fields */
@@ -145,21 +158,30 @@ struct redis_store {
     unsigned workers_up;
     unsigned workers_started; /* the number of workers that have had a quorum at least once */
 
-    /* Sums over all groups of all workers, for metrics. */
+    /* Metrics, summed over all groups of all workers. struct quorum_status describes each of them. */
     atomic_uint_least64_t claims_low;
     atomic_uint_least64_t undos;
     atomic_uint_least64_t under_replicated;
 
-    /* Messages to worker 0. Each flag is set while its message is in flight. */
+    /*
+     * Two messages that any thread can post to worker 0. Each `_posted` flag is set while its message is in
+     * flight.
+     */
     struct loop_message status_message;
     atomic_bool status_posted;
     struct loop_message subscribe_message;
     atomic_bool subscribe_posted;
     atomic_uint pending_updates; /* the number of pubsub_track_leader() messages in flight */
 
-    atomic_bool subscription_requested; /* store_subscribe() was called, so `pubsub` exists or soon will */
-    atomic_bool events_subscribed;      /* all events are reported from pub/sub, and none by the groups */
-    atomic_bool subscribed; /* the first subscription is established, or the wait for it has timed out */
+    /* true once store_subscribe() has been called, so `pubsub` exists or soon will */
+    atomic_bool subscription_requested;
+    /*
+     * True if leader changes are reported from the pub/sub channel. Otherwise each worker reports only the
+     * changes that it makes itself.
+     */
+    atomic_bool events_subscribed;
+    /* true once the pub/sub channel has first been subscribed to, or the wait for that has timed out */
+    atomic_bool subscribed;
 
     unsigned n_workers;
     struct redis_worker workers[];

@@ -1,8 +1,10 @@
 /*
- * Checks that a server accepts the writes that elections need. A script without effect (probe.lua) runs
- * first on every new connection, after a rejected command, periodically, and every second while it fails. A
- * server that fails it does not count toward readiness (group.c) but still receives commands: a server that
- * is out of memory can still renew and release leases.
+ * Checks that a server accepts the writes that elections need, by running a script that has no effect
+ * (probe.lua). The probe runs first on every new connection, after a rejected command, and every 10 s. While
+ * it fails, it runs every second.
+ *
+ * A server that fails the probe does not count toward the agent's readiness (group.c). It still receives
+ * commands, because a server that is out of memory can still renew and release leases.
  */
 #include <stdio.h>
 
@@ -104,8 +106,8 @@ static enum err on_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
         /*
-         * If the probe had been failing, its success clears the logged rejection, whichever command caused
-         * it. Otherwise the rejection stays until that command succeeds.
+         * The probe succeeded. If it had been failing, clear the logged rejection, whichever command caused
+         * it. Otherwise, a rejection of another command stays until that command succeeds.
          */
         if (server->rejects_writes) {
             server->rejected_command = probe_command_name;
@@ -119,7 +121,10 @@ static enum err on_reply(void *user, const struct resp_value *value)
     return EA_OK;
 }
 
-/* In cluster mode, the probe's key must be in a slot that this server owns. */
+/*
+ * Sends the probe, or postpones it if that is not possible now. In cluster mode it needs a group that uses
+ * this server, because the probe's key must be in a slot that the server owns.
+ */
 static void send_probe(struct redis_server *server)
 {
     const struct redis_store *store = server->worker->store;
