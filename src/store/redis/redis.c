@@ -214,8 +214,8 @@ static void *read_settings(const struct config *config, struct arena *arena)
         [CONFIG_REDIS_FLAT] = REDIS_FLAT,
         [CONFIG_REDIS_KIND] = REDIS_SHARED,
     };
-    struct redis_options *own = arena_alloc(arena, sizeof *own);
-    *own = (struct redis_options){
+    struct redis_options *options = arena_alloc(arena, sizeof *options);
+    *options = (struct redis_options){
         .mode = modes[config->redis_mode],
         .layout = layouts[config->redis_key_layout],
         .urls = (const char *const *)config->redis_urls.items,
@@ -229,7 +229,7 @@ static void *read_settings(const struct config *config, struct arena *arena)
         .tls_key = config->redis_tls_key,
         .tls_server_name = config->redis_tls_server_name,
     };
-    return own;
+    return options;
 }
 
 static enum err configure(struct redis_store *self, struct error *error)
@@ -243,7 +243,7 @@ static enum err configure(struct redis_store *self, struct error *error)
     self->groups = redis->mode == REDIS_CLUSTER ? REDIS_SLOTS : self->deployment.shards;
     self->wire = (struct wire){.keys = &self->deployment.keys,
                                .channel = str_of(self->deployment.channel),
-                               .single = self->deployment.n_nodes == 1,
+                               .single_node = self->deployment.n_nodes == 1,
                                .allow_eviction = redis->allow_eviction};
     init_health(self);
     return EA_OK;

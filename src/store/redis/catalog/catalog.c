@@ -187,7 +187,7 @@ static void on_key(struct redis_scan *keys, struct str key)
     struct redis_catalog *catalog = CONTAINER_OF(keys, struct catalog_scan, keys)->catalog;
     struct str kind;
     struct str election;
-    if (redis_key_names(&catalog->store->deployment.keys, key, &kind, &election)) {
+    if (redis_key_parse_names(&catalog->store->deployment.keys, key, &kind, &election)) {
         add_name(catalog, kind, election);
     }
 }

@@ -135,7 +135,7 @@ static void on_key(struct redis_scan *keys, struct str key)
     struct checkpoint_scan *scan = CONTAINER_OF(keys, struct server_scan, keys)->scan;
     struct str kind;
     struct str election;
-    if (redis_key_checkpoint_names(&scan->worker->store->deployment.keys, key, &kind, &election)) {
+    if (redis_key_parse_checkpoint(&scan->worker->store->deployment.keys, key, &kind, &election)) {
         buf_format(&scan->found, "%.*s/%.*s", STR_ARG(kind), STR_ARG(election));
         buf_add(&scan->found, "", 1);
     }

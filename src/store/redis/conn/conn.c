@@ -18,7 +18,7 @@
 
 #define LOOKUP_SLOW_MS     2000
 #define CONNECT_TIMEOUT_MS 1000
-#define FOLLOW_MS          250 /* how often a connection checks whether the Sentinels report a new primary */
+#define RESOLVER_POLL_MS   250 /* how often a connection checks whether the Sentinels report a new primary */
 /* how often a connection checks for the primary's address until the Sentinels first reply */
 #define FIRST_VOTE_POLL_MS 2
 #define SENTINEL_POLL_MS   INT64_C(400)
@@ -31,7 +31,7 @@
  * The delay after which a late timer is taken to mean that this process was paused. The server is then given
  * more time to reply.
  */
-#define LATE_MS INT64_C(500)
+#define PAUSE_THRESHOLD_MS INT64_C(500)
 
 enum { WAITING, CONNECTING, IDENTIFYING, PREPARING, READY, CLOSING, STATES };
 
@@ -225,10 +225,10 @@ static void on_closed(struct stream *stream, enum err reason)
 
 /*
  * Returns true if the server is still the current primary. Otherwise it drops the connection, so that the
- * reconnect looks up the address again. Pass true for `observed` if conn->server was just updated from an
+ * reconnect looks up the address again. Pass true for `has_new_info` if conn->server was just updated from an
  * INFO reply.
  */
-static bool stays_on_primary(struct redis_conn *conn, bool observed)
+static bool stays_on_primary(struct redis_conn *conn, bool has_new_info)
 {
     struct redis_lineage *lineage = conn->options.lineage;
     if (conn->options.resolver != NULL && !conn->hello.master) {
@@ -238,7 +238,7 @@ static bool stays_on_primary(struct redis_conn *conn, bool observed)
     } else if (lineage != NULL) {
         uv_mutex_lock(conn->options.lineage_lock);
         struct mono now = clock_mono(loop_clock(conn->options.loop));
-        if (observed) {
+        if (has_new_info) {
             lineage_observe(lineage, &conn->server, conn->info_sent_at, now);
         }
         enum lineage_status status = lineage_check(lineage, conn->server.id, now);
@@ -383,13 +383,13 @@ static enum err recheck_reply(struct redis_conn *conn, struct redis_call *call,
     }
     const char *change = handshake_find_change(conn, value);
     struct error error = ERROR_NONE;
-    bool observed = change == NULL && value->type == RESP_STRING;
-    if (observed) {
+    bool has_new_info = change == NULL && value->type == RESP_STRING;
+    if (has_new_info) {
         handshake_read_replication(conn, value->str);
     }
     if (change != NULL) {
         drop(conn, change);
-    } else if (stays_on_primary(conn, observed) && conn->options.admit != NULL &&
+    } else if (stays_on_primary(conn, has_new_info) && conn->options.admit != NULL &&
                conn->options.admit(conn, &error) != EA_OK) {
         drop(conn, error.text);
     }
@@ -408,7 +408,7 @@ static bool send_recheck(struct redis_conn *conn)
     conn->recheck = (struct redis_call){.replies = 1, .reply = recheck_reply, .lost = on_internal_call_lost};
     handshake_write_recheck(&conn->output);
     conn->recheck_sent = true;
-    conn->rechecked = loop_now(conn->options.loop);
+    conn->rechecked_at = loop_now(conn->options.loop);
     conn->info_sent_at = clock_mono(loop_clock(conn->options.loop));
     conn_sent(conn, &conn->recheck);
     return true;
@@ -423,7 +423,7 @@ void conn_recheck(struct redis_conn *conn)
 
 void conn_recheck_first(struct redis_conn *conn)
 {
-    if (mono_sub(loop_now(conn->options.loop), conn->rechecked) >= INFO_FRESH_MS * 1000) {
+    if (mono_sub(loop_now(conn->options.loop), conn->rechecked_at) >= INFO_FRESH_MS * 1000) {
         (void)send_recheck(conn);
     }
 }
@@ -432,7 +432,7 @@ static void recheck_if_due(struct redis_conn *conn)
 {
     bool fit = conn->hello.master && !conn->hello.evicts;
     int64_t ms = fit ? RECHECK_MASTER_MS : RECHECK_UNFIT_MS;
-    if (mono_sub(loop_now(conn->options.loop), conn->rechecked) >= ms * 1000) {
+    if (mono_sub(loop_now(conn->options.loop), conn->rechecked_at) >= ms * 1000) {
         conn_recheck(conn);
     }
 }
@@ -507,7 +507,7 @@ static void poll_sentinel(struct redis_conn *conn)
 static void follow_primary(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_conn *conn = CONTAINER_OF(timer, struct redis_conn, follow_timer);
-    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), FOLLOW_MS));
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RESOLVER_POLL_MS));
     if (resolver_version(conn->options.resolver) == conn->primary_version) {
         return;
     }
@@ -526,7 +526,7 @@ static void become_ready(struct redis_conn *conn)
     sm_move(&conn->sm, READY);
     conn->backoff_ms = BACKOFF_MIN_MS;
     conn->hello.since = loop_now(conn->options.loop);
-    conn->rechecked = conn->hello.since;
+    conn->rechecked_at = conn->hello.since;
     set_timer(conn, conn->options.timeout_ms / 8 + 1);
     conn->options.up(conn);
 }
@@ -535,9 +535,9 @@ static enum err handshake_reply(struct redis_conn *conn, struct redis_call *call
                                 const struct resp_value *value)
 {
     struct error error = ERROR_NONE;
-    bool identified = sm_now(&conn->sm) == IDENTIFYING;
-    enum err err = identified ? handshake_read_hello(conn, call->replies, value, &error)
-                              : handshake_read_preparation(conn, call->replies, value, &error);
+    bool is_identifying = sm_now(&conn->sm) == IDENTIFYING;
+    enum err err = is_identifying ? handshake_read_hello(conn, call->replies, value, &error)
+                                  : handshake_read_preparation(conn, call->replies, value, &error);
     if (err != EA_OK) {
         conn->permanent = err == EA_CONFIG;
         drop(conn, error.text);
@@ -550,9 +550,9 @@ static enum err handshake_reply(struct redis_conn *conn, struct redis_call *call
         (void)stays_on_primary(conn, true);
         (void)!conn->options.admit(conn, &error);
         drop(conn, "identity check complete");
-    } else if (!stays_on_primary(conn, identified)) {
+    } else if (!stays_on_primary(conn, is_identifying)) {
         return EA_OK;
-    } else if (identified) {
+    } else if (is_identifying) {
         sm_move(&conn->sm, PREPARING);
         call->replies = handshake_write_preparation(conn, &conn->output);
         conn_sent(conn, call);
@@ -638,7 +638,7 @@ static void open_connection(struct redis_conn *conn)
 static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_conn *conn = CONTAINER_OF(timer, struct redis_conn, timer);
-    bool late = mono_sub(loop_now(loop), conn->timer_at) > LATE_MS * 1000;
+    bool late = mono_sub(loop_now(loop), conn->timer_at) > PAUSE_THRESHOLD_MS * 1000;
     if (sm_now(&conn->sm) == WAITING) {
         open_connection(conn);
     } else if (sm_now(&conn->sm) == CONNECTING) {
@@ -648,7 +648,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     } else if (is_open(conn) && late) {
         /* This process was paused, so replies may be waiting unread in the socket. Restart the timeout. */
         conn->last_received = loop_now(loop);
-        set_timer(conn, LATE_MS);
+        set_timer(conn, PAUSE_THRESHOLD_MS);
     } else if (conn_is_ready(conn) && is_sentinel(conn)) {
         poll_sentinel(conn);
     } else if (conn_is_ready(conn)) {
@@ -671,7 +671,8 @@ void conn_init(struct redis_conn *conn, const struct redis_conn_options *options
     set_timer(conn, 0);
     if (options->resolver != NULL) {
         conn->follow_timer.fire = follow_primary;
-        loop_timer_start(options->loop, &conn->follow_timer, mono_add_ms(loop_now(options->loop), FOLLOW_MS));
+        loop_timer_start(options->loop, &conn->follow_timer,
+                         mono_add_ms(loop_now(options->loop), RESOLVER_POLL_MS));
     }
 }
 

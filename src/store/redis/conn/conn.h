@@ -126,7 +126,7 @@ struct redis_conn {
     struct redis_call ping;
     struct redis_call recheck;
     /* when INFO was last sent after the handshake; initially, when the handshake ended */
-    struct mono rechecked;
+    struct mono rechecked_at;
     /*
      * When the latest INFO was sent. lineage.c compares this time across threads, so it is read from the
      * clock and not from the loop's cached time.
@@ -155,8 +155,8 @@ struct redis_conn {
      * The CLIENT ID of the last connection that completed its handshake, and the run_id of its server. The
      * next handshake kills that connection, so that the server does not execute its commands late.
      */
-    uint64_t client_id;
-    char client_run_id[QUORUM_ID_BYTES];
+    uint64_t last_client_id;
+    char last_run_id[QUORUM_ID_BYTES];
 };
 
 /* Starts connecting in the next loop iteration. */

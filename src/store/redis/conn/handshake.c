@@ -155,7 +155,7 @@ static void read_eviction(struct str info, struct quorum_hello *hello)
  * Returns true if the server was never promoted from a replica, which INFO shows as a master_replid2 of all
  * zeros.
  */
-static bool is_original(struct str info)
+static bool was_never_promoted(struct str info)
 {
     struct str former = handshake_info_field(info, "master_replid2");
     size_t zeros = 0;
@@ -191,7 +191,7 @@ static bool has_live_replica(struct str info)
 void handshake_read_replication(struct redis_conn *conn, struct str info)
 {
     struct str former = handshake_info_field(info, "master_replid2");
-    uint64_t former_id = is_original(info) || former.n == 0 ? 0 : str_hash(former, 0);
+    uint64_t former_id = was_never_promoted(info) || former.n == 0 ? 0 : str_hash(former, 0);
     uint64_t uptime_s = 0;
     (void)!str_to_u64(handshake_info_field(info, "uptime_in_seconds"), &uptime_s);
     conn->server = (struct lineage_server){
@@ -234,7 +234,7 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
     copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, replication_id);
     conn->hello.master = str_eq(handshake_info_field(value->str, "role"), STR("master"));
     read_eviction(value->str, &conn->hello);
-    conn->hello.never_promoted = is_original(value->str);
+    conn->hello.never_promoted = was_never_promoted(value->str);
     handshake_read_replication(conn, value->str);
     return EA_OK;
 }
@@ -253,7 +253,7 @@ bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_
     struct str info = value->type == RESP_STRING ? value->str : STR("");
     struct str id = handshake_info_field(info, "master_replid");
     bool changed = conn->hello.master && str_eq(handshake_info_field(info, "role"), STR("master")) &&
-                   is_id(id) && !str_eq(id, str_of(conn->hello.replication_id)) && is_original(info);
+                   is_id(id) && !str_eq(id, str_of(conn->hello.replication_id)) && was_never_promoted(info);
     if (changed) {
         copy_field(conn->hello.replication_id, sizeof conn->hello.replication_id, id);
         conn->hello.never_promoted = true;
@@ -311,7 +311,7 @@ unsigned handshake_write_scripts(enum redis_edition edition, struct buf *out)
  */
 static bool can_kill_previous(const struct redis_conn *conn)
 {
-    return conn->client_id != 0 && strcmp(conn->client_run_id, conn->hello.run_id) == 0;
+    return conn->last_client_id != 0 && strcmp(conn->last_run_id, conn->hello.run_id) == 0;
 }
 
 unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *out)
@@ -322,7 +322,7 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
      * without harm: a late command can delay an election, but cannot make it unsafe.
      */
     if (can_kill_previous(conn)) {
-        resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->client_id)));
+        resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->last_client_id)));
         replies++;
     }
     if (conn->options.channel.n > 0) {
@@ -394,8 +394,8 @@ enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
      */
     }
     if (err == EA_OK && remaining == 0) {
-        conn->client_id = conn->current_client_id;
-        memcpy(conn->client_run_id, conn->hello.run_id, sizeof conn->client_run_id);
+        conn->last_client_id = conn->current_client_id;
+        memcpy(conn->last_run_id, conn->hello.run_id, sizeof conn->last_run_id);
     }
     return err;
 }

@@ -15,7 +15,7 @@ static unsigned find(const struct redis_lineage *lineage, uint64_t id)
     return oldest;
 }
 
-static bool succeeds(const struct lineage_entry *a, const struct lineage_entry *b)
+static bool is_successor_of(const struct lineage_entry *a, const struct lineage_entry *b)
 {
     return a->server.former_id != 0 && a->server.former_id == b->server.replication_id;
 }
@@ -32,17 +32,18 @@ static bool outranks(const struct lineage_entry *a, const struct lineage_entry *
         return false;
     }
     if (a->server.has_replicas) {
-        return b->young || !succeeds(b, a);
+        return b->young || !is_successor_of(b, a);
     }
-    return a->server.former_id != 0 && b->young && !succeeds(b, a) && mono_before(a->started, b->started);
+    return a->server.former_id != 0 && b->young && !is_successor_of(b, a) &&
+           mono_before(a->started, b->started);
 }
 
 static bool is_former(const struct redis_lineage *lineage, const struct lineage_entry *entry, struct mono now)
 {
     for (unsigned i = 0; i < LINEAGE_SERVERS; i++) {
         const struct lineage_entry *other = &lineage->entries[i];
-        bool replaces = succeeds(other, entry) && mono_sub(now, other->seen) < LINEAGE_REJECT_MS * 1000 &&
-                        !outranks(entry, other, now);
+        bool replaces = is_successor_of(other, entry) &&
+                        mono_sub(now, other->seen) < LINEAGE_REJECT_MS * 1000 && !outranks(entry, other, now);
         if (other != entry && !other->rejected && (replaces || outranks(other, entry, now))) {
             return true;
         }

@@ -142,9 +142,9 @@ static const struct quorum_command node_read = {.verb = QUORUM_NODE_READ};
 static struct wire wire_of(const struct redis_examination *exam)
 {
     return (struct wire){.keys = &exam->deployment.keys,
-                         .single = exam->deployment.n_nodes == 1,
+                         .single_node = exam->deployment.n_nodes == 1,
                          .allow_eviction = exam->options.redis.allow_eviction,
-                         .dry = true};
+                         .read_only = true};
 }
 
 static void read_node(struct examined_server *server, const struct resp_value *value)

@@ -62,7 +62,7 @@ static void check_other_prefix(struct redis_store *store)
     struct redis_keys keys = store->deployment.keys;
     char key[REDIS_KEY_BYTES_MAX];
     keys.prefix = str_of(store->redis.other_prefix);
-    if (keys.prefix.n == 0 || redis_keys_check_prefix(keys.prefix, keys.tags, NULL) != EA_OK) {
+    if (keys.prefix.n == 0 || redis_keys_check_prefix(keys.prefix, keys.is_cluster, NULL) != EA_OK) {
         return;
     }
     struct str grant = redis_key_str(&keys, REDIS_KEY_GRANT, kind, election, key);

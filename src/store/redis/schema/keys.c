@@ -23,7 +23,7 @@ static const struct str reserved[] = {
 
 /* --- Validating prefixes and names --- */
 
-enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *error)
+enum err redis_keys_check_prefix(struct str prefix, bool is_cluster, struct error *error)
 {
     if (prefix.n == 0 || prefix.n > REDIS_PREFIX_BYTES_MAX) {
         return error_set(error, EA_CONFIG, "key_prefix: %zu bytes; 1 to %d are allowed", prefix.n,
@@ -33,16 +33,16 @@ enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *err
         return error_set(error, EA_CONFIG, "key_prefix: only UTF-8 without control characters is allowed");
     }
     /* A hash tag in the prefix would put every key of a cluster into one slot. */
-    if (tags && memchr(prefix.p, '{', prefix.n) != NULL) {
+    if (is_cluster && memchr(prefix.p, '{', prefix.n) != NULL) {
         return error_set(error, EA_CONFIG, "key_prefix: { is not allowed in mode cluster");
     }
     return EA_OK;
 }
 
 /* Returns true if election names are written as hash tags. */
-static bool has_tag(const struct redis_keys *keys)
+static bool name_is_hash_tag(const struct redis_keys *keys)
 {
-    return keys->tags && keys->layout != REDIS_SHARED;
+    return keys->is_cluster && keys->layout != REDIS_SHARED;
 }
 
 /* Returns true if the lease key has the short form PREFIX/NAME. */
@@ -67,7 +67,7 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
                              STR_ARG(reserved[i]));
         }
     }
-    if (has_tag(keys) && election.n > 0 && election.p[0] == '}') {
+    if (name_is_hash_tag(keys) && election.n > 0 && election.p[0] == '}') {
         return error_set(error, EA_INVALID,
                          "election: on a Redis Cluster a name must not begin with \"}\" (an empty hash tag "
                          "would spread its keys)");
@@ -87,11 +87,11 @@ static char *put(char *out, struct str s)
 
 static char *put_name(const struct redis_keys *keys, struct str election, char *out)
 {
-    if (has_tag(keys)) {
+    if (name_is_hash_tag(keys)) {
         *out++ = '{';
     }
     out = put(out, election);
-    if (has_tag(keys)) {
+    if (name_is_hash_tag(keys)) {
         *out++ = '}';
     }
     return out;
@@ -141,7 +141,7 @@ static size_t write_with_slot_tag(const struct redis_keys *keys, enum redis_key 
 size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, struct str kind,
                        struct str election, char *out)
 {
-    if (which != REDIS_KEY_LEASE && keys->tags && !has_tag(keys)) {
+    if (which != REDIS_KEY_LEASE && keys->is_cluster && !name_is_hash_tag(keys)) {
         return write_with_slot_tag(keys, which, kind, election, out);
     }
     char *end = put_name(keys, election, put_head(keys, which, kind, out));
@@ -151,7 +151,7 @@ size_t redis_key_write(const struct redis_keys *keys, enum redis_key which, stru
 static size_t write_info(const struct redis_keys *keys, struct str segment, uint32_t tag, char *out)
 {
     char *end = put(put(put(out, keys->prefix), STR("/info/")), segment);
-    if (keys->tags) {
+    if (keys->is_cluster) {
         *end++ = SEPARATOR;
         end = put_tag(end, tag);
     }
@@ -182,7 +182,7 @@ static char *put_glob_escaped(char *out, struct str s)
     return out;
 }
 
-size_t redis_key_write_any(const struct redis_keys *keys, char *out)
+size_t redis_key_write_prefix_pattern(const struct redis_keys *keys, char *out)
 {
     return (size_t)(put(put_glob_escaped(out, keys->prefix), STR("/*")) - out);
 }
@@ -190,7 +190,7 @@ size_t redis_key_write_any(const struct redis_keys *keys, char *out)
 /* Removes the braces that enclose the name in cluster mode. Returns false if they are missing. */
 static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 {
-    if (!has_tag(keys)) {
+    if (!name_is_hash_tag(keys)) {
         return true;
     }
     if (election->n < 3 || election->p[0] != '{' || election->p[election->n - 1] != '}') {
@@ -221,7 +221,8 @@ static bool skip_segment(struct str *rest, struct str segment)
     return present;
 }
 
-bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election)
+bool redis_key_parse_names(const struct redis_keys *keys, struct str key, struct str *kind,
+                           struct str *election)
 {
     struct str rest = key;
     struct error ignored;
@@ -245,13 +246,13 @@ size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *
     return (size_t)(put(end, STR("/*")) - out);
 }
 
-bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, struct str *kind,
+bool redis_key_parse_checkpoint(const struct redis_keys *keys, struct str key, struct str *kind,
                                 struct str *election)
 {
     struct str slot_tag;
     *election = key;
     return skip_segment(election, keys->prefix) && skip_segment(election, segments[REDIS_KEY_CHECKPOINT]) &&
-           (!keys->tags || has_tag(keys) || str_split(election, SEPARATOR, &slot_tag)) &&
+           (!keys->is_cluster || name_is_hash_tag(keys) || str_split(election, SEPARATOR, &slot_tag)) &&
            str_split(election, SEPARATOR, kind) && name_check_kind(*kind, NULL) == EA_OK &&
            strip_hash_tag(keys, election) && name_check("election", *election, NULL) == EA_OK &&
            redis_keys_check_name(keys, *kind, *election, NULL) == EA_OK;

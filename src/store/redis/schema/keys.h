@@ -56,13 +56,13 @@ enum redis_key {
 struct redis_keys {
     struct str prefix;
     enum redis_layout layout;
-    bool tags; /* true in cluster mode, where keys have hash tags */
+    bool is_cluster; /* true in cluster mode, where keys have hash tags */
     /* a hash tag for each cluster slot, from redis_slot_tags(); needed only with REDIS_SHARED */
     const uint32_t *slot_tags;
 };
 
 /* Returns EA_CONFIG if the prefix is empty, too long or contains characters that are not allowed. */
-enum err redis_keys_check_prefix(struct str prefix, bool tags, struct error *error) EA_MUST_CHECK;
+enum err redis_keys_check_prefix(struct str prefix, bool is_cluster, struct error *error) EA_MUST_CHECK;
 
 /*
  * Returns EA_INVALID for an election name that would collide with the store's own keys or break their hash
@@ -99,21 +99,22 @@ size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *
  * matches at least one key of each election that has a leader, and few other keys.
  */
 #define REDIS_PATTERN_BYTES_MAX (2 * REDIS_KEY_BYTES_MAX)
-size_t redis_key_write_any(const struct redis_keys *keys, char *out);
+size_t redis_key_write_prefix_pattern(const struct redis_keys *keys, char *out);
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out);
 
 /*
  * Extracts the kind and election from a key that matched redis_key_write_names_pattern(). Returns false if
  * the key does not identify an election.
  */
-bool redis_key_names(const struct redis_keys *keys, struct str key, struct str *kind, struct str *election);
+bool redis_key_parse_names(const struct redis_keys *keys, struct str key, struct str *kind,
+                           struct str *election);
 
 /*
  * The first function writes the SCAN pattern for checkpoint keys. The second extracts the kind and election
  * from such a key.
  */
 size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *out);
-bool redis_key_checkpoint_names(const struct redis_keys *keys, struct str key, struct str *kind,
+bool redis_key_parse_checkpoint(const struct redis_keys *keys, struct str key, struct str *kind,
                                 struct str *election);
 
 /*
@@ -125,7 +126,7 @@ unsigned redis_slot_of(const struct redis_keys *keys, struct str kind, struct st
 
 /*
  * Computes a hash tag for every cluster slot, so that a key can be placed in any chosen slot. tags[slot]
- * becomes the lowest number whose decimal form hashes to that slot. `tags` must have REDIS_SLOTS elements.
+ * becomes the lowest number whose decimal form hashes to that slot. `is_cluster` must have REDIS_SLOTS elements.
  */
 void redis_slot_tags(uint32_t *tags);
 

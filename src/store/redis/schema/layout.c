@@ -19,7 +19,7 @@ static unsigned first(const enum layout_value *values, unsigned n, enum layout_v
 }
 
 struct layout_decision layout_decide(const enum layout_value *values, unsigned n, bool timed_out,
-                                     enum layout_value fresh)
+                                     enum layout_value layout_if_new)
 {
     unsigned majority = n / 2 + 1;
     unsigned unknown = count(values, n, LAYOUT_UNKNOWN);
@@ -40,7 +40,9 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
     if ((unknown > 0 && !timed_out) || n - unknown < majority || first_none == n) {
         return (struct layout_decision){.step = LAYOUT_WAIT};
     }
-    enum layout_value layout = first_flat < first_kind ? LAYOUT_FLAT : first_kind < n ? LAYOUT_KIND : fresh;
+    enum layout_value layout = first_flat < first_kind ? LAYOUT_FLAT
+                               : first_kind < n        ? LAYOUT_KIND
+                                                       : layout_if_new;
     if (layout == LAYOUT_UNKNOWN) {
         return (struct layout_decision){.step = LAYOUT_SCAN};
     }

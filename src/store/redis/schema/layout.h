@@ -33,11 +33,11 @@ struct layout_decision {
 
 /*
  * Chooses the next step in determining the layout, given what each of the `n` nodes has reported. `timed_out`
- * means that the caller has stopped waiting for unreachable nodes. `fresh` is the layout to use if the
+ * means that the caller has stopped waiting for unreachable nodes. `layout_if_new` is the layout to use if the
  * deployment is new, or LAYOUT_UNKNOWN if that is not known yet.
  */
 struct layout_decision layout_decide(const enum layout_value *values, unsigned n, bool timed_out,
-                                     enum layout_value fresh);
+                                     enum layout_value layout_if_new);
 
 /*
  * Returns true if a key looks like a lease or state key of a third-party election agent. Pass the key without

@@ -32,9 +32,9 @@
 struct wire {
     const struct redis_keys *keys;
     struct str channel; /* the pub/sub channel on which the scripts publish leader changes */
-    bool single;        /* true if the deployment has only one node */
+    bool single_node;   /* true if the deployment has only one node */
     bool allow_eviction;
-    bool dry; /* true if QUORUM_NODE_READ must not write anything; set by `electctl doctor` */
+    bool read_only; /* true if QUORUM_NODE_READ must not write anything; set by `electctl doctor` */
 };
 
 /* The per-server information that is needed to encode commands for that server. */

@@ -88,9 +88,9 @@ static const struct script_status statuses[] = {
  */
 static const struct script_status *status_of(const struct resp_value *value)
 {
-    bool alone = value->type == RESP_STRING;
+    bool is_plain_string = value->type == RESP_STRING;
     const struct resp_value *first = value->type == RESP_ARRAY && value->n > 0 ? &value->items[0] : value;
-    size_t n = alone ? 1 : value->n;
+    size_t n = is_plain_string ? 1 : value->n;
     if (first->type != RESP_STRING) {
         return NULL;
     }
@@ -254,12 +254,12 @@ static const uint32_t allowed[QUORUM_VERB_COUNT] = {
 static enum err read_exact(const struct resp_value *value, struct quorum_reply *reply,
                            const struct redis_error **failure)
 {
-    size_t fences = reply->result == QUORUM_NAME ? 5 : 1;
-    if (value->n != fences + 2) {
+    size_t fence_index = reply->result == QUORUM_NAME ? 5 : 1;
+    if (value->n != fence_index + 2) {
         return EA_PROTOCOL;
     }
-    reply->fence = number_of(&value->items[fences]);
-    reply->raw_fence = number_of(&value->items[fences + 1]);
+    reply->fence = number_of(&value->items[fence_index]);
+    reply->raw_fence = number_of(&value->items[fence_index + 1]);
     if (reply->result != QUORUM_NAME) {
         return EA_OK;
     }
@@ -427,11 +427,11 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
     if (value->type == RESP_ERROR) {
         return read_error(value, reply, failure);
     }
-    const struct resp_value *found = wire->keys->tags ? value : wire_read_scan(value, &reply->cursor);
+    const struct resp_value *found = wire->keys->is_cluster ? value : wire_read_scan(value, &reply->cursor);
     if (found == NULL || found->type != RESP_ARRAY) {
         return EA_PROTOCOL;
     }
-    if (wire->keys->tags && found->n >= WIRE_SLOT_KEYS_MAX) {
+    if (wire->keys->is_cluster && found->n >= WIRE_SLOT_KEYS_MAX) {
         return EA_OK; /* the list may be truncated, so the result stays QUORUM_FAILED */
     }
     if (found->n > partial->elections_max) {
@@ -441,7 +441,7 @@ static enum err read_scan(const struct wire *wire, const struct resp_value *valu
     for (size_t i = 0; i < found->n; i++) {
         struct quorum_election *e = &partial->elections[reply->n_elections];
         bool is_election = found->items[i].type == RESP_STRING &&
-                           redis_key_names(wire->keys, found->items[i].str, &e->kind, &e->election);
+                           redis_key_parse_names(wire->keys, found->items[i].str, &e->kind, &e->election);
         reply->n_elections += is_election ? 1 : 0;
     }
     reply->elections = partial->elections;
@@ -499,19 +499,19 @@ enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, co
                         size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,
                         const struct redis_error **failure)
 {
-    bool plain = verb == QUORUM_READ; /* MGET returns two values per election: the lease and the grant */
+    bool is_mget = verb == QUORUM_READ; /* MGET returns two values per election: the lease and the grant */
     *reply = (struct quorum_reply){.result = QUORUM_FAILED, .left_ms = -1};
     *failure = NULL;
     if (value->type == RESP_ERROR) {
         return read_error(value, reply, failure);
     }
-    if (value->type != RESP_ARRAY || value->n != (plain ? 2 * n : n)) {
+    if (value->type != RESP_ARRAY || value->n != (is_mget ? 2 * n : n)) {
         return EA_PROTOCOL;
     }
     if (verb == QUORUM_RENEW && is_renewed(&value->items[i])) {
         return read_renewed(&value->items[i], requester, reply);
     }
-    if (!plain) {
+    if (!is_mget) {
         return read_script_reply(verb, &value->items[i], reply, failure);
     }
     enum err err = read_lease(&value->items[2 * i], QUORUM_NONE, reply, failure);

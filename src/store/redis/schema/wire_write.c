@@ -185,7 +185,7 @@ static void write_renewals(const struct wire *wire, const struct wire_node *node
                            const struct quorum_command *const *commands, size_t n, struct buf *out)
 {
     char exact[WIRE_RENEWALS_MAX];
-    begin_script(node, REDIS_SCRIPT_RENEW, 1 + 3 * n, 1 + 3 * n + (wire->single ? 1 : 0), out);
+    begin_script(node, REDIS_SCRIPT_RENEW, 1 + 3 * n, 1 + 3 * n + (wire->single_node ? 1 : 0), out);
     add_node_key(wire, node, out);
     for (size_t i = 0; i < n; i++) {
         add_lease_keys(wire, commands[i]->names, out);
@@ -197,7 +197,7 @@ static void write_renewals(const struct wire *wire, const struct wire_node *node
         resp_add_i64(out, commands[i]->term_ms);
         exact[i] = commands[i]->exact ? '1' : '0';
     }
-    if (wire->single) {
+    if (wire->single_node) {
         resp_add(out, str_from(exact, n));
     }
 }
@@ -326,9 +326,9 @@ static void begin_node(const struct wire *wire, const struct wire_node *node, co
                        struct buf *out)
 {
     char text[32];
-    (void)snprintf(text, sizeof text, "%s%s%s%s", verb, wire->single ? " single" : "",
+    (void)snprintf(text, sizeof text, "%s%s%s%s", verb, wire->single_node ? " single" : "",
                    node->hello->evicts_volatile && !wire->allow_eviction ? " volatile" : "",
-                   wire->dry ? " dry" : "");
+                   wire->read_only ? " dry" : "");
     begin_script(node, REDIS_SCRIPT_NODE, 1, 1 + args, out);
     add_node_key(wire, node, out);
     resp_add(out, str_of(text));
@@ -379,7 +379,7 @@ static void write_scan(const struct wire *wire, const struct wire_node *node,
                        const struct quorum_command *command, struct buf *out)
 {
     char pattern[REDIS_PATTERN_BYTES_MAX];
-    if (wire->keys->tags) {
+    if (wire->keys->is_cluster) {
         char key[REDIS_KEY_BYTES_MAX];
         size_t n = redis_key_write_node(wire->keys, node->tag, key);
         resp_command(out, RESP_ARGV(STR("CLUSTER"), STR("GETKEYSINSLOT"),

@@ -17,7 +17,7 @@
 void layout_guard_write(struct redis_server *server, const struct quorum_command *command)
 {
     struct redis_keys keys = server->worker->store->deployment.keys;
-    if (!keys.tags || keys.layout != REDIS_SHARED) {
+    if (!keys.is_cluster || keys.layout != REDIS_SHARED) {
         return;
     }
     /* Build the fence key that older versions use. It is the same in REDIS_KIND and REDIS_FLAT. */

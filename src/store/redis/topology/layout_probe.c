@@ -256,7 +256,7 @@ static void scan_keys(struct probed_server *server)
     server->scan = (struct redis_scan){
         .conn = &server->conn, .next_count = next_scan_count, .on_key = on_key, .done = on_scan_done};
     server->scan.pattern_bytes =
-        redis_key_write_any(&server->probe->store->deployment.keys, server->scan.pattern);
+        redis_key_write_prefix_pattern(&server->probe->store->deployment.keys, server->scan.pattern);
     server->pending = true;
     redis_scan_start(&server->scan);
 }

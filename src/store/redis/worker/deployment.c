@@ -113,7 +113,7 @@ void deployment_write_layout(const struct redis_deployment *deployment, enum lay
     struct str value = proposal == LAYOUT_KIND   ? STR("kind")
                        : proposal == LAYOUT_FLAT ? STR("flat")
                                                  : STR("");
-    if (deployment->keys.tags) { /* the servers of a cluster store no shard position */
+    if (deployment->keys.is_cluster) { /* the servers of a cluster store no shard position */
         resp_command(out, RESP_ARGV(STR("EVAL"), script, STR("1"), key, value));
     } else {
         resp_command(out, RESP_ARGV(STR("EVAL"), script, STR("2"), key,

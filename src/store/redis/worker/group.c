@@ -262,10 +262,10 @@ static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 {
     struct redis_worker *worker = group->worker;
     int64_t at = wait_ms > 0 ? loop_now(worker->loop).us + wait_ms * 1000 : 0;
-    if (worker->recovering == group ||
+    if (worker->slowest_group == group ||
         at > atomic_load_explicit(&worker->recovery_ends_us, memory_order_relaxed)) {
         atomic_store_explicit(&worker->recovery_ends_us, at, memory_order_relaxed);
-        worker->recovering = at > 0 ? group : NULL;
+        worker->slowest_group = at > 0 ? group : NULL;
     }
 }
 

@@ -20,8 +20,8 @@
  */
 #define REDIRECTS_MAX 200
 
-#define RETRY_MS   20
-#define ARRIVAL_MS 2
+#define RETRY_MS       20
+#define MOVED_RETRY_MS 2
 
 /* --- Parsing redirects --- */
 
@@ -104,7 +104,7 @@ static void resend_redirected(struct redis_member *member)
         command = next;
     }
     if (member->redirected.head != NULL || member->moving) {
-        schedule_retry(member, ARRIVAL_MS);
+        schedule_retry(member, MOVED_RETRY_MS);
     }
 }
 
@@ -145,7 +145,7 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
     if (migrating && target != NULL && conn_is_ready(&target->conn)) {
         server_send_redirected(target, command);
     } else {
-        redirect_hold(member, command, moved ? ARRIVAL_MS : RETRY_MS);
+        redirect_hold(member, command, moved ? MOVED_RETRY_MS : RETRY_MS);
     }
     return true;
 }

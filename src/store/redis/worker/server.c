@@ -18,12 +18,12 @@
  * The amount of unsent output above which new commands stay in the queue, where they can still be dropped at
  * their deadline.
  */
-#define BACKLOG_MAX_BYTES ((size_t)1024 * 1024)
-#define RETRY_MS          10
-#define GATHER_US         500
-#define CALLS_KEEP        256
-#define FILTER_LENGTH     16
-#define LOADS_MAX         3 /* the maximum number of retries of a command after NOSCRIPT */
+#define BACKLOG_MAX_BYTES    ((size_t)1024 * 1024)
+#define RETRY_MS             10
+#define BATCH_WAIT_US        500
+#define CALLS_KEEP           256
+#define FILTER_LENGTH        16
+#define NOSCRIPT_RETRIES_MAX 3 /* the maximum number of retries of a command after NOSCRIPT */
 
 enum call_kind { CALL_SINGLE, CALL_BATCH };
 
@@ -126,7 +126,7 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
 static bool retry_after_noscript(struct redis_server *server, struct quorum_command *command,
                                  const struct redis_error *failure)
 {
-    if (!redis_error_is(failure, "NOSCRIPT") || ++command->redirects > LOADS_MAX ||
+    if (!redis_error_is(failure, "NOSCRIPT") || ++command->redirects > NOSCRIPT_RETRIES_MAX ||
         server->worker->store->closing) {
         return false;
     }
@@ -139,8 +139,8 @@ static bool retry_after_noscript(struct redis_server *server, struct quorum_comm
  * Returns true if the command was not executed and is being retried, either on this server or on the one that
  * a redirect named.
  */
-static bool retry_elsewhere(struct pipeline_entry *entry, struct call_item *item,
-                            const struct quorum_reply *reply, const struct redis_error *failure)
+static bool retry_if_not_executed(struct pipeline_entry *entry, struct call_item *item,
+                                  const struct quorum_reply *reply, const struct redis_error *failure)
 {
     struct quorum_command *command = item->command;
     if (command == NULL || failure == NULL || reply->result != QUORUM_FAILED ||
@@ -215,7 +215,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
                              value, &server->partial, &reply, &failure);
     if (err != EA_OK) {
         reply = (struct quorum_reply){.result = QUORUM_LOST, .left_ms = -1}; /* the outcome is unknown */
-    } else if (remaining == 0 && retry_elsewhere(entry, &entry->one, &reply, failure)) {
+    } else if (remaining == 0 && retry_if_not_executed(entry, &entry->one, &reply, failure)) {
         free_entry(entry);
         return EA_OK;
     } else if (remaining == 0) {
@@ -259,7 +259,7 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
             reply.result = QUORUM_LOST;
             err = e;
         }
-        if (e == EA_OK && retry_elsewhere(entry, &entry->items[i], &reply, failure)) {
+        if (e == EA_OK && retry_if_not_executed(entry, &entry->items[i], &reply, failure)) {
             continue;
         }
         if (failure != NULL) {
@@ -441,7 +441,7 @@ static void write_entry(struct redis_server *server, struct pipeline_entry *entr
 void server_queue(struct redis_server *server, struct quorum_command *command)
 {
     if (server->queue.head == NULL) {
-        server->queued = loop_now(server->worker->loop);
+        server->first_queued_at = loop_now(server->worker->loop);
     }
     if (command->verb == QUORUM_CLAIM || command->verb == QUORUM_HANDOVER) {
         server->worker->store->hooks.before_grant(server, command);
@@ -514,16 +514,16 @@ static void send_queue(struct redis_server *server)
  * their timers fire over several loop iterations. Sending them in one write is much cheaper for both the
  * agent and the server.
  */
-static bool is_gathering(const struct redis_server *server, struct loop *loop)
+static bool should_wait_for_batch(const struct redis_server *server, struct loop *loop)
 {
     return loop_has_due_timers(loop) && server->queue.head != NULL &&
-           mono_before(loop_now(loop), mono_add_us(server->queued, GATHER_US));
+           mono_before(loop_now(loop), mono_add_us(server->first_queued_at, BATCH_WAIT_US));
 }
 
 static void flush(struct loop *loop, struct loop_task *task)
 {
     struct redis_server *server = CONTAINER_OF(task, struct redis_server, flush);
-    if (is_gathering(server, loop)) {
+    if (should_wait_for_batch(server, loop)) {
         loop_at_end(loop, LOOP_STAGE_STORE, task);
         return;
     }

@@ -52,8 +52,8 @@ struct redis_server {
     struct redis_conn conn;
     struct redis_member *members; /* the group members that use this server */
 
-    struct redis_queue queue; /* commands that are not encoded yet */
-    struct mono queued;       /* when the oldest command in `queue` was added */
+    struct redis_queue queue;    /* commands that are not encoded yet */
+    struct mono first_queued_at; /* when the oldest command in `queue` was added */
     struct loop_task flush;
     struct loop_timer retry; /* schedules another flush while too much output is waiting to be sent */
     struct slab calls;

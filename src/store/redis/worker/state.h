@@ -97,8 +97,8 @@ struct redis_worker {
     bool is_up;
     /* When the last recovering node is expected to rejoin the quorum, in monotonic microseconds, or 0 if none is. */
     atomic_int_least64_t recovery_ends_us;
-    const struct redis_group *recovering; /* the group that set recovery_ends_us */
-    char explanation[STORE_REASON_BYTES]; /* the cached result of health_explain() */
+    const struct redis_group *slowest_group; /* the group that set recovery_ends_us */
+    char explanation[STORE_REASON_BYTES];    /* the cached result of health_explain() */
     struct mono explained_at;
     struct redis_counts counts;
 

@@ -170,7 +170,7 @@ static void in_the_shared_layout_leases_lie_where_other_agents_look(void **state
     expect_key(&in_cluster, REDIS_KEY_GRANT, "default", "{foo}", "ela/tenure/{43681}/default/{foo}");
     struct str kind;
     struct str found;
-    assert_true(redis_key_names(&in_cluster, STR("ela/lease/default/job"), &kind, &found));
+    assert_true(redis_key_parse_names(&in_cluster, STR("ela/lease/default/job"), &kind, &found));
     assert_true(str_eq(found, STR("job")));
     /* CRC16 of the key modulo the number of shards. */
     assert_int_equal(redis_shard_of(&shared, STR("default"), STR("job-3"), 2), 1);
@@ -208,7 +208,7 @@ static void a_found_key_gives_its_election_back(void **state)
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct str kind;
         struct str election;
-        bool names = redis_key_names(rows[i].keys, str_of(rows[i].key), &kind, &election);
+        bool names = redis_key_parse_names(rows[i].keys, str_of(rows[i].key), &kind, &election);
         assert_int_equal(names, rows[i].kind != NULL);
         assert_true(!names ||
                     (str_eq(kind, str_of(rows[i].kind)) && str_eq(election, str_of(rows[i].election))));
