@@ -44,6 +44,9 @@ def test_sharding_spreads_elections_and_keeps_to_its_order(agents, servers):
     first, second, *others = counts()
     assert others == [first, second] * 2 and min(first, second) >= 3
     assert [row["election"] for row in names_of(agent)["leaders"]] == sorted([f"e{i}" for i in range(20)] + ["job"])
+    for node in nodes:
+        wait_for(lambda node=node: agent.metric("election_agent_store_operation_duration_seconds_count", node=f"127.0.0.1:{node.port}"),
+                 "each server's operations to be reported under its own name")
     agent.stop()
     swapped = [f"redis://127.0.0.1:{b.port}?addr=127.0.0.1:{a.port}" for a, b in zip(nodes[::2], nodes[1::2])]
     wrong = agents("second", **on(swapped, REDIS_MODE="sharding")).spawn()

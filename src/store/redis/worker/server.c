@@ -95,7 +95,8 @@ static void report_operation(const struct pipeline_entry *entry, enum quorum_ver
     const struct redis_worker *worker = entry->server->worker;
     const struct store_options *options = &worker->store->options;
     if (options->on_operation != NULL) {
-        options->on_operation(options->user, worker->index, worker->store->health[entry->server->node].name,
+        unsigned index = entry->server->node * worker->store->deployment.shards + entry->server->position;
+        options->on_operation(options->user, worker->index, worker->store->health[index].name,
                               quorum_verb_name(verb), ok, mono_sub(loop_now(worker->loop), entry->sent));
     }
 }
