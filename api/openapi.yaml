@@ -648,8 +648,9 @@ paths:
         If no leader can be elected at the moment, `blocked` gives the reason:
 
         - `hold_off`: the store may have lost leases, and waits until they have expired. The previous leader
-          may still be working. - `lock_delay`: a lease has expired, and the election's `lock_delay` is
-          running. - `standby`: this agent is in standby.
+          may still be working.
+        - `lock_delay`: a lease has expired, and the election's `lock_delay` is running.
+        - `standby`: this agent is in standby.
 
         Required role: `observer`.
       parameters:
@@ -957,7 +958,7 @@ paths:
       summary: Store a short text for future leaders
       description: |-
         Only the current leader can write the checkpoint. It replaces the previous one, outlives the lease,
-        and is kept for at least 35 days. `electctl run --once-per` uses it to record runs.
+        and is kept for at least 35 days. `electctl run` uses it to record the runs of a job.
 
         Required role: `candidate`.
       parameters:

@@ -102,7 +102,7 @@ def read_method(method: Any, comment: str, row: list[str]) -> Method:
         raise ValueError(f'the comment of {name} must end with "Example: {verb} PATH [BODY]" and a response')
     paragraphs, errors = [], {}
     for paragraph in match[1].split("\n\n"):
-        paragraph = " ".join(paragraph.split())
+        paragraph = "\n".join(" ".join(item.split()) for item in re.split(r"\n(?=- )", paragraph))  # one line per list item
         if error := re.fullmatch(r"Error (\w+): (.+)", paragraph):
             errors[error[1]] = error[2]
         else:

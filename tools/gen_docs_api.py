@@ -44,7 +44,10 @@ SCALARS: dict[str, Node] = {
 # --- Markdown ---
 
 def fill(text: str) -> str:
-    return textwrap.fill(text, 100, subsequent_indent="  " if text.startswith("- ") else "", break_on_hyphens=False)
+    """Wraps a paragraph, or each item of a list."""
+    indent = "  " if text.startswith("- ") else ""
+    return "\n".join(textwrap.fill(item, 100, subsequent_indent=indent, break_on_hyphens=False)
+                     for item in re.split(r"\n(?=- )", text))
 
 
 def link(name: str) -> str:
