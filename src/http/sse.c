@@ -75,7 +75,10 @@ size_t sse_send(struct exchange *ex, const struct sse_event *event)
 
 size_t sse_send_keepalive(struct exchange *ex)
 {
-    /* No empty line follows the comment, because some clients would report it as an event without data. */
+    /*
+     * ":" is an SSE comment. No empty line follows it, because some clients would report an event without
+     * data.
+     */
     return exchange_write(ex, STR(":\n"));
 }
 

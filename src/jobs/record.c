@@ -86,7 +86,7 @@ static void parse_attempt(const json_t *object, struct job_attempt *out)
     if (result[0] == '\0') {
         return;
     }
-    out->result = JOB_RESULT_FAILED; /* the default, for a result that only a later version knows */
+    out->result = JOB_RESULT_FAILED; /* used if a newer electctl wrote a result that we do not know */
     for (size_t i = 1; i < ARRAY_LENGTH(result_names); i++) {
         if (strcmp(result, result_names[i]) == 0) {
             out->result = (enum job_result)i;

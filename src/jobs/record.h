@@ -36,8 +36,7 @@ enum job_result {
 enum job_state { JOB_OK, JOB_RUNNING, JOB_FAILED, JOB_OVERDUE };
 
 /*
- * In this and the following structs, a time of 0 is unknown. Strings are valid UTF-8 but can contain control
- * characters.
+ * In the job structs, a time of 0 means unknown. Strings are valid UTF-8 but can contain control characters.
  */
 struct job_success {
     struct wall invoked; /* 0 if the job has never succeeded */
@@ -60,9 +59,9 @@ struct job_attempt {
 struct job_record {
     struct job_success success;
     struct job_attempt attempt;
-    /* A cron expression, or a text such as "once per 1d". Empty if an earlier version wrote the record. */
+    /* A cron expression, or a text such as "once per 1d". Empty if an older electctl wrote the record. */
     char schedule[JOB_SCHEDULE_BYTES];
-    struct wall due; /* the job is overdue after this time; 0 if an earlier version wrote the record */
+    struct wall due; /* the job is overdue after this time; 0 if an older electctl wrote the record */
     bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
 };
 

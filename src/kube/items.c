@@ -107,7 +107,7 @@ static bool open_bracket(struct kube_items *items, char bracket)
 }
 
 struct items_cursor {
-    const char *from; /* The first byte that store_bytes() has not received yet. */
+    const char *from; /* The first byte not yet passed to store_bytes(). */
     const char *at;
     const char *end;
 };

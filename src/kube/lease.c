@@ -347,7 +347,7 @@ static void on_response(struct kube_request *request)
             call->err = kube_lease_decode(&call->lease, doc, &call->error);
             json_decref(doc);
         }
-        /* A successful write has been applied even if its response cannot be decoded. */
+        /* The server applied the write even if we cannot decode its 2xx response. */
         call->maybe_applied = call->maybe_applied || (call->err != EA_OK && request->method != KUBE_GET);
     }
     json_t *meta = call->lease.meta; /* Save these pointers, because `done` may reuse or free the call. */

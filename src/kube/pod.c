@@ -58,9 +58,9 @@ static struct str waiting_reason(const json_t *status)
 }
 
 /*
- * Returns the reason why a container is failing, or an empty string if it is not. A waiting container is
- * failing unless it is starting normally. A terminated container is failing unless may_complete is set and it
- * exited with 0. Otherwise even exit code 0 can be part of a crash loop.
+ * Returns the reason why a container is failing, or an empty string. A waiting container is failing unless it
+ * is starting normally. A terminated container is failing unless it exited with 0 and `may_complete` is set,
+ * which means that Kubernetes will not restart it. With restarts, even exit code 0 can be a crash loop.
  */
 static struct str failure_of(const json_t *status, bool may_complete)
 {

@@ -173,8 +173,8 @@ static void on_list_done(struct kube_list *l)
     memcpy(w->version, l->version, sizeof w->version);
     w->synced = true;
     /*
-     * If this list was forced (needs_relist), keep the failure count until a stream works. Otherwise a server
-     * that rejects every stream with 410 would be listed in a tight loop, without backoff.
+     * After a forced relist (needs_relist), keep the failure count until a stream works. Otherwise, if the
+     * server rejected every stream with 410 Gone, the watch would relist in a tight loop without backoff.
      */
     if (!w->needs_relist) {
         w->failures = 0;

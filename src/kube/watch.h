@@ -28,8 +28,8 @@ struct kube_list {
     bool no_retry;
     struct mono deadline;
     /*
-     * Receives each object, which is valid only during the call. It must not call the client. To abort the
-     * list, it sets `error` and returns false.
+     * Receives each object, which is valid only during the call. It runs inside libcurl, so it must not call
+     * the Kubernetes client. To abort the list, it sets `error` and returns false.
      */
     bool (*item)(struct kube_list *list, json_t *object);
     void (*done)(struct kube_list *list);

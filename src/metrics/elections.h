@@ -17,8 +17,8 @@
 #define METRICS_TRACKED_MAX 10000 /* The maximum number of elections that are tracked for one metric. */
 
 /*
- * The number of new leaders from which an election is reported as changing often. They are counted over the
- * current and the previous time window of METRICS_WINDOW_US.
+ * An election is reported as changing often once it has had this many new leaders in the current and the
+ * previous time window of METRICS_WINDOW_US.
  */
 #define METRICS_RECENT_MIN 5
 #define METRICS_WINDOW_US  INT64_C(300000000)
@@ -43,8 +43,8 @@ void metrics_elections_new_leader(struct metrics_elections *elections, struct st
 void metrics_elections_mark_job(struct metrics_elections *elections, struct str kind, struct str election);
 
 /*
- * Records that a candidate found no leader and was not elected. `reason` is a string literal, or NULL to keep
- * the previous one.
+ * Records that a campaign found no leader but was not elected. `reason`, a string literal, is the cause of
+ * the vacancy. NULL keeps the previous reason.
  */
 void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
                               const char *reason, struct mono now);
@@ -76,8 +76,8 @@ struct metrics_election_list {
 };
 
 /*
- * Lists the elections with the most recent leader changes, at least METRICS_RECENT_MIN each. A row's value is
- * the election's total of new leaders, which restarts after two METRICS_WINDOW_US without one.
+ * Lists the elections whose leader has recently changed most often, at least METRICS_RECENT_MIN times. A
+ * row's value counts the election's new leaders, and resets after 2 * METRICS_WINDOW_US without a new leader.
  */
 void metrics_elections_changing(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                 struct metrics_election_list *out);

@@ -48,7 +48,10 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
         job.failed_attempts = attempt->number > 0 ? attempt->number : 1;
         job.failed = (struct wall){attempt->started.us + attempt->duration_ms * 1000};
     } else if (result == JOB_RESULT_RUNNING && attempt->number > 0) {
-        /* Count the earlier attempts, so that a retry does not resolve the alert before it succeeds. */
+        /*
+         * A retry is running. Keep reporting the earlier attempts as failed, so that an alert on them stays
+         * active until the job succeeds.
+         */
         job.failed_attempts = attempt->number - 1;
     }
     jobs->total[job.state]++;

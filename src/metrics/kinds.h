@@ -29,8 +29,8 @@ struct kinds {
     _Atomic(unsigned) count;
 };
 
-/* Call kinds_fini() only when no other thread uses the table. */
 void kinds_init(struct kinds *kinds);
+/* No other thread may still use the table. */
 void kinds_fini(struct kinds *kinds);
 
 /* Returns the kind's index, adding the kind if necessary. Returns KINDS_OTHER if the table is full. */

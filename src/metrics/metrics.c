@@ -189,7 +189,10 @@ static struct worker_series *find_series(struct metrics_worker *worker, const ch
     if (n < METRICS_STORE_SERIES_MAX) {
         return add_series(worker, n, node, operation, success);
     }
-    /* Two extra slots, for success and failure, collect all operations beyond the limit. */
+    /*
+     * Operations beyond the limit share two extra series labeled "other", one for success and one for
+     * failure.
+     */
     static const char other[] = "other";
     return node == other ? add_series(worker, n, other, other, success)
                          : find_series(worker, other, other, success);

@@ -53,11 +53,11 @@ enum metrics_action {
 
 struct metrics_options {
     unsigned workers;
-    struct str agent;      /* The value of the constant label `agent`. */
+    struct str agent;
     struct str zone;       /* The value of the constant label `zone`. Empty omits the label. */
     const double *buckets; /* Ascending bounds of the latency histograms, in seconds. */
     size_t n_buckets;      /* At most METRICS_BUCKETS_MAX. */
-    struct wall started;   /* The start time of the process. */
+    struct wall started;
     const char *version;
     const char *commit;
     uint64_t seed; /* Seeds the hash of election names. */

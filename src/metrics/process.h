@@ -12,7 +12,6 @@ struct process_stats {
     int64_t max_fds; /* INT64_MAX if there is no limit. */
 };
 
-/* Uses /proc, getrusage() and getrlimit(). */
 void process_read(struct process_stats *out);
 
 /*

@@ -1,5 +1,5 @@
 /*
- * The state of one scrape, which writes each family in the order of metrics.def and sums the workers'
+ * Renders the response to a scrape: writes each metric in the order of metrics.def, summing the workers'
  * counters.
  */
 #include <inttypes.h>
@@ -215,8 +215,8 @@ static struct str kind_label(struct scrape *scrape, unsigned index)
 }
 
 /*
- * Returns true if a client's kind is literally named "other". Its counters must be merged with those of the
- * overflow label "other", or two series would have the same labels.
+ * Returns true for a real kind named "other". That is also the label for kinds beyond METRICS_KINDS_MAX, so
+ * their counters must be merged, or two series would have the same labels.
  */
 static bool is_named_other(struct scrape *scrape, unsigned index)
 {

@@ -362,7 +362,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
 
     loop_enter(c->loop);
     if (sm_now(&c->sm) == RESOLVING) {
-        stop_polling(c); /* on_poll_closed() collects the result. */
+        stop_polling(c); /* on_poll_closed() collects the DNS lookup's result. */
     }
 }
 

@@ -57,7 +57,7 @@ struct loop {
     uint64_t uv_began_ms;    /* uv_now() at the start of this iteration. */
     struct mono last_poll;   /* When sockets were last polled. */
     struct mono stall_ended; /* When polling last resumed after a gap of LOOP_STALL_MS or more. */
-    bool poll_pending;       /* True if libuv polls the sockets before the next iteration begins. */
+    bool poll_pending; /* Set just before libuv polls, so that the next iteration updates `last_poll`. */
 
     struct wheel wheel;
     struct mono sleep_until; /* When the `sleep` timer fires, or MONO_NEVER if it is not running. */
@@ -161,16 +161,16 @@ struct wall loop_wall(const struct loop *loop)
 
 struct mono loop_refresh(struct loop *loop)
 {
-    (void)loop_now(loop); /* Begin the iteration if necessary, so that a late start is still detected. */
+    /* Begin the iteration if necessary, so that a pause of the process is still detected. */
+    (void)loop_now(loop);
     loop->now = clock_mono(loop->clock);
     loop->wall_known = false;
     return loop->now;
 }
 
 /*
- * The minimum time that one batch of background work, such as accepting connections, may take in an
- * iteration. In a long iteration, the budget is a quarter of the time elapsed so far, so that this work still
- * progresses under load.
+ * The time budget per iteration for one batch of background work, such as accepting connections. It grows to
+ * a quarter of the iteration's elapsed time if that is longer, so that this work still progresses under load.
  */
 #define TIME_BUDGET_US 50
 
@@ -306,7 +306,7 @@ static void on_check(uv_check_t *handle)
     uint64_t activity = loop->activity;
 
     loop_enter(loop);
-    /* Undo the increment by loop_enter(), so that loop_step() can report an idle iteration. */
+    /* Do not count this callback as activity, or loop_step() would never report an idle iteration. */
     loop->activity = activity;
     tasks_run_starts(&loop->tasks, loop);
     fire_timers(loop);

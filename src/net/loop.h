@@ -39,7 +39,6 @@ enum err loop_new(struct loop **out, const struct loop_options *options, struct 
  */
 void loop_free(struct loop *loop);
 
-/* Runs until loop_stop(). */
 void loop_run(struct loop *loop);
 
 /* Makes loop_run() return after the current iteration. May be called from any thread. */

@@ -13,8 +13,8 @@ struct read_fairness;
 struct chunk_pool *loop_chunks(struct loop *loop);
 
 /*
- * Returns a scratch buffer of LOOP_CHUNK_BYTES. A closed stream hands it to writers, whose output is
- * discarded.
+ * Returns a scratch buffer of LOOP_CHUNK_BYTES. stream_reserve() returns it on a closed stream, so that the
+ * output is discarded.
  */
 uint8_t *loop_scratch(struct loop *loop);
 

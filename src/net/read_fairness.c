@@ -10,8 +10,8 @@
 #define STEP_BYTES          ((size_t)128)
 
 /*
- * How long only busy connections must have been read before they get the full read size again. Small reads
- * are less efficient, and help only when other connections are waiting.
+ * If no other connection has been read for this long, busy connections get the full read size again. Small
+ * reads are less efficient, and help only when other connections are waiting.
  */
 #define UNCONTENDED_AFTER_US 100000
 

@@ -26,9 +26,9 @@ struct read_fairness {
     unsigned n_busy_before; /* The number of readable busy connections in the previous iteration. */
     /* Which readable busy connection is read in this iteration, counting from 0 in polling order. */
     unsigned next;
-    bool has_read_busy;           /* A busy connection was read in this iteration. */
-    size_t busy_read_bytes;       /* The number of bytes to read from a busy connection. */
-    struct mono iteration_start;  /* When this iteration started. */
+    bool has_read_busy;     /* A busy connection was read in this iteration. */
+    size_t busy_read_bytes; /* The number of bytes to read from a busy connection. */
+    struct mono iteration_start;
     struct mono last_normal_read; /* When a connection that is not busy was last read. */
 };
 

@@ -119,7 +119,7 @@ static void on_poll_closed(uv_handle_t *handle)
  */
 static void defer_close(struct socket_stream *sock)
 {
-    if (!sock->task.queued) { /* Otherwise the queued task runs first, and calls this function again. */
+    if (!sock->task.queued) { /* An already queued task calls defer_close() again when it runs. */
         sock->close_deferred = true;
         loop_defer(sock->stream.loop, &sock->task);
     }
@@ -356,16 +356,16 @@ static size_t read_limit(const struct socket_stream *sock)
         return LOOP_READ_BYTES;
     }
     /*
-     * A client that sends faster than we read stays throttled even after a pause of the loop. Reading all
-     * such clients in full would take long enough to count as another pause.
+     * A client that sends faster than we read stays throttled even after the loop has stalled. Unthrottled
+     * reads from all such clients would take long enough to cause another stall.
      */
     if (sock->busy_cooldown > 0) {
         return fairness->busy_read_bytes;
     }
     if (loop_was_stalled(sock->stream.loop)) {
         /*
-         * The loop was paused, so a client may have sent a request and then canceled it. Use a large read to
-         * see both together.
+         * While the loop was stalled, a client may have sent a request and then canceled it. A large read
+         * gets both, so the cancellation is seen together with the request.
          */
         return LOOP_READ_BYTES;
     }
@@ -456,8 +456,8 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     if (events & UV_READABLE) {
         if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
             /*
-             * We do not want input now, so stop polling for it. socket_pause() leaves this step to us because
-             * most pauses end before any input arrives, which saves two system calls.
+             * Input is not wanted now, so stop polling for it. Doing this here instead of in socket_pause()
+             * saves two system calls for most pauses, which end before any input arrives.
              */
             update_poll(sock);
         } else if (may_read_now(sock)) {

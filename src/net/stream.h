@@ -54,7 +54,7 @@ struct stream_handler {
 #define STREAM_HIGH_BYTES ((size_t)64 * 1024)
 #define STREAM_LOW_BYTES  ((size_t)16 * 1024)
 
-struct stream_ops; /* Defined in net/stream_ops.h. */
+struct stream_ops;
 
 struct stream {
     const struct stream_ops *ops;

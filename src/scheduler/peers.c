@@ -1,13 +1,13 @@
 #include "scheduler/peers.h"
 
 /*
- * The assumed transit time of a message between agents. It is added to the waiting time that the message
- * reports.
+ * The assumed transit time of a message between agents. The receiver adds it to the message's waited_ms to
+ * estimate when the candidate began to wait.
  */
 #define TRANSIT_MS 50
 /*
- * How long a new subscription to the store's messages may take to become active. Replies can be lost until
- * then, so waiters repeat their messages during this time.
+ * How long a new subscription to the store's messages may take to become active. Replies from other agents
+ * can be lost until then, so waiting candidates are announced repeatedly during this time.
  */
 #define SUBSCRIBE_MS 1000
 
@@ -94,15 +94,16 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 }
 
 /*
- * Returns whether to send `message`, a PEER_STEP_DOWN for this waiter, to the other agents. Changes it to
- * PEER_WAITING if the leader is at this agent or the waiter will not preempt it. The caller holds the lock.
+ * Returns whether to send `message`, this waiter's request that the leader step down, to the other agents. If
+ * the leader is at this agent or will not be preempted, the message becomes PEER_WAITING, which only reports
+ * the candidate. The caller holds the lock.
  */
 static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
                                  struct mono now)
 {
     /*
-     * A handover with a drain is broadcast even if the leader is at this agent, because every agent must
-     * block the leader's renewals.
+     * This waiter is a handover request, not a candidate. With a drain, it is broadcast even if the leader is
+     * at this agent, because every agent must block the leader's renewals.
      */
     if (waiter->is_handover) {
         return waiter->drain_ms > 0;
@@ -134,9 +135,9 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     struct peer_message query = step_down;
     bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
     /*
-     * If the leader has the same name as a waiter at this agent (a namesake), a handover may have created the
-     * lease for that waiter. The first waiter checks this for the whole queue, because the others do not poll
-     * the store.
+     * If the leader has the same name as a candidate waiting at this agent (a namesake), a handover may have
+     * created the lease for that candidate, so query the other agents. The first waiter does this for the
+     * whole queue, because only it polls the store.
      */
     bool checks_namesakes = wait_queue_is_first(&waiter->entry) || str_eq(step_down.candidate, lease->leader);
     struct waiter *namesake =
@@ -165,9 +166,9 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
 void peers_retract(const struct waiter *waiter, bool elected)
 {
     /*
-     * Send a retraction only if other agents were told of this waiter. None is needed if it was elected,
-     * because they get the store's event. The fencing token 1 is a placeholder: receivers ignore it, but
-     * reject a message with 0.
+     * Notify other agents only if this candidate or handover was announced to them. An elected candidate
+     * needs no message, because they receive the store's event. The fencing token 1 is a placeholder:
+     * receivers ignore the value, but reject 0.
      */
     if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
         struct peer_message message = peers_message_of(
@@ -192,9 +193,9 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     (void)remote_remove(table, message->kind, message->election, STR(""),
                         message->by_handover ? UINT64_MAX : message->token);
     /*
-     * An agent receives its own messages, and they do not identify their sender. Assume that a message is
-     * this agent's own if it names a local waiter, unless its priority is better than that of every local
-     * waiter.
+     * An agent also receives its own messages, which do not identify their sender. Treat a message as our own
+     * if it names a candidate that we announced, unless its priority is better than that of every candidate
+     * waiting here.
      */
     bool is_echo = local != NULL && local->work->announced_token >= message->token &&
                    first->entry.priority <= message->priority;
@@ -205,8 +206,8 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     if (!message->by_handover && first != NULL && !first->is_handover &&
         first->candidacy.priority < message->priority) {
         /*
-         * A candidate with a better priority waits here, and the sender may not know of it. Broadcast that
-         * candidate again.
+         * A candidate at this agent has a better priority than the sender's. The sender may not know that, so
+         * announce our candidate again.
          */
         first->work->must_announce = true;
         queue_wake(first);
@@ -291,7 +292,7 @@ static void on_retraction(struct scheduler *scheduler, struct remote_table *tabl
     struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
     if (remote_remove(table, message->kind, message->election, message->candidate, 0) && first != NULL &&
         message->type == PEER_HANDOVER_DONE) {
-        queue_wake(first); /* The handover may have failed, so the waiter checks the election again. */
+        queue_wake(first); /* The handover may have failed, so recheck the election. */
     }
 }
 

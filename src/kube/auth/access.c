@@ -71,7 +71,7 @@ bool kube_base64_decode(struct str text, struct buf *out)
     while (padding < 2 && padding < packed.n && packed.p[packed.n - 1 - padding] == '=') {
         padding++;
     }
-    /* OpenSSL accepts '=' in the middle of the text, so check for that here. */
+    /* OpenSSL would accept '=' in the middle of the text, so reject it here. */
     bool ok = packed.n > 0 && packed.n % 4 == 0 && memchr(packed.p, '=', packed.n - padding) == NULL;
     if (ok) {
         char *dest = buf_reserve(out, packed.n / 4 * 3);

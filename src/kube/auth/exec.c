@@ -28,7 +28,7 @@ struct kube_exec {
     uv_process_t process;
     struct plugin_stream streams[STREAMS]; /* stdout and stderr. */
     struct loop_timer timer;
-    /* Reports a failure to start the plugin after kube_exec_start() has returned. */
+    /* Defers reporting that the plugin could not start until kube_exec_start() has returned. */
     struct loop_task spawn_failed;
     int open_handles;
     bool exited;
@@ -77,8 +77,9 @@ static void finish(struct kube_exec *exec, enum err err)
     exec->kube = NULL;
     /* The output buffers stay valid until the pipes finish closing, at the end of the loop iteration. */
     close_pipes(exec);
+    /* If the process is still running, on_exit_status() closes its handle later. */
     if (exec->exited) {
-        close_process(exec); /* If the process is still running, on_exit_status() closes its handle later. */
+        close_process(exec);
     }
     if (kube != NULL) {
         kube_credential_exec_done(kube, err, buf_str(&exec->streams[0].text), &exec->error);

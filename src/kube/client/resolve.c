@@ -173,7 +173,10 @@ static void store_addresses(struct kube *kube, struct error *error)
     }
 }
 
-/* Completes the lookup. Its descriptor can be closed only now that libuv has stopped polling it. */
+/*
+ * Completes the DNS lookup. This must wait until libuv has stopped polling, because it closes the lookup's
+ * descriptor.
+ */
 static void on_poll_closed(uv_handle_t *handle)
 {
     struct kube *kube = handle->data;

@@ -211,8 +211,8 @@ static void handle_response(struct kube_transfer *t, long status)
     }
     kube_set_status_error(request, result.err, status, buf_str(&t->response));
     /*
-     * A write that failed may still have been applied, either after a 5xx or if it was sent twice. libcurl
-     * silently resends a request when a reused connection closes.
+     * A failed write may still have been applied: after a 5xx, or if libcurl sent it twice, which it does
+     * silently when a reused connection closes.
      */
     request->maybe_applied = request->maybe_applied || (is_write(request) && (t->sends > 1 || status >= 500));
     if (status == 401 && !t->credential_refreshed) {

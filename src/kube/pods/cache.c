@@ -9,7 +9,7 @@
 #include "kube/pods/selector.h"
 
 /*
- * The maximum number of cached namespaces, which clients choose. Beyond it, the least recently used one is
+ * The maximum number of cached namespaces. Clients can query any namespace, so the least recently used one is
  * evicted.
  */
 #define NAMESPACES_MAX 16

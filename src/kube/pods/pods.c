@@ -307,7 +307,7 @@ static void on_replica_set_response(struct kube_request *request)
 {
     struct kube_pods *s = CONTAINER_OF(request, struct kube_pods, request);
     /*
-     * If the ReplicaSet was deleted after its pods were listed, report them without its revision and replica
+     * If the ReplicaSet was deleted after its pods were listed, report the pods without a revision or replica
      * counts.
      */
     if (request->err == EA_NOT_FOUND) {

@@ -31,7 +31,7 @@ struct kube_pod {
 };
 
 /*
- * The maximum number of ReplicaSets that can own the pods of one Deployment. A rolling update normally has
+ * A query fails if a Deployment's pods belong to more ReplicaSets than this. A rolling update normally has
  * two.
  */
 #define KUBE_REPLICA_SETS_MAX 64
@@ -46,9 +46,10 @@ struct kube_cache;
 struct kube_pods_query {
     struct kube *kube;
     struct kube_cache *cache; /* Optional. Without it, every query goes to the API server. */
-    const char *ns;           /* The caller validates the names, which must outlive the query. */
-    const char *deployment;   /* Ignored if pod_name is set. */
-    const char *pod_name;     /* Optional. Selects the Deployment that owns this pod. */
+    /* `ns`, `deployment` and `pod_name` must be validated by the caller and outlive the query. */
+    const char *ns;
+    const char *deployment; /* Ignored if pod_name is set. */
+    const char *pod_name;   /* Optional. Selects the Deployment that owns this pod. */
     struct mono deadline;
     void (*done)(struct kube_pods_query *query);
     void *user;

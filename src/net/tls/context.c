@@ -281,8 +281,8 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
     }
     if (options->ca_file != NULL) {
         /*
-         * Trust an intermediate CA in the file even without its root CA. If the file had to include the root,
-         * every certificate issued under that root would be accepted.
+         * Trust an intermediate CA in ca_file even without its root CA. Otherwise users would have to add the
+         * root, and would then also trust every other certificate issued under it.
          */
         (void)X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(ctx), X509_V_FLAG_PARTIAL_CHAIN);
     }

@@ -11,7 +11,8 @@
 enum { CA, CERT, KEY, FILES };
 
 struct tls_identity {
-    struct tls_options options; /* Its file name pointers are stale. Use the copies in `files` instead. */
+    /* Do not use the file names in `options`, which may dangle. `files` holds copies. */
+    struct tls_options options;
     char *files[FILES];
     char *owner;
     uv_mutex_t lock; /* Protects `stamps` and `context`. */

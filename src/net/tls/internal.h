@@ -18,7 +18,7 @@ struct tls_context {
     /* OpenSSL's I/O callbacks, implemented in tls.c. Kept per context to avoid global state. */
     BIO_METHOD *bio;
     atomic_uint references;
-    /* When the first certificate in our chain expires, in Unix seconds. 0 if there is none. */
+    /* The earliest expiry time in our certificate chain, in Unix seconds. 0 without a certificate. */
     int64_t expiry;
     struct log_limit failures; /* Limits the rate of log messages about failed handshakes. */
     bool server;
@@ -38,8 +38,8 @@ struct tls {
     SSL *ssl;
     struct output buffered_input; /* Buffered ciphertext from earlier reads. It is decrypted before `in`. */
     const uint8_t *in;            /* Ciphertext from the current read that OpenSSL has not consumed yet. */
-    size_t in_n;                  /* The number of bytes at `in`. */
-    uint8_t *postponed;           /* A heap copy of the input while a handshake step is postponed, or NULL. */
+    size_t in_n;
+    uint8_t *postponed;         /* A heap copy of the input while a handshake step is postponed, or NULL. */
     char *names;                /* The cached result of tls_stream_names(), or NULL before the first call. */
     struct output out;          /* Plaintext waiting to be encrypted. */
     struct loop_task write;     /* Encrypts `out`, in LOOP_STAGE_STREAM. */

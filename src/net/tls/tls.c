@@ -345,7 +345,7 @@ static void run_read(struct loop *loop, struct loop_task *task)
     if (t->inner_paused && t->postponed == NULL && t->inner != NULL &&
         (may_read(t) || t->peer_ended || state(t) == TLS_HANDSHAKE || state(t) == TLS_CLOSING)) {
         t->inner_paused = false;
-        /* Discard leftover ciphertext, which can only have arrived after the stream ended. */
+        /* Any ciphertext still buffered arrived after the TLS stream ended, so discard it. */
         output_clear(&t->buffered_input, loop);
         stream_resume(t->inner);
     }
