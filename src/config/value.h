@@ -1,6 +1,6 @@
 /*
- * Parses, prints, compares and frees the value of one setting, according to the type of its row. These
- * functions keep no state, and the caller owns the value.
+ * Parses, prints, compares and frees the value of one setting, according to the type in the setting's
+ * definition (struct config_row). These functions keep no state, and the caller owns the value.
  */
 #pragma once
 
@@ -48,10 +48,8 @@ void config_value_expected(const struct config_row *row, struct buf *out);
 #define CONFIG_DURATION_BYTES 32
 const char *config_duration_text(int64_t us, char out[CONFIG_DURATION_BYTES]);
 
-/* Compares two values of the row's type. */
 bool config_value_equal(const struct config_row *row, const void *a, const void *b);
 
-/* Frees the memory that the value owns. */
 void config_value_fini(const struct config_row *row, void *member);
 
 /* Returns true for any accepted spelling of false, such as "no" or "0". */

@@ -9,9 +9,7 @@
 struct checkpoint_page {
     struct election_request *request;
     struct election_leader after;
-    /*
-     * The rows collected so far. The array holds two pages, and is cut back to the first page when it fills.
-     */
+    /* The rows collected so far. On reaching 2 * page_size rows, the array is sorted and cut to page_size. */
     struct election_leader *rows;
     size_t n;
     /* True once rows have been discarded. From then on, the first page_size rows are in sorted order. */

@@ -6,8 +6,8 @@
 #include "core/checkpoint_page.h"
 
 /*
- * The maximum number of checkpoints that one checkpoints_expire() call deletes, to keep it fast. It runs
- * before every write of a checkpoint, which adds at most one, so old checkpoints cannot pile up.
+ * The maximum number of checkpoints that one checkpoints_expire() call deletes, to keep the call fast. Old
+ * checkpoints cannot pile up, because each write adds at most one and calls checkpoints_expire() first.
  */
 #define EXPIRE_MAX 8
 

@@ -68,8 +68,8 @@ struct recent_candidate *election_history_put(struct election_history *history, 
 int32_t election_history_take(struct election_history *history, struct str name, struct mono now);
 
 /*
- * Copies the unexpired candidates to request->info, most recently seen first. The list includes `leader`, at
- * the position that the time `leader_seen` gives it. `leader` is NULL if the election is vacant.
+ * Copies the unexpired candidates to request->info, most recently seen first. `leader` is merged into the
+ * list as if last seen at `leader_seen`. It is NULL if the election is vacant.
  */
 void election_history_list_candidates(const struct election_history *history,
                                       const struct election_candidate *leader, struct mono leader_seen,

@@ -50,8 +50,8 @@ struct peer_message {
     int32_t waited_ms;    /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
     int32_t drain_ms;     /* For PEER_STEP_DOWN, how long the leader may take to stop. */
     /*
-     * For PEER_TAKE_OVER and PEER_TRANSFER: the handover must fail if the lease was renewed after this
-     * version. Zero means no condition.
+     * For PEER_TAKE_OVER and PEER_TRANSFER: identifies the lease's last known grant or renewal. The handover
+     * must fail if the lease was renewed after that. Zero means no condition.
      */
     struct lease_version version;
 };

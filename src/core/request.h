@@ -91,7 +91,7 @@ struct election_lease {
     struct str leader;
     uint64_t token;
     struct lease_version version;
-    struct lease_version replaced; /* After a renewal, the version that the renewal replaced. */
+    struct lease_version replaced; /* After a renewal, the ID of the preceding grant or renewal. */
     /* When the lease expires on this process's clock, or 0 if the store does not know. */
     struct mono expires;
     int32_t term_ms; /* The term of the last campaign or renewal. */
@@ -172,15 +172,16 @@ struct election_request {
      */
     uint64_t token;
     /*
-     * If set, a resignation or handover fails when the lease has been renewed since this version (E5). An
-     * agent sets it when it releases a lease on its own, for example a grant that it could not deliver. The
-     * check protects a client that has meanwhile renewed the lease through another agent.
+     * Identifies a grant or renewal. If set, a resignation or handover fails when the lease has been renewed
+     * since then (E5). An agent sets it when it releases a lease on its own, for example a grant that it
+     * could not deliver. The check protects a client that has meanwhile renewed the lease through another
+     * agent.
      */
     struct lease_version version;
     /*
      * The highest fencing token that the candidate has resigned or handed over. A campaign by the current
-     * leader normally renews its lease. If the lease's token is not above this value, the campaign gets a new
-     * lease and token instead (T4).
+     * leader normally renews its lease. If the lease's token is not above `past`, the campaign gets a new
+     * lease and token instead, because a resignation of the old lease may still be in flight (T4).
      */
     uint64_t past;
     int32_t term_ms;

@@ -35,7 +35,7 @@ struct global_options {
     char *tls_ca; /* CA file for TLS connections */
     char *tls_cert;
     char *tls_key;
-    char *bearer; /* bearer token for the agents */
+    char *bearer;
 };
 
 enum { OPTIONS_COMMAND, OPTIONS_GLOBAL, OPTIONS_STORE, OPTIONS_COUNT };
@@ -53,8 +53,8 @@ struct command {
     const char *name;                                /* one word, or two as in "elect leader" */
     int (*run)(const struct invocation *invocation); /* returns the exit status */
     const struct option *options;
-    bool store;   /* the command accepts the store options */
-    int min_args; /* minimum number of positional arguments */
+    bool store; /* the command accepts the store options */
+    int min_args;
     int max_args; /* maximum number of positional arguments; -1 if unlimited */
     const char *arguments;
     const char *summary;

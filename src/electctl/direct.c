@@ -286,7 +286,10 @@ static void drain(struct direct *direct, const struct election_request *handover
             publish(direct, handover, PEER_TAKE_OVER, lease->token, 0);
         }
     }
-    /* Let the other candidates campaign again. The token 1 is a placeholder that receivers ignore. */
+    /*
+     * Announce the end of the handover, because agents reject other candidates until then. The token 1 is a
+     * placeholder that receivers ignore.
+     */
     publish(direct, handover, PEER_HANDOVER_DONE, 1, 0);
 }
 

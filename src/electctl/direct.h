@@ -14,7 +14,7 @@ struct direct;
 enum direct_access {
     DIRECT_WRITE,
     DIRECT_READ,
-    DIRECT_READ_ALL /* also reads elections other than the configured one */
+    DIRECT_READ_ALL /* like DIRECT_READ, but not limited to one election */
 };
 
 /*

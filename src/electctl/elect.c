@@ -206,8 +206,8 @@ int command_extend(const struct invocation *invocation)
 }
 
 /*
- * Warns that the previous leader may still be working, but only on a terminal. A script usually ends its own
- * lease, which is safe, and cron would mail the warning.
+ * Warns that the previous leader may still be working. Only a terminal gets the warning, because a script
+ * usually ends its own lease, which is safe, and cron would mail the output.
  */
 static void warn_of_overlap(const char *advice)
 {
@@ -256,8 +256,8 @@ int command_handover(const struct invocation *invocation)
                  options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
     (void)session_submit(&session, (struct election_request){.op = OP_INFO});
     /*
-     * Stop here only if no response arrived. If the lookup failed for another reason, the handover request
-     * reports it.
+     * The lookup above only resolves candidate names, so stop only if it got no response. The handover
+     * request reports any other error.
      */
     if (session.response.err != EA_OK) {
         return session_close(&session, output_failure(&session.response, invocation->global->output));

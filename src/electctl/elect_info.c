@@ -166,9 +166,9 @@ static void add_job_record(struct ctl_session *session)
     session->response = (struct ctl_response){.json = NULL};
     enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
     /*
-     * If the store could not be read, report that error instead of the election's details. Output without the
-     * record would suggest that the job has never succeeded. A hold-off is the exception, because the output
-     * shows it as the cause.
+     * If the job's record could not be read, report that error instead of the election's details, which would
+     * suggest that the job has never succeeded. During a hold-off, keep the details, because they show the
+     * hold-off.
      */
     if (err_retryable(err) &&
         election_block_parse(str_of(response_text(&info, "blocked"))) != BLOCK_HOLD_OFF) {

@@ -210,7 +210,7 @@ static enum outcome forget(struct ctl_session *session)
                                  "electctl elect info");
     }
     outcome = mark_forgotten(session);
-    /* Release the lease. If that fails, the lease expires by itself. */
+    /* Ignore a failed resignation, because the lease expires by itself. */
     (void)session_submit(session, (struct election_request){.op = OP_RESIGN, .candidate = STR(FORGET_NAME)});
     if (outcome == OUTCOME_SUCCESS && output == OUTPUT_JSON) {
         output_json_new(json_pack("{s:o,s:s}", "kind", output_json_string(str_of(session->kind)), "election",

@@ -16,7 +16,7 @@
 struct request_client {
     struct loop *loop;
     struct http_client *client;
-    int64_t timeout_ms; /* timeout of each request */
+    int64_t timeout_ms;
 };
 
 /*

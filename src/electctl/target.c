@@ -111,8 +111,8 @@ enum err target_select(struct election_config *config, const struct invocation *
                         error);
     }
     /*
-     * If both the store and the host come from environment variables, `run` uses the store and other commands
-     * use the agent.
+     * An option overrides an environment variable. If variables specify both a store and an agent, `run` uses
+     * the store and other commands use the agent.
      */
     if (store > host ||
         (store == OPTION_VARIABLE && host == store && invocation->command->run == command_run)) {

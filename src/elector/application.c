@@ -76,8 +76,8 @@ void application_observe(struct application *a, const struct kube_pod_call *call
                     LOG_TEXT("container", a->options.container));
     }
     /*
-     * Ignore failures while the pod is terminating. Its containers exit one by one, and it must keep the
-     * Lease while one may still be working.
+     * Ignore failures while the pod is terminating. Its containers exit one by one, and the sidecar must keep
+     * the Lease while any of them may still be working.
      */
     if (!call->terminating) {
         observe_containers(a, &call->application, holds);

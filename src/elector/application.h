@@ -13,7 +13,7 @@
 struct application_options {
     struct loop *loop;
     struct kube *kube;
-    const char *ns; /* The strings must outlive the struct application. */
+    const char *ns; /* `ns`, `pod` and `container` are borrowed, not copied. */
     const char *pod;
     const char *container;       /* The container to check. If empty, all are checked. */
     void (*checked)(void *user); /* Called after each poll. */

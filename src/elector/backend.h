@@ -27,7 +27,7 @@ struct backend_view {
     bool leads;          /* True if this pod is the leader. */
     bool ineligible;     /* True if the application is unhealthy or failing. */
     bool ready;
-    uint64_t changes; /* How often `leader` has changed. */
+    uint64_t changes; /* The number of times that `leader` has changed. */
     uint64_t won;
     uint64_t lost;
     uint64_t written; /* The number of successful Lease writes. */

@@ -88,8 +88,8 @@ static void read_shards(struct shard_plan *plan, struct str group, const struct 
 }
 
 /*
- * Computes how many shards each member gets. The remainder of the division goes first to members that already
- * hold more than the base quota, which avoids moving those shards.
+ * Computes how many shards each member gets. If the shards do not divide evenly, the extra ones go first to
+ * members that already hold more than an even share, so that fewer shards move.
  */
 static void compute_quotas(const struct shard_plan *plan, int quotas[SLOTS_MAX])
 {

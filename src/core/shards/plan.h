@@ -8,16 +8,14 @@
 #include "core/request.h"
 #include "core/shards/name.h"
 
-/*
- * A member is identified by the number of its slot, or the lowest if it holds several. This value means none.
- */
+/* A member's ID is the number of its slot (the lowest, if it holds several). NO_MEMBER is the null ID. */
 #define NO_MEMBER (-1)
 
 struct plan_slot {
     struct str leader; /* empty if the slot is vacant */
     uint64_t token;
     int shards; /* the shard count in the slot's metadata, or 0 if that is malformed */
-    /* the member that holds the slot; NO_MEMBER if it is vacant or has another shard count than the group */
+    /* the member that holds the slot; NO_MEMBER if the slot is vacant or `shards` differs from the group's */
     int member;
 };
 

@@ -1,8 +1,8 @@
 #include "core/shards/vacancy.h"
 
 /*
- * Returns the first waiting member that follows `after` in slot order, wrapping around and skipping the
- * assignee.
+ * Picks a second member to campaign for a vacant shard: the first waiting member after slot `after`, wrapping
+ * around. Skips `assignee`, the member that the shard is already assigned to.
  */
 static int next_substitute(const bool waiting[SLOTS_MAX], int after, int assignee)
 {
@@ -52,8 +52,8 @@ struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, 
         }
         update.vacant += vacant;
         /*
-         * Schedule the next update for the earliest due time in the future. A shard whose due time has passed
-         * is waiting for an eligible substitute, and the arrival of one triggers an update anyway.
+         * Schedule the next update for the earliest future time at which a shard needs a substitute. A shard
+         * that is past that time found no waiting member, and a member's next Assign call triggers an update.
          */
         if (vacant && mono_before(now, shard->due)) {
             update.next = mono_min(update.next, shard->due);

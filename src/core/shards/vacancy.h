@@ -32,15 +32,15 @@ struct vacancy_update {
 
 /*
  * Updates the vacancies from a new plan. A shard that has been vacant for a third of the term gets a
- * substitute, which is a second member that campaigns for it. A member is eligible only if waiting[member] is
- * true.
+ * substitute, which is a second member that campaigns for it. Only members with a pending Assign call
+ * (waiting[member]) are eligible.
  */
 struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, const struct shard_plan *plan,
                                              const bool waiting[SLOTS_MAX], int32_t term_ms, struct mono now);
 
 /*
- * Writes to `out` the shards for which the member is the assignee or the substitute, in ascending order.
- * Returns how many there are.
+ * Writes to `out`, in ascending order, the shards that `member` should campaign for: those that the plan
+ * assigns to it, and vacant ones for which it is the substitute. Returns their number.
  */
 size_t shard_assignment(const struct shard_vacancies *vacancies, const struct shard_plan *plan, int member,
                         int32_t out[SHARDS_MAX]);

@@ -46,7 +46,10 @@ struct bench_options {
 const struct option options_bench[] = {BENCH_OPTIONS("100", "10000", "0")};
 const struct option options_latency[] = {BENCH_OPTIONS("1", "1000", "500")};
 
-/* A client's requests: one campaign, then STEP_RENEW and STEP_LOSE alternately, then a resignation. */
+/*
+ * A client's requests: a winning campaign, then renewals alternating with losing campaigns under another name
+ * (STEP_LOSE), then a resignation.
+ */
 enum step { STEP_CAMPAIGN, STEP_RENEW, STEP_LOSE, STEP_RESIGN, STEPS };
 
 struct bench_client {

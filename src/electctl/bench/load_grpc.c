@@ -84,7 +84,7 @@ void load_grpc(struct load_request *request, const char *method, struct str mess
     add_short(&fields, "trailers");
     if (bearer != NULL) {
         size_t n = strlen("Bearer ") + strlen(bearer);
-        add_byte(&fields, 0x1F); /* authorization, never indexed */
+        add_byte(&fields, 0x1F); /* HPACK: the authorization header, marked "never indexed" */
         add_byte(&fields, 23 - 0x0F);
         add_byte(&fields, n < 127 ? (unsigned)n : 127);
         if (n >= 127) {

@@ -20,7 +20,7 @@ struct safety_check {
         uint64_t token; /* 0 if this entry is unused */
         char candidate_name[SAFETY_CHECK_NAME_BYTES];
         struct mono until;
-        bool is_released; /* the leader gave it up, so it must not be granted again */
+        bool is_released; /* the leader gave up this lease, so its token must not be granted again */
     } leases[SAFETY_CHECK_LEASES];
     uint64_t highest;     /* highest token granted so far */
     struct mono last_end; /* latest end of any lease; 0 before the first one */

@@ -124,8 +124,8 @@ struct event_test {
 static void wake_waiter(struct event_test *test)
 {
     /*
-     * Stop the loop only if wait_for_events() is running it. At other times, it is running for an unrelated
-     * request.
+     * Stop the event loop only inside wait_for_events(). At other times, stopping it would interrupt an
+     * unrelated request.
      */
     if (test->is_waiting) {
         loop_stop(test->loop);
@@ -314,9 +314,9 @@ bool doctor_agent(struct doctor *doctor, struct str host)
 }
 
 /*
- * Campaigns under one name at the first agent, the second, and the first again. Agents that share a store
- * return the same token each time. The third campaign rules out that the tokens differ only because the lease
- * changed in between.
+ * Campaigns as one candidate at the first agent, the second, and the first again. Agents that share a store
+ * return the same fencing token each time. The third campaign confirms that the lease did not change during
+ * the test, which would also explain different tokens.
  */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second)
 {

@@ -26,7 +26,10 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
 enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
-/* Records the result and reports a failure. Retries for up to one term to record a success. */
+/*
+ * Stores the attempt's result in the job's record, and logs a failed attempt. If the attempt succeeded, the
+ * write is retried for up to one term.
+ */
 void attempt_end(struct run_attempt *attempt, enum job_result result, int status, int64_t duration_ms);
 
 /* Logs that the job has not succeeded in this invocation's period, with the formatted reason. */

@@ -216,7 +216,7 @@ static struct str take_word(struct str *rest)
     return word;
 }
 
-/* Splits *head at the first separator. False, with *head unchanged, if there is none. */
+/* Cuts *head at the first separator and puts the rest in *tail. Returns false if there is no separator. */
 static bool cut(struct str *head, char separator, struct str *tail)
 {
     *tail = *head;

@@ -8,8 +8,8 @@
 #define MARGIN_MAX_MS  500
 #define MARGIN_DIVISOR 10 /* SIGKILL precedes the lease deadline by a tenth of the term */
 /*
- * At least a third of the term is reserved for retrying renewals (max_drift). With less, one lost renewal
- * would stop the command.
+ * At least a third of the term is reserved for retrying renewals before the command is stopped
+ * (max_drift_ms). With less, one lost renewal would stop the command.
  */
 #define MAX_DRIFT_DIVISOR 3
 #define TICK_MAX_MS       1000

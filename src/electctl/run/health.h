@@ -16,12 +16,12 @@ struct health_check {
     int64_t interval_us;
     uint32_t failures_max;
 
-    const sigset_t *mask; /* signal mask for the check's process */
-    int nice;             /* nice value for the check's process */
-    char *const *env;     /* the check's environment; NULL while checks are stopped */
-    struct mono at;       /* when the next check starts and the current one times out */
-    pid_t pid;            /* process ID of the running check, or 0 */
-    uint32_t failures;    /* consecutive failures so far */
+    const sigset_t *mask;
+    int nice;
+    char *const *env;  /* the check's environment; NULL while checks are stopped */
+    struct mono at;    /* when the next check starts and the current one times out */
+    pid_t pid;         /* process ID of the running check, or 0 */
+    uint32_t failures; /* consecutive failures so far */
 };
 
 /* Schedules the first check for one interval from now. `env` must remain valid until health_stop(). */

@@ -108,8 +108,8 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
     bool has_short_wait =
         mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->deadlines.kill_after_ms));
     /*
-     * With --priority, yield to preferred candidates. A job that runs only once never yields, because the
-     * successor would have to repeat its work.
+     * With --priority, yield to preferred candidates. Never yield with --once, --once-per or --schedule,
+     * because the successor would have to repeat the work.
      */
     bool can_be_preempted = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
     config.strategy = can_be_preempted ? ELECTION_PRIORITY : ELECTION_RACE;

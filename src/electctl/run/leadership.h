@@ -18,9 +18,9 @@ struct leadership {
 
     pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
-    /* Set while this node is elected and on_start is waiting for leadership_release(). Otherwise NULL. */
+    /* Set while this host leads and libelection's on_start callback is blocked. Otherwise NULL. */
     struct election_context *context;
-    int result;                       /* the value that on_start returns */
+    int result;                       /* the return value for the on_start callback */
     bool is_retired;                  /* true after leadership_retire(); on_start no longer blocks */
     char leader[ELECTION_NAME_BYTES]; /* the last known leader; empty if there is none */
 };
@@ -41,10 +41,10 @@ void leadership_end(struct leadership *l);
 struct election_context *leadership_context(struct leadership *l);
 
 /*
- * Unblocks on_start, which waits for as long as the supervisor uses the lease. With `keeps_lease`, the node
- * remains the leader. Otherwise it resigns and campaigns again after one renewal interval.
+ * Unblocks libelection's on_start callback, which blocks while the supervisor uses the lease. With
+ * `keeps_lease`, this host remains the leader. Otherwise it resigns and campaigns again after one renewal
+ * interval.
  */
 void leadership_release(struct leadership *l, bool keeps_lease);
 
-/* Copies the name of the last known leader. */
 void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES]);

@@ -24,8 +24,8 @@ static time_t first_instant(int64_t local)
         return unchanged;
     }
     /*
-     * The UTC offset changed during the previous day. After that change, the local time passes `local` only
-     * once, so a binary search finds it.
+     * The UTC offset changed during the previous day. Binary search for the first instant whose local time is
+     * at least `local`. This works because the clock passes `local` only once.
      */
     time_t low = day_before;
     time_t high = day_before + 2 * DAY_S;

@@ -16,7 +16,7 @@
  * one, invocations that cron starts every minute would pile up.
  */
 #define FIRST_BACKOFF_MAX_MS INT64_C(10000)
-#define TEXT_CUT_BYTES       40 /* a stored schedule longer than this may have been truncated */
+#define TEXT_CUT_BYTES       40 /* a schedule longer than this may be truncated in the job's record */
 
 static int64_t min(int64_t a, int64_t b)
 {
@@ -181,8 +181,8 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
         decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
     } else {
         /*
-         * The previous period had no success. Warn about that, unless a long --grace makes the job due only
-         * after the current period.
+         * The previous period had no success. Warn about that, unless --grace is so long that the job does
+         * not become overdue in the current period.
          */
         decision.missed = record->due.us != 0 && record->due.us < end_us && !record->forgotten &&
                           !decision.future && !decision.mismatch;
@@ -208,14 +208,14 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
         record->success = (struct job_success){.host = ""};
     }
     /*
-     * The due time is when the job becomes overdue. Set it here only if the job is new or forgotten, its
-     * schedule has changed, or its record is from the future. Otherwise only a success moves it, so that a
-     * job that keeps failing becomes overdue.
+     * Set the time at which the job becomes overdue, but only if the job is new, was retired with `jobs
+     * forget`, has a new schedule, or has a record dated in the future. Otherwise only a success moves that
+     * time, so that a job that keeps failing becomes overdue.
      */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
         /*
-         * The default grace time includes the job's duration, which is not known yet. With --once-per, use
-         * this invocation's offset into its period instead.
+         * The default --grace includes the job's duration, which is not known yet. With --once-per,
+         * substitute the time from the start of the period to this invocation.
          */
         int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
         record->due = due_time(plan, &plan->current, late_ms);

@@ -12,8 +12,8 @@
 struct plan_period {
     time_t at; /* the scheduled time, or the start of a --once-per period */
     struct period span;
-    time_t expected;  /* when a success is expected; the job is overdue after this plus the grace time */
-    int64_t grace_ms; /* the default of --grace, to which the job's duration is added */
+    time_t expected;  /* when a success is expected; the job becomes overdue --grace later */
+    int64_t grace_ms; /* without --grace, the grace time is this plus the job's duration */
 };
 
 struct job_plan {
@@ -53,7 +53,7 @@ struct plan_decision {
     /* Conditions that the caller reports as warnings. */
     bool future;   /* the record has a time in the future, and is ignored */
     bool mismatch; /* the last attempt used another schedule or time zone */
-    bool doubled;  /* the job also succeeded shortly before this period, so it may run twice */
+    bool doubled;  /* the last success was so recent that this run is probably a duplicate */
     bool missed;   /* the previous period had no success */
 };
 
@@ -64,7 +64,7 @@ struct plan_decision {
 struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
                                  struct wall now);
 
-/* Updates the record for the start of the attempt with this number. */
+/* Updates the job's record for the start of attempt `number`. */
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now);
 

@@ -342,9 +342,9 @@ static _Noreturn void run_cleanup_process(const struct run_state *run, int alive
 }
 
 /*
- * Forks the helper process that kills the command if both the frontend and the supervisor die. Only those two
- * keep the write end of the pipe `alive` open. A failed fork is tolerated, because they still enforce the
- * deadline.
+ * Forks the helper process that kills the command if both the frontend and the supervisor die. The helper
+ * detects that as end of file on the pipe `alive`. A failed fork is tolerated, because the frontend and the
+ * supervisor still enforce the lease deadline.
  */
 static void start_cleanup_process(struct run_state *run, const int alive[2])
 {
@@ -366,8 +366,8 @@ static int become_supervisor(struct run_state *run, int socket_fd)
 
 /*
  * Kills this process with SIGINT, so that Ctrl-C also aborts a calling shell script. A shell aborts only if
- * it received SIGINT itself and its child died of that signal. If Ctrl-C reached only the command, this
- * therefore signals the whole process group.
+ * it received SIGINT itself and its child died of SIGINT. So if Ctrl-C reached only the command, signal
+ * electctl's whole process group, which includes that shell.
  */
 static void die_of_interrupt(const struct run_state *run)
 {

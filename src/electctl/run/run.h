@@ -45,7 +45,6 @@ enum run_exit {
     RUN_EXIT_TIMEOUT = 124,
 };
 
-/* The parsed options of `electctl run`. */
 struct run_options {
     char *agent;
     char *metadata;

@@ -16,16 +16,16 @@ enum { SPAWN_NOT_EXECUTABLE = 126, SPAWN_NOT_FOUND = 127 };
 struct spawn {
     char *const *argv; /* the program is looked up in PATH */
     char *const *env;
-    const sigset_t *mask; /* the program's signal mask */
-    int nice;             /* the program's nice value; not inherited from a real-time parent */
-    bool quiet;           /* redirect standard input and output to /dev/null */
+    const sigset_t *mask;
+    int nice;   /* the program's nice value, set explicitly because a real-time parent's is not inherited */
+    bool quiet; /* redirect standard input and output to /dev/null */
     /* Optional. Set to SPAWN_STARTING before the fork, and to the program's process group before the exec. */
     _Atomic int32_t *group;
     /* Optional. A deadline by clock_mono(). If it has passed after the fork, the program is not executed. */
     const _Atomic int64_t *kill_at_us;
 };
 
-/* The value of *group between the fork and the moment when the child stores its process group. */
+/* The value of *spawn.group while the child is starting and has not stored its process group yet. */
 #define SPAWN_STARTING (-1)
 
 /*

@@ -46,7 +46,7 @@ enum stage { WAITING, ARMING, RUNNING, STOPPING, FINISHED };
 struct supervisor {
     struct run_state *run;
     struct leadership leadership;
-    char leader[ELECTION_NAME_BYTES]; /* the last leader that was reported */
+    char leader[ELECTION_NAME_BYTES]; /* the leader at the last report_leader() call */
     int socket_fd;                    /* socket to the frontend; -1 after the frontend has died */
     int signal_fd;
     int timer_fd;
@@ -74,7 +74,7 @@ struct supervisor {
     pid_t probe; /* idle process that detects Ctrl-C (spawn_interrupt_probe()), or 0 */
     struct health_check health;
     char variables[3][ELECTION_NAME_BYTES + 32]; /* storage for the ELECTION_* entries of `env` */
-    char **env;                                  /* the command's environment */
+    char **env;
 };
 
 /*
@@ -284,7 +284,7 @@ static void on_children(struct supervisor *s)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
-        /* WNOWAIT has left the child unreaped, because its name and session cannot be read afterward. */
+        /* Read the child's session and name before reaping it (hence WNOWAIT), while they still exist. */
         pid_t pid = info.si_pid;
         bool is_job = s->is_setsid && s->code == 0 && getsid(pid) == pid && pid != s->health.pid;
         if (pid == s->command) {
@@ -338,7 +338,7 @@ static bool step_waiting(struct supervisor *s, struct mono now, int *code)
     if (status >= 0) {
         /*
          * If this process has already run the command and it failed, exit with the command's status. That is
-         * more useful than the status that explains why there was no retry.
+         * more useful than wait_check()'s status, which only explains why there was no retry.
          */
         *code = status != 0 && s->code != 0 ? s->code : status;
         return true;
@@ -378,8 +378,8 @@ static void step_running(struct supervisor *s, struct mono now)
 {
     bool leads = refresh_deadline(s, now);
     /*
-     * The frontend kills the command once kill_at has passed. If that may be why the command is dead, report
-     * a lost lease instead of treating it as the command's own exit.
+     * The frontend sends SIGKILL to the command once kill_at has passed. If the command may have died of that
+     * SIGKILL, report a lost lease instead of a normal exit.
      */
     bool killed = !mono_before(now, s->kill_at) && (s->is_detached || s->code == 128 + SIGKILL);
     if (s->command == 0 && !killed && !(s->is_detached && has_detached_work(s))) {
@@ -413,8 +413,8 @@ static enum job_result job_result(const struct supervisor *s)
 }
 
 /*
- * Determines and records the exit status after the command has ended. If the command failed, this host stops
- * preempting other hosts for an exponentially growing time.
+ * Determines and records the exit status after the command has ended. With --restart and --priority, a
+ * failure also stops this host from preempting others, for an exponentially growing time.
  */
 static void finish_run(struct supervisor *s, struct mono now)
 {
@@ -571,8 +571,8 @@ static void wait_for_events(struct supervisor *s)
     (void)!read(s->leadership.wakeup_fd, &ignored, sizeof ignored);
     if (fds[4].revents != 0 && !election_context_is_over(context)) {
         /*
-         * The context's descriptor is readable although the leadership continues: its timer fired while a
-         * renewal was moving the deadline. Sleep briefly instead of spinning.
+         * fds[4] signals the end of the leadership, but this wakeup is spurious: the lease's timer fired
+         * while a renewal was moving the deadline. Sleep briefly instead of spinning.
          */
         (void)poll(NULL, 0, 1);
     }
@@ -583,8 +583,8 @@ static void wait_for_events(struct supervisor *s)
 /* --- startup and shutdown --- */
 
 /*
- * Delays the exit while this process is restoring a restarted Redis node to the quorum. Restoring takes
- * several seconds. If only short jobs used the store and none of them waited, the node would never rejoin.
+ * Delays the exit while this process is restoring active leases to a restarted Redis node, which takes
+ * several seconds. Otherwise, if only short jobs use the store, the node would never rejoin the quorum.
  */
 static void finish_readmission(struct supervisor *s)
 {

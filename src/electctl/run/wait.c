@@ -224,9 +224,9 @@ static void report_status(struct wait *wait, const struct job_status *status, st
 }
 
 /*
- * During a hold-off, postpones the end of --wait, so that the hold-off does not count toward it. Also
- * restarts the CONNECT_MS allowance, to leave time for a campaign afterward. The first check after the
- * hold-off does this once more, because the previous check may have been long ago.
+ * Postpones the end of --wait by the time since the last check, if a hold-off was active at that check or is
+ * active now. Also restarts the time allowed for connecting (CONNECT_MS), so that a campaign can follow the
+ * hold-off.
  */
 static void discount_hold_off(struct wait *wait, const struct job_status *status, struct mono now)
 {

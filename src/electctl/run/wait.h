@@ -17,7 +17,7 @@ struct wait {
     struct mono healthy_at; /* when the store last worked */
     struct mono retry_at;   /* end of the backoff after a failed attempt */
     uint64_t read_token;    /* token of the lease under which the job's record was last read */
-    bool contended;         /* true once another process has held the lease, or the command has run */
+    bool contended;         /* another process has led, or the command has run; ends the wait to connect */
     bool outage;            /* an outage has been reported */
     bool record_failed;     /* a failure to read or write the job's record has been reported */
     bool store_reported;
