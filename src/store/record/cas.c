@@ -12,7 +12,7 @@
 
 #define CLOSE_PAUSE_NS 200000
 
-#define ASSUMED_TERM_MS    30000 /* the term from which timeouts are derived until a request specifies one */
+#define ASSUMED_TERM_MS    30000 /* the term used to compute timeouts until a request has specified one */
 #define TERM_KEPT_MS       60000
 #define DEFAULT_TIMEOUT_MS 3000 /* the timeout of a request whose client has set no deadline */
 
@@ -77,8 +77,8 @@ static void track_shortest_term(struct cas_store *store, const struct election_r
 
 /*
  * Extends a request's deadline while the back end is slow, unless the client chose the deadline itself (R8).
- * The new timeout is four times the back end's response time, but at most a third of the term. One response
- * time is not enough, because the request may first wait for a poll and for the previous batch.
+ * The new timeout is four times the back end's response time, because the request may have to wait for
+ * earlier calls to the back end. It is at most a third of the term.
  */
 static void extend_deadline_if_slow(const struct cas_store *store, struct election_request *request)
 {
@@ -168,7 +168,7 @@ void cas_set_id(struct cas_store *store, const char id[STORE_ID_BYTES])
     uv_mutex_lock(&store->lock);
     bool changed = strcmp(store->status.id, id) != 0;
     memcpy(store->status.id, id, STORE_ID_BYTES);
-    /* a store that is not up reports the new ID when its state next changes */
+    /* If the store is not up, skip on_status(). Its next state change reports the new ID. */
     bool is_up = store->status.state == STORE_UP;
     uv_mutex_unlock(&store->lock);
     if (changed && is_up && store->options.on_status != NULL) {

@@ -2,9 +2,10 @@
 
 /*
  * Returns true if this process may restore the lease with this token after the back end has lost writes (H2).
- * This process must have granted or renewed the lease itself, and that term must still be running. No process
- * can expire a lease during its term, so a lost write cannot have replaced the leader against its will. This
- * process must also not have seen the lease end, or seen a higher token.
+ * That requires that:
+ *  - this process granted or renewed the lease, and that term is still running. No process can expire a
+ *    lease during its term, so a lost write cannot have replaced the leader without its cooperation.
+ *  - this process has seen neither the end of the lease nor a higher token.
  */
 static bool can_restore(const struct cas_view *view, uint64_t token, struct mono now)
 {

@@ -19,7 +19,10 @@ struct cas_job {
     struct cas_job **link; /* the pointer that points to this job, or NULL if it is not queued */
     struct loop_timer deadline;
     bool tried_side_write; /* true once this lost campaign has tried to store its election options */
-    /* a sequence number from store->order, which tells whether a call began before or after this request */
+    /*
+     * from the counter store->order; compared with call_order to tell if a back-end call began after this
+     * request
+     */
     uint64_t arrival_order;
 };
 
@@ -66,8 +69,8 @@ struct cas_entry {
     struct mono backoff_until;    /* After repeated conflicts, no call starts before this time. */
     unsigned conflicts;           /* the number of consecutive conflicts */
     /*
-     * the number (store->generation) of the full load during or after which the feed last reported this
-     * record
+     * The value of store->generation, which counts the full loads of all records, when the change feed last
+     * reported this record. An older value after a load means that the load omitted the record.
      */
     uint64_t generation;
 
@@ -94,7 +97,6 @@ void cas_reject(struct cas_job *job, enum err err, struct str reason);
 struct cas_entry *entry_new(struct cas_store *store, const struct election_id *id, const char *key);
 void entry_free(struct cas_entry *entry); /* The entry must have no queued request and no call in progress. */
 
-/* Queues a request for the election, and processes the queue. */
 void entry_enqueue(struct cas_entry *entry, struct cas_job *job);
 
 /*

@@ -498,8 +498,8 @@ static void schedule_next(struct cas_entry *entry)
                          mono_max(mono_max(entry->background_after, entry->backoff_until), now_of(entry)));
     } else if (view->has_leader && !view->is_permanent && !expired) {
         /*
-         * Set the timer for the lease's expiry. The process that last renewed the lease records the expiry
-         * immediately. Other processes add a random delay, so that their writes do not conflict.
+         * Set the timer for the lease's expiry. The process that last renewed the lease writes the expiry to
+         * the record immediately. Other processes add a random delay, so that their writes do not conflict.
          */
         int64_t grace_us = view->confirmed_here ? 0
                                                 : rng_range(loop_rng(loop), EXPIRY_GRACE_MS / 2 * US_PER_MS,

@@ -26,7 +26,6 @@ static bool finish(const struct cas_decision *d, enum err err)
     return true;
 }
 
-/* Like finish(), and also returns the current lease in the result. */
 static bool finish_with_lease(const struct cas_decision *d, enum err err)
 {
     d->request->lease = view_lease(d->view, d->now);
@@ -41,8 +40,8 @@ static bool is_held_by(const struct cas_decision *d, struct str name)
 /* --- plans --- */
 
 /*
- * Returns the version of a lease, which is its renewal time. plan_duration() ensures that this time changes
- * with every renewal.
+ * Returns the ID of one grant or renewal (its "version"), which is the time of that write. plan_duration()
+ * ensures that this time changes with every renewal.
  */
 static struct lease_version version_of(struct wall renewed)
 {
@@ -191,7 +190,10 @@ static bool plan_initial_options(const struct cas_decision *d)
  */
 static bool is_lock_delayed(const struct cas_decision *d)
 {
-    /* If the record has a higher token, this process missed the last lease and does not know its leader. */
+    /*
+     * If the record's token is higher than the view's, this process missed the last lease and does not know
+     * who held it.
+     */
     bool was_last_leader = (int64_t)d->view->token >= d->view->record.token &&
                            str_eq(view_leader(d->view), d->request->candidate);
     return !d->has_leader && mono_before(d->now, view_lock_delay_end(d->view)) && !d->request->by_handover &&
@@ -212,8 +214,9 @@ static bool decide_campaign(const struct cas_decision *d)
         return !plan_initial_options(d);
     }
     /*
-     * If the candidate already leads, the campaign renews its lease. It gets a new lease instead if it has
-     * already resigned this one (T4), or if the stored token is 0, which is not a valid fencing token (T5).
+     * If the candidate already leads, the campaign renews its lease. The candidate gets a new lease instead
+     * if it has already resigned this one (request->past, T4), or if the stored token is 0, which is invalid
+     * (T5).
      */
     if (d->has_leader && d->view->token > d->request->past) {
         return plan_renewal(d);
@@ -235,7 +238,10 @@ static bool decide_renew(const struct cas_decision *d)
     return matches_lease(d, d->request->candidate) ? plan_renewal(d) : finish_with_lease(d, EA_HELD);
 }
 
-/* Returns true if the request specifies a version, and the lease has been renewed since. */
+/*
+ * Returns true if the request applies only to one grant or renewal (request->version), and the lease has been
+ * renewed or replaced since.
+ */
 static bool is_version_outdated(const struct cas_decision *d)
 {
     return d->request->version.by != 0 &&
@@ -352,8 +358,8 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
         record->terms_ms[0] = 0;
         /*
-         * Use the duration instead of the term, because after a handover it also covers the rest of the old
-         * lease.
+         * Store the duration, not the term. After a handover the duration can be longer, because it includes
+         * the time that the old lease had left.
          */
         ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
@@ -412,7 +418,7 @@ void plan_apply(const struct cas_plan *plan, struct cas_view *view)
         return; /* the write ended the lease, or the view has already seen a later write */
     }
     view->confirmed_here = confirms_lease(plan);
-    view->expires = plan->expires; /* a write that is not a grant or renewal keeps the earlier expiry */
+    view->expires = plan->expires; /* if the write kept the lease as is, this is the old expiry */
     view->term_ms = plan->term_ms;
     view->seen = plan->decided;
     if (confirms_lease(plan)) {

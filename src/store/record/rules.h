@@ -42,7 +42,7 @@ struct cas_plan {
      */
     struct str metadata;
     struct str checkpoint;
-    struct lease_version replaced; /* for PLAN_RENEW, the version that is replaced */
+    struct lease_version replaced; /* for PLAN_RENEW, identifies the previous grant or renewal */
     /*
      * The exact decision time, expiry and term. The times are on the local clock, so the record cannot hold
      * them.

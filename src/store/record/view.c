@@ -118,8 +118,8 @@ static bool is_same_lease(const struct cas_view *view, const struct cas_record *
 }
 
 /*
- * Ends the view's current lease, if any, because the record shows a new one. Returns true, without doing
- * anything, if the change was a handover. The caller then emits a single `handed_over` event for both leases.
+ * Ends the view's current lease, if any, because the record shows a new one. After a handover it does nothing
+ * and returns true, and the caller emits one `handed_over` event for both leases.
  */
 static bool end_previous_lease(struct cas_view *view, const struct cas_record *record, struct mono now,
                                struct wall wall)
@@ -328,9 +328,9 @@ static bool revives_lease(const struct cas_view *view, const struct cas_record *
         return !view_has_active_lease(view, now);
     }
     /*
-     * If this view has never had a leader, it may have replaced a view that was freed when a failover lost
-     * the record. The old view may have reported the lease as ended, so assume that it did if the lease was
-     * restored after the failover.
+     * When a failover loses a record, its view may report the lease as ended and be freed. A renewal can then
+     * restore the lease, which a new view sees as its first. Such a view therefore treats any lease that was
+     * not granted after the failover as revived.
      */
     bool restored = view->epoch.follows_loss && !record->settled;
     return record->holder[0] != '\0' &&
@@ -373,8 +373,8 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
     }
     view->confirmed_here = false;
     /*
-     * Count the lease from now. Only the initial load subtracts the record's age, because the age comes from
-     * the server's clock, and a jump of that clock could expire a lease early (R3).
+     * The lease's duration normally counts from now. The record's age comes from the server's clock, where a
+     * jump could expire the lease early, so it is subtracted only during the initial load (R3).
      */
     view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now;
     /*

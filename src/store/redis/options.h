@@ -36,7 +36,7 @@ enum redis_layout {
 
 struct redis_options {
     enum redis_mode mode;
-    /* if REDIS_SHARED, a deployment that was created as REDIS_KIND keeps that layout */
+    /* With REDIS_SHARED, a deployment that an early release created keeps using REDIS_KIND. */
     enum redis_layout layout;
     const char *const *urls; /* one for each node of the quorum */
     size_t n_urls;

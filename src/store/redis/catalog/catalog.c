@@ -5,8 +5,8 @@
  * keep the catalog complete, as long as its pub/sub connection (its feed, see feed.c) stays up. Every lease
  * is stored on a majority of the nodes, so following a majority is enough.
  *
- * Rounds are repeated periodically to remove finished elections and to find leases that were never published.
- * Other election agents and the quorum's repair writes create such leases.
+ * Rounds are repeated periodically to remove finished elections, and to find leases that were written without
+ * a pub/sub message, by third-party agents or by the quorum's repairs.
  */
 #include "store/redis/catalog/catalog.h"
 
@@ -211,8 +211,8 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /*
-     * If a majority of every group's servers was scanned, any election that the scans did not find has ended.
-     * Start a sweep to remove those.
+     * If the scans covered a majority of the servers of every shard or cluster slot, any election that they
+     * did not find has ended. Start removing those from the catalog.
      */
     catalog->sweeping = atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >=
                         catalog->round_started_at.us;

@@ -23,7 +23,7 @@ struct redis_list {
     struct election_request *request;
     struct redis_worker *worker;
     redis_submit_fn *submit;
-    struct redis_list *next; /* links the waiting requests in worker->lists */
+    struct redis_list *next; /* link in worker->lists, the waiting list requests */
     struct loop_timer timer;
     struct mono requested_at;
     struct str after; /* the cursor: the last election name that has been read */

@@ -23,7 +23,7 @@
 #define FIRST_VOTE_POLL_MS 2
 #define SENTINEL_POLL_MS   INT64_C(400)
 #define RECHECK_MASTER_MS  INT64_C(10000)
-/* the INFO interval for a replica or a server that can evict keys, which may become usable */
+/* how often INFO checks whether an unfit server (a replica, or one that can evict keys) has become usable */
 #define RECHECK_UNFIT_MS INT64_C(1000)
 /* conn_recheck_first() sends no INFO if the last one is more recent than this */
 #define INFO_FRESH_MS INT64_C(100)

@@ -53,14 +53,14 @@ struct redis_conn_options {
     struct str server_name;        /* the expected name in the certificate; if empty, the host is used */
     int64_t timeout_ms;            /* how long the server may be silent while a reply is due */
     bool cluster;                  /* whether the server must be part of a Redis Cluster */
-    bool force_edition_6;          /* treat the server as older than Redis 7.0 */
+    bool force_edition_6;          /* use the scripts for Redis 6.2, even on a newer server */
     struct str shard_position_key; /* the key in which the server stores its shard position */
     /*
      * The shard that this server is configured to hold, such as "2 of 3". The handshake fails if the server
      * has stored a different position. If this is empty, the position is not checked.
      */
     struct str shard_position;
-    bool read_only;     /* do not store the shard position if the server has none */
+    bool read_only;     /* if true, the handshake never writes shard_position to the server */
     struct str channel; /* If set, the connection subscribes to this channel and carries no other commands. */
     /*
      * The time between identity probes, or 0 for a normal connection. A probe connects, reads the server's

@@ -388,11 +388,11 @@ enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
         err = value->type == RESP_ERROR ? rejection_error(error, "SCRIPT LOAD", value) : EA_OK;
     } else if (remaining == REDIS_SCRIPT_COUNT && conn->options.shard_position.n > 0) {
         err = check_shards(conn, value, error);
-        /*
+    }
+    /*
      * Errors from CLIENT KILL and SET are ignored. If the server rejects writes, worker/write_probe.c reports
      * that.
      */
-    }
     if (err == EA_OK && remaining == 0) {
         conn->last_client_id = conn->current_client_id;
         memcpy(conn->last_run_id, conn->hello.run_id, sizeof conn->last_run_id);

@@ -25,8 +25,8 @@
  */
 #define LINEAGE_ALIVE_MS INT64_C(5000)
 /*
- * How long a server may go without receiving a new connection before the address is assumed to point
- * elsewhere.
+ * If no new connection has reached a server for this long, the address is assumed to lead to another server
+ * now.
  */
 #define LINEAGE_MOVED_MS INT64_C(60000)
 /*
@@ -40,7 +40,8 @@
  */
 #define LINEAGE_OVERLAP_MS INT64_C(10000)
 
-#define LINEAGE_SPLIT_MS INT64_C(30000) /* how long an address with independent servers is rejected */
+/* how long an address is rejected after it led to two independent primaries */
+#define LINEAGE_SPLIT_MS INT64_C(30000)
 
 enum lineage_status { LINEAGE_CURRENT, LINEAGE_FORMER, LINEAGE_SPLIT };
 

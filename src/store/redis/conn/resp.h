@@ -90,7 +90,6 @@ struct resp_argv {
 struct str resp_format_u64(uint64_t number, char out[RESP_NUMBER_BYTES]);
 struct str resp_format_i64(int64_t number, char out[RESP_NUMBER_BYTES]);
 
-/* Appends a whole command. */
 void resp_command(struct buf *out, struct resp_argv argv);
 
 /* --- Reading values --- */

@@ -96,7 +96,7 @@ const struct redis_address *sentinel_majority(const struct sentinel_vote *votes,
     }
     /*
      * Exactly half of the Sentinels is enough if the others have failed. A failover needs a majority, so at
-     * least one Sentinel of this half would have taken part in it.
+     * least one Sentinel of this half would know of it and report the new primary.
      */
     if (2 * best_votes > n || (2 * best_votes == n && failed == best_votes)) {
         return best;

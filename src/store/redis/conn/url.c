@@ -196,8 +196,8 @@ static bool parse_bool(bool *out, struct str value)
 }
 
 /*
- * Applies one query parameter. Some parameters are valid only together with master_name, which may come later
- * in the URL. For those, it sets *misplaced to the error to report if master_name never appears.
+ * Applies one query parameter. If the parameter requires master_name, which may come later in the URL,
+ * *misplaced is set to the error to report if master_name never appears.
  */
 static const char *parse_parameter(struct redis_url *url, struct str name, struct str value,
                                    const char **misplaced)

@@ -155,8 +155,8 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
             report_one(&facts[i], &votes[i], majority, options);
         }
         /*
-         * Report the highest down-after-milliseconds of all Sentinels. If one host is down, a failover may
-         * need the vote of the slowest.
+         * Find the highest down-after-milliseconds of all Sentinels. It determines the failover time, because
+         * with one host down the slowest Sentinel's vote may be needed.
          */
         if (facts[i].down_after_ms > down_after_ms) {
             down_after_ms = facts[i].down_after_ms;

@@ -261,9 +261,9 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
 }
 
 /*
- * Reports the end of the current lease when a new lease for `next` starts before that end was confirmed.
- * If the same leader got the new lease before the old deadline, it must have resigned. Otherwise the old
- * lease expired.
+ * Reports the end of the current lease, because a new lease for candidate `next` has started before any end
+ * was confirmed. If `next` is the current leader and the old lease had not expired yet, this reports a
+ * resignation, and otherwise an expiry.
  */
 static void end_lease_before(struct merge *merge, struct merge_item *item, struct str next, struct wall at)
 {
@@ -462,8 +462,8 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
                          const struct merge_lease *lease)
 {
     /*
-     * A lease has no fencing token if another implementation of the election agent granted it, or if too few
-     * nodes currently have its token.
+     * A lease has no fencing token if a third-party election agent granted it, or if too few nodes currently
+     * have its token.
      */
     if (lease->token == 0) {
         if (item->has_leader && !str_eq(lease->leader, leader_of(item))) {
@@ -481,8 +481,8 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
         set_leader(item, lease->leader);
         item->has_leader = true;
         /*
-         * Make observers reread the election. They would discard a second "elected" event with the same token
-         * as a duplicate.
+         * The token was already reported with another leader. Observers would discard a second "elected"
+         * event with that token as a duplicate, so make them reread the election.
          */
         report_lag(merge, item);
     } else if (is_new_lease) {

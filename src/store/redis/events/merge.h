@@ -47,7 +47,7 @@ enum merge_result { MERGE_HAS_LEADER, MERGE_VACANT, MERGE_UNDECIDED };
 struct merge_lease {
     enum merge_result result;
     struct str leader;
-    uint64_t token;      /* 0 if it is unknown, or if another election agent granted the lease */
+    uint64_t token;      /* 0 if it is unknown, or if a third-party agent granted the lease */
     struct mono expires; /* 0 if it is unknown */
 };
 

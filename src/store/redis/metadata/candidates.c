@@ -15,9 +15,11 @@
 #include "store/redis/metadata/throttle.h"
 #include "store/redis/topology/topology.h"
 
-/* the maximum unsent output, in bytes, at which a server still gets these writes */
+/* candidate records and expiry refreshes are skipped for a server with more unsent output than this */
 #define BACKLOG_BYTES_MAX ((size_t)64 * 1024)
-/* the average interval between refreshes of a meta key's expiry (six hours) */
+/*
+ * the average interval (six hours) between expiry refreshes of the key with an election's history and options
+ */
 #define TTL_REFRESH_MS INT64_C(21600000)
 #define WEEK_MS        INT64_C(604800000)
 
@@ -72,9 +74,9 @@ void redis_candidates_flush(struct redis_group *group)
 /* --- Renewals --- */
 
 /*
- * Extends the expiry of the election's meta key, which must outlive the lease. Doing so on every renewal
- * would cost an extra command each time, so only a random sample of renewals does it. A leader that renews
- * once per term extends the key four times a day on average.
+ * Extends the expiry of the election's meta key (its history and options), which must outlive the lease. To
+ * save commands, only a random sample of renewals does this. A leader that renews once per term extends the
+ * key four times a day on average.
  */
 void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command)
 {

@@ -336,8 +336,8 @@ static struct wall last_lease_end(const struct redis_history *history)
 }
 
 /*
- * Builds the expiry event of the last lease, for a vacant election in which no node has recorded its end.
- * Returns false if there is no such lease, or if it has only just been granted.
+ * Builds the expiry event of a vacant election's last lease, if no node has recorded its end. Returns false
+ * if there is no such lease, or if its expiry time is unknown or still in the future.
  */
 static bool infer_expiry(const struct redis_history *history, struct wall now, struct election_event *out)
 {
@@ -387,7 +387,7 @@ static void fill_lease(const struct redis_history *history, struct quorum_now no
     }
     /*
      * history->term_ms belongs to the last grant that was recorded. Do not use it if the current lease is a
-     * different one, for example one that another election agent granted without recording it.
+     * different one, for example one that a third-party agent granted without recording it.
      */
     if (lease->elected_at.us == 0 || lease->elected_at.us != history->elected_at.us) {
         return;

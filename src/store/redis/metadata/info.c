@@ -34,8 +34,8 @@ static bool is_holding_off(const struct redis_group *group)
 }
 
 /*
- * Shortens the deadline during a hold-off. Reading a vacant election then blocks until the deadline, which
- * would leave no time to read the history.
+ * During a hold-off, reading the lease of a vacant election blocks until the deadline. An earlier deadline
+ * leaves time to read the history afterward.
  */
 struct mono redis_info_lease_deadline(const struct redis_group *group, const struct election_request *request)
 {

@@ -22,7 +22,10 @@ void redis_candidates_flush(struct redis_group *group);
 /* Implements store_heartbeat(). */
 void redis_candidates_heartbeat(struct redis_group *group, const struct election_heartbeat *heartbeat);
 
-/* Call this after each renewal. It occasionally extends the expiry of the election's meta key. */
+/*
+ * Call this after each renewal. It occasionally extends the expiry of the key that holds the election's
+ * history and options.
+ */
 void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command);
 
 /* --- Election options (options.c) --- */
@@ -50,8 +53,8 @@ struct election_options redis_options_cached(const struct redis_worker *worker, 
 #define LEADER_FRESH_MS 1000
 
 /*
- * Publish and store the leader's metadata. When a lease command carries metadata, call the first function
- * directly before writing the command to the server's connection, and the second directly after.
+ * leader_metadata_announce() publishes the leader's metadata, and leader_metadata_store() stores it. Call
+ * them directly before and directly after writing a lease command with metadata to the server's connection.
  */
 void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command);
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command);

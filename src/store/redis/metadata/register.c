@@ -21,8 +21,8 @@
 #define READ_LINGER_MS 250
 
 /*
- * The maximum amount by which a write changes the version. The step is random, so that concurrent writes are
- * unlikely to choose the same version.
+ * The maximum amount by which a write changes the version number of a checkpoint or of the options. The step
+ * is random, so that concurrent writes are unlikely to choose the same number.
  */
 #define VERSION_STEP_MAX 100000
 

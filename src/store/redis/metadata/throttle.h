@@ -1,7 +1,7 @@
 /*
- * Limits how often candidates are recorded, per candidate and in total. The table has a fixed size, so a
- * candidate that is evicted from it may pass early. The caller owns the struct, which starts zeroed, and uses
- * it on one thread.
+ * Limits how often candidates are recorded in Redis, per candidate and in total. The table has a fixed size,
+ * so a candidate that is evicted from it may be recorded again early. The caller owns the struct, which
+ * starts zeroed, and uses it on one thread.
  */
 #pragma once
 
@@ -15,7 +15,6 @@
 #define THROTTLE_GAP_US      INT64_C(500) /* the minimum average time between records, over all candidates */
 #define THROTTLE_BURST       256          /* the maximum number of records in a burst */
 
-/* The time at which one candidate was last recorded. */
 struct throttle_entry {
     uint64_t hash;
     struct mono at;
@@ -23,8 +22,8 @@ struct throttle_entry {
 
 struct throttle {
     /*
-     * The state of the overall rate limit. Each record advances it by THROTTLE_GAP_US, so after a burst it is
-     * in the future.
+     * Implements the overall rate limit. Each record advances free_at by THROTTLE_GAP_US. Records are
+     * rejected while it is THROTTLE_BURST such steps ahead of the clock.
      */
     struct mono free_at;
     struct throttle_entry entries[THROTTLE_ENTRIES];

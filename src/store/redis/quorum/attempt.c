@@ -511,8 +511,8 @@ void attempt_fail_held(struct quorum *q, struct attempt *a, struct str leader, u
 }
 
 /*
- * Counts the nodes that hold this token with the attempt as its owner. attempt_win() uses this to
- * double-check the operation's own count before a lease is granted.
+ * Counts the nodes on which this attempt has written or renewed a lease with this token. attempt_win() uses
+ * the count to double-check the majority before a lease is granted.
  */
 static unsigned count_holders(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
@@ -531,7 +531,10 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
     assert(token > 0 && token < HLC_LIMIT);
     struct election_request *request = a->request;
     assert(request != NULL && !a->won); /* I25: a request completes only once */
-    /* I2 and I3: a majority must hold the token. In round 0, the attempt reuses another's result. */
+    /*
+     * A majority must hold the token (I2, I3). An attempt with round == 0 sent no commands and reuses another
+     * attempt's result, so it is exempt.
+     */
     HOLDS(q, I2, a->round == 0 || count_holders(q, a, token) >= q->majority);
     HOLDS(q, I6, mono_before(q->now.mono, a->valid_until));
     HOLDS(q, I7, request->op != OP_CAMPAIGN || token > a->resigned_token || attempt_tried(a, token));
@@ -548,7 +551,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token)
         .replaced = {.at = a->replaced.clock, .by = a->replaced.agent},
         .expires = mono_add_ms(a->started_at, a->term_ms),
         .term_ms = a->term_ms,
-        .elected_at = {(int64_t)token}, /* an estimate: tokens come from the hybrid clock */
+        .elected_at = {(int64_t)token}, /* an estimate: a token is roughly a timestamp in us */
         .renewed_at = q->now.wall,
     };
     q->recent_term_ms = max_i64(q->recent_term_ms, a->term_ms);

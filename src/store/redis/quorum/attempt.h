@@ -54,12 +54,16 @@ struct attempt_slot {
     enum refill refill;
     uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
-    /* the election's highest token on the node; unlike `fence`, it excludes the node-wide floor */
+    /*
+     * The highest token that the node has accepted for this election. `fence` can be higher, because it may
+     * include the node's floor, a lower limit for the tokens of all elections.
+     */
     uint64_t raw_fence;
-    struct quorum_claim seen; /* the token and owner of the node's lease, according to its last reply */
-    /* the token and owner that a CLAIM must find on the node, or that a HANDOVER replaced */
+    /* the node's lease as last reported: its token, and the operation that wrote it */
+    struct quorum_claim seen;
+    /* the token and operation ID that a CLAIM must find on the node, or that a HANDOVER replaced */
     struct quorum_claim expect;
-    /* the token and owner in the last HANDOVER that was sent to this node */
+    /* the token and operation ID in the last HANDOVER that was sent to this node */
     struct quorum_claim handover_sent;
     struct quorum_claim renewed_grant;
     /* when the lease would have expired without the last RENEW; a failed attempt restores this expiry */
@@ -101,7 +105,6 @@ struct attempt_ops {
      * Sends the current phase's command to a node, if the phase needs one. The node has no command in flight.
      */
     void (*send)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
-    /* Stores the contents of a reply in the slot. */
     void (*record)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                    const struct quorum_reply *reply);
     /*
@@ -126,25 +129,25 @@ struct attempt {
     struct wheel_entry timer;
     const struct attempt_ops *ops;
     /*
-     * The request being served, or NULL once it has completed. Identical requests that share the attempt are
-     * linked through its `next`.
+     * The request being served, or NULL once it has completed. Identical requests that share this attempt are
+     * linked through request->next.
      */
     struct election_request *request;
     struct quorum_names names;
     struct sm phase;
-    bool is_queue_head;  /* the attempt is in quorum->queue_heads */
-    bool is_coalescable; /* the attempt is in quorum->coalescable */
+    bool is_queue_head;  /* first in its election's campaign queue (quorum->queue_heads) */
+    bool is_coalescable; /* identical reads or renewals may share this attempt (quorum->coalescable) */
     /*
      * True if this queued campaign arrived before the first campaign in the queue sent its commands. It may
      * then reuse that campaign's result.
      */
     bool shares_result;
-    bool is_small; /* allocated from quorum->small rather than quorum->large */
+    bool is_small; /* allocated from quorum->small_attempts, not large_attempts */
     /* true if the request succeeded; nodes that lack the lease may then be repaired until valid_until */
     bool won;
     bool repeated_round; /* true if the RENEW or READ round has been repeated, which is allowed only once */
 
-    /* the newest operation that owned the lease before this attempt renewed it */
+    /* the ID of the latest operation that wrote the lease before this attempt renewed it */
     struct quorum_owner replaced;
     /* true if the campaign began with RENEW instead of SET, because its candidate was known to lead */
     bool started_with_renew;
@@ -159,8 +162,8 @@ struct attempt {
     bool undo_counted;
     unsigned round;
     unsigned n_tried;
-    unsigned stale_rereads; /* how often the nodes were read again because one had replied late */
-    unsigned rereads;       /* how often attempt_retry_soon() was called */
+    unsigned stale_rereads; /* the number of retries because a slow node had made earlier replies stale */
+    unsigned rereads;       /* the number of calls of attempt_retry_soon() */
     enum phase resume;      /* the phase in which a blocked attempt continues */
     struct mono started_at; /* when the attempt was created; the leases that it writes start no earlier */
     struct mono sent_at;    /* the earliest time at which the current round's commands were sent */
@@ -170,7 +173,7 @@ struct attempt {
     struct wall wall;
     int32_t term_ms;
     int32_t priority;
-    uint64_t holdoff_nonce; /* identifies the hold-off during which stored_term_ms was read from the node */
+    uint64_t holdoff_nonce; /* the ID of the hold-off during which stored_term_ms was read */
     int64_t stored_term_ms;
     /*
      * The highest fencing token that the client has resigned or handed over. A campaign must win with a
@@ -178,7 +181,7 @@ struct attempt {
      */
     uint64_t resigned_token;
     uint64_t expected_token; /* the token that a renewal, resignation or restore expects to find, or 0 */
-    /* the token that this attempt is using, and the owner ID that it writes with it */
+    /* the fencing token that this attempt writes, and the ID of the operation (claim.owner) */
     struct quorum_claim claim;
     struct quorum_claim tried[QUORUM_CLAIMS_MAX];
     struct attempt_slot slots[]; /* one slot per node, followed by the bytes of `names` */
@@ -231,12 +234,12 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                    const struct quorum_reply *reply);
 void attempt_timer(struct quorum *q, struct attempt *a);
 
-/* Sends the undos that attempts could not deliver while this node was unusable. */
+/* Sends the rollbacks (undos) that could not be delivered while this node was unusable. */
 void attempt_send_pending_undos(struct quorum *q, unsigned node);
 
 /*
- * Sets the candidate's name in a restore attempt, which learns the name only from the nodes' replies.
- * attempt_new() has reserved the space.
+ * Sets the candidate's name in an attempt that restores a lease (restore.c), which learns the name only from
+ * the nodes' replies. attempt_new() has reserved the space.
  */
 void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str name);
 

@@ -88,9 +88,9 @@ static int64_t term_to_verify(const struct quorum *q)
 }
 
 /*
- * Starts reading the nodes again, to verify the highest token ceiling and longest term that a majority has
- * confirmed storing. A bound that is already verified is left out, because the majority that stores it may
- * differ from the one that stores the other bound.
+ * Starts reading the nodes again, to check that a majority still stores the upper bounds for tokens and terms
+ * that it has confirmed. If one of the two bounds is already verified, only the other is checked, because
+ * they may be stored on different majorities.
  */
 static void start_verification(struct quorum *q)
 {

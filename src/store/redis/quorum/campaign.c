@@ -1,12 +1,12 @@
 /*
  * Campaigns. A campaign normally takes two rounds:
  *
- *   1. SET reserves the lease on each node where it is free. This uncommitted lease has a short TTL.
- *   2. If a majority was reserved, CLAIM commits it with a new token that is above every fence.
+ *  1. SET reserves the lease on each node where it is free. This uncommitted lease has a short TTL.
+ *  2. If a majority was reserved, CLAIM commits it with a token above any that the nodes have accepted.
  *
- * If the candidate's name is already on some nodes, a RENEW round comes before CLAIM. The campaign adopts the
- * existing grant if a majority has it. If another candidate leads, the campaign loses. If no candidate gets a
- * majority, the campaign undoes its writes and retries after a random delay.
+ * If the candidate already has a lease on some nodes, a RENEW round comes before CLAIM. The campaign keeps
+ * that lease's token if a majority has it. If another candidate leads, the campaign loses. If no candidate
+ * gets a majority, the campaign undoes its writes and retries after a random delay.
  */
 #include <assert.h>
 
@@ -99,8 +99,8 @@ static void send_set(struct quorum *q, struct attempt *a, struct attempt_slot *s
     struct quorum_command *cmd = attempt_command(a, s, ready ? QUORUM_SET : QUORUM_PEEK, a->deadline);
     HOLDS(q, I4, !ready || node_state(&q->nodes[s->cmd.node]) == QUORUM_NODE_READY);
     /*
-     * A recovering node is only read. A successful SET there would prove nothing, since the node may have
-     * lost the current lease (I4, scenario 5).
+     * A node that is recovering from data loss is only read (PEEK). It may have lost the current lease, so a
+     * successful SET would not prove that the election is vacant (I4).
      */
     if (ready) {
         cmd->term_ms = reservation_ms(q, a);
@@ -137,8 +137,8 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO, MONO_NEVER);
     /*
      * If the SET got no reply, a lease without a token on that node may predate this attempt, and the
-     * candidate may be leading with it. A term of 0 makes UNDO leave such a lease in place. If this attempt
-     * did set it, it expires soon anyway (I10).
+     * candidate may be leading with it (I10). A term of 0 makes UNDO leave such a lease in place. If the
+     * lease is this attempt's after all, its short TTL removes it soon.
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
     cmd->n_tried = a->n_tried;
@@ -301,7 +301,7 @@ static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claimed)
 {
     if (!mono_before(q->now.mono, a->valid_until) && !q->faults.validity_unchecked) {
-        fail(q, a, EA_UNAVAILABLE, REASON_LATE); /* I6, scenario 16: the lease deadline has passed */
+        fail(q, a, EA_UNAVAILABLE, REASON_LATE); /* the lease deadline has passed (I6) */
         return;
     }
     if (!holdoff_confirms(q, a)) {
@@ -318,17 +318,20 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
     /* attempt_win() clears a->request, but the request stays valid during this call */
     struct election_request *request = a->request;
     bool was_leading = a->may_have_led;
-    /* A token that this attempt claimed in an earlier try still counts as a new lease, not a renewal. */
+    /*
+     * Report a renewal only if the lease predates this request, so not if an earlier try of this attempt
+     * created the token.
+     */
     request->renewed = !claimed && !attempt_tried(a, token);
     attempt_win(q, a, token);
     if (claimed && q->hooks.event != NULL) {
         q->hooks.event(q->hooks.arg, &event);
     }
     /*
-     * The agent uses the lease's version to resign it if the response cannot be delivered. That is unsafe if
-     * another request shares the lease, or if the candidate may already have been leading through another
-     * implementation. In those cases, return a version that matches no lease, so that such a resignation has
-     * no effect.
+     * If the response cannot be delivered, the agent resigns using lease.version, which identifies this
+     * grant. That is unsafe if another request shares the lease, or if the candidate may already have been
+     * leading through a third-party agent. In those cases, return a version that matches no lease, so that
+     * the resignation has no effect.
      */
     if (share_win(q, a, token) || (claimed && was_leading)) {
         request->lease.version = (struct lease_version){.at = 1};
@@ -350,9 +353,9 @@ static void wait_and_retry(struct quorum *q, struct attempt *a)
 
 /*
  * Advances the hybrid clock, which generates tokens, past the token that the client last resigned. The client
- * would reject a lower token, and after a majority has lost data, the nodes no longer prevent one. A value
- * more than a minute ahead of the wall clock is ignored, so that a client cannot exhaust the token range (T5
- * in core/DESIGN.md).
+ * would reject a lower token, which the nodes could accept after a majority has lost data. A value more than
+ * a minute ahead of the wall clock is ignored, so that a client cannot exhaust the token range (T5 in
+ * core/DESIGN.md).
  */
 static void observe_resigned_token(struct quorum *q, const struct attempt *a)
 {
@@ -364,7 +367,7 @@ static void observe_resigned_token(struct quorum *q, const struct attempt *a)
 
 /*
  * Returns true if some node has a lease for the candidate that this attempt did not write. The candidate may
- * then be leading already, possibly through another implementation that writes no tokens.
+ * then be leading already, possibly through a third-party agent that writes no tokens.
  */
 static bool may_have_led(const struct quorum *q, const struct attempt *a)
 {
@@ -465,8 +468,8 @@ static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slo
 }
 
 /*
- * Decides whether to claim a new token, wait, retry or fail, after a RENEW round has found no token of the
- * candidate that the campaign can reuse.
+ * Decides whether to claim a new token, wait, retry or fail, after a RENEW round has found no lease of this
+ * candidate whose token can be reused.
  */
 static void evaluate_claimable(struct quorum *q, struct attempt *a)
 {
@@ -492,7 +495,7 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
 {
     unsigned best = 0;
     uint64_t token = renew_round_best_token(q, a, &best);
-    /* I7, scenario 17: never reuse a token that the client has resigned */
+    /* never reuse a token that the client has resigned (I7) */
     bool is_adoptable = token > a->resigned_token || q->faults.past_ignored;
     if (best >= q->majority && is_adoptable) {
         win(q, a, token, false);
@@ -530,9 +533,9 @@ static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Advances the hybrid clock past the fences of the nodes that rejected the token as too low, so that the next
- * token passes. Call this only if those rejections prevented a majority. A node that has just recovered has a
- * fence in the future, and following it needlessly would push tokens ahead of real time (I23).
+ * A node that rejects a token as too low reports the value to exceed (its fence). This advances the token
+ * clock past those values. Call it only if the rejections prevented a majority: a node that has just
+ * recovered reports a value in the future, which would needlessly push tokens ahead of real time (I23).
  */
 static void observe_fences(struct quorum *q, const struct attempt *a)
 {
