@@ -32,8 +32,8 @@ struct kubernetes_backend {
     bool listing; /* True while the watch is delivering a full list. */
     bool listed;  /* True if the watch's latest list included the Lease. */
     struct kube_lease_call call;
-    struct kube_pod_call pod_call;      /* Reads this pod or the holder's pod. */
-    enum lease_election_action pending; /* The request in progress. */
+    struct kube_pod_call pod_call; /* Reads this pod or the holder's pod. */
+    enum lease_election_action pending;
     const char *pod_namespace;
     struct application application;
     struct routing *routing; /* NULL without --service. */
@@ -45,7 +45,7 @@ struct kubernetes_backend {
     struct error logged_error; /* The last logged error, to suppress repeats. */
     /* The last logged error from reading the holder's pod, to suppress repeats. */
     struct error logged_pod_error;
-    /* The value of election.rollbacks when the watch was last told to list again. */
+    /* The value of election.rollbacks (etcd restores) when the watch last had to list the Lease again. */
     uint64_t handled_rollbacks;
 };
 
@@ -187,7 +187,7 @@ static void on_pod_response(struct kube_pod_call *call)
     if (outcome == LEASE_ELECTION_DONE || !required) {
         /*
          * With --strategy=owner, this pod holds the Lease if its UID is the Lease's owner. Use the UID from
-         * the response, because after a restart the state machine does not know it yet.
+         * the response, because after a restart the state machine does not know the pod's UID yet.
          */
         bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
         application_observe(&self->application, call, holds);
@@ -438,7 +438,8 @@ static enum err open_backend(void **out, const struct backend_options *host, str
         return err;
     }
     /*
-     * With --strategy=renew, the Lease can be in a different namespace from the pod and its service account.
+     * With --strategy=renew, the Lease can be in another namespace than the pod, so look for the pod in its
+     * service account's namespace.
      */
     bool use_pod_namespace =
         o->strategy == LEASE_ELECTION_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;

@@ -7,8 +7,8 @@
 #define VACANCY_DELAY_US INT64_C(1000000)
 /*
  * How long the last known leader is still reported after the stream of leader events fails. Each lost
- * campaign confirms the leader and restarts this period, so it must be longer than a campaign's wait
- * (CANDIDACY_WAIT_US).
+ * campaign confirms the leader and restarts this period. The period must therefore exceed CANDIDACY_WAIT_US,
+ * the longest wait of a campaign.
  */
 #define STALE_AFTER_US INT64_C(15000000)
 #define RETRY_FIRST_US INT64_C(100000)
@@ -57,8 +57,8 @@ static struct str reported_name(const struct candidacy *c)
     struct str pod = strip_suffix(name);
     if (str_eq(name, str_of(c->name)) || str_eq(name, str_of(c->pod))) {
         /*
-         * Report no leader. Either the agent names this candidate but its lease is not valid here, or another
-         * client campaigns under this pod's exact name.
+         * Report no leader, because this pod does not lead. Either the agent reports a lease of this
+         * candidate that is not valid locally, or another client campaigns under this pod's exact name.
          */
         return STR("");
     }
@@ -192,8 +192,8 @@ static void end_lease(struct candidacy *c, struct mono now)
 {
     sm_move(&c->state, CANDIDACY_CAMPAIGNING);
     /*
-     * If the event stream still names this candidate as the leader, record the end of the lease without
-     * waiting for its event.
+     * If observed_leader is still this candidate, record the end of the lease now, without waiting for the
+     * agent's event.
      */
     if (str_eq(str_of(c->observed_leader), str_of(c->name))) {
         if (c->token > c->ended_token) {

@@ -56,7 +56,7 @@ struct candidacy_result {
 };
 
 struct candidacy {
-    char pod[CANDIDACY_NAME_BYTES];  /* The pod's name. */
+    char pod[CANDIDACY_NAME_BYTES];
     char name[CANDIDACY_NAME_BYTES]; /* The candidate name: the pod's name with a random suffix. */
     int64_t term_us;
     struct sm state;
@@ -72,7 +72,7 @@ struct candidacy {
     enum candidacy_action pending;
     struct mono sent;
     struct mono retry_at;
-    unsigned failures; /* Consecutive failures, for the backoff. */
+    unsigned failures;
     bool unhealthy;
     bool stopped;
 
@@ -91,7 +91,7 @@ struct candidacy {
     /* --- the state reported to the application --- */
     char leader[CANDIDACY_NAME_BYTES];
     bool leads;
-    bool known; /* True once any leader has been reported. */
+    bool known; /* True once `leader` has been nonempty. */
     /*
      * True if the leader cannot be determined: the agent has been unreachable for too long, or this pod's
      * lease expired without a response to its renewal.

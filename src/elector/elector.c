@@ -28,7 +28,7 @@ struct elector {
     struct loop_timer release_timer;
     bool stopping;
     bool closing;
-    uint64_t seen_changes; /* The backend's count of leader changes, as of the timestamp in `changed`. */
+    uint64_t seen_changes; /* The backend's count of leader changes when `changed` was last set. */
     /* The backend's count of leader changes when /sse subscribers were last notified. */
     uint64_t published_changes;
     struct wall changed;

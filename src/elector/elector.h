@@ -18,5 +18,5 @@ enum err elector_new(struct elector **out, const struct options *options, struct
 /* Runs the event loop until SIGTERM or SIGINT. */
 void elector_run(struct elector *elector);
 
-/* Call this after elector_run() has returned, or without having called it. */
+/* Must not be called while elector_run() is running. */
 void elector_free(struct elector *elector);

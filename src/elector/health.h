@@ -27,5 +27,5 @@ struct health_options {
 enum err health_open(struct health_monitor **out, const struct health_options *options,
                      struct error *error) EA_MUST_CHECK;
 
-/* Stops checking and frees the check. Its connection closes in a later loop iteration. */
+/* Stops checking and frees the monitor. Its connection closes in a later loop iteration. */
 void health_close(struct health_monitor *health);

@@ -10,7 +10,7 @@
 /* How long after the end of its grace period a terminating pod is assumed to be on a lost node. */
 #define NODE_LOST_US INT64_C(30000000)
 /*
- * How long to wait for the garbage collector to remove the Lease of a deleted pod. It normally needs under a
+ * How long to wait for Kubernetes to garbage-collect the Lease of a deleted pod, which normally takes under a
  * second.
  */
 #define GONE_US INT64_C(30000000)

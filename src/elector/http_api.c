@@ -381,7 +381,7 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
         ex->on_writable = NULL;
         exchange_finish(ex, NULL, 0);
     }
-    /* Start at 1, so that `api` cannot be freed before the on_drained() call at the end of this function. */
+    /* Count this function too, so that `api` is not freed before its final on_drained() call. */
     api->undrained = 1;
     for (int i = 0; i < GROUPS; i++) {
         if (api->servers[i].server != NULL) {

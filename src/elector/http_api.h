@@ -14,10 +14,10 @@ struct http_api;
 /* A snapshot of the election. */
 struct http_api_view {
     const char *leader;  /* Empty if there is no leader. */
-    bool known;          /* True once any leader has been reported. */
+    bool known;          /* True once `leader` has been nonempty. */
     bool leader_unknown; /* True if the current leader cannot be determined. */
-    bool leads;          /* True if this pod is the leader. */
-    bool ineligible;     /* True if the application is unhealthy or failing. */
+    bool leads;
+    bool ineligible; /* True if the health check or a container is failing. */
     bool ready;
     struct wall changed; /* When the leader last changed. Unique for each change. */
     uint64_t won;

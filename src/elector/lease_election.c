@@ -151,7 +151,8 @@ static void report_leader(struct lease_election *c, const char *leader)
 static void report_vacancy(struct lease_election *c, struct mono now)
 {
     if (strcmp(c->leader, c->settings.candidate) == 0) {
-        report_leader(c, ""); /* A former leader must not name itself, so skip VACANCY_DELAY_US. */
+        /* This pod must stop reporting itself as the leader now, so skip VACANCY_DELAY_US. */
+        report_leader(c, "");
         return;
     }
     if (c->leader[0] == '\0') {
@@ -259,9 +260,9 @@ static void delay_until_holder_expires(struct lease_election *c)
 }
 
 /*
- * Records the Lease that a read returned, or returns false if it is stale. An older version than the known
- * one is accepted if the read was sent after the known one was last confirmed, because etcd must then have
- * been restored from a backup.
+ * Records the Lease that a read returned, or returns false if it is stale. If the read was sent after the
+ * known version was last confirmed, even an older version is accepted, because etcd must have been restored
+ * from a backup.
  */
 static bool accept_read(struct lease_election *c, const struct lease_snapshot *lease, struct mono sent,
                         struct mono now)
@@ -366,9 +367,9 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
         return LEASE_ELECTION_GET_POD;
     }
     /*
-     * A Lease that this pod already owns also counts as available if the pod does not lead, as after a
-     * release with an unknown outcome. Writing it again changes its version, so that the release can no
-     * longer be applied.
+     * If this pod owns the Lease but does not lead, as after a release with an unknown outcome, it may
+     * acquire the Lease again. That write changes the resourceVersion, so the delayed release can no longer
+     * be applied.
      */
     bool available =
         exists ? lease_is_free(c, now) || lease_is_ours(c) : sm_now(&c->state) == LEASE_ELECTION_FREE;
@@ -470,10 +471,7 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
     *write = (struct lease_write){.holder = ""};
     enum lease_election_action action = choose_action(c, write, now, wall);
     if (!mono_before(now, c->retry_at)) {
-        /*
-         * A check of the pod is valid for one action only, because the application may fail before a later
-         * campaign.
-         */
+        /* Read this pod again before each later campaign, because the application may have failed by then. */
         c->pod_checked = false;
     }
     if (action != LEASE_ELECTION_NOTHING) {
@@ -658,8 +656,8 @@ void lease_election_complete_holder(struct lease_election *c, enum lease_electio
     /* Ignore the result if the Lease has changed holders since the request. */
     if (needs_holder_poll(c) && strcmp(c->polled_holder, c->lease.holder) == 0) {
         /*
-         * The Lease names this pod as its holder, but this process does not hold it. It is left over from an
-         * earlier pod of the same name, so treat the holder as terminated.
+         * If the holder has this pod's name, the Lease is left over from an earlier pod of that name, because
+         * this process does not hold it. Treat that holder as terminated.
          */
         seen.terminated = seen.terminated || lease_has_our_name(c);
         if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {

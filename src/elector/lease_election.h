@@ -36,7 +36,7 @@ enum lease_election_strategy { LEASE_ELECTION_OWNER, LEASE_ELECTION_RENEW };
 /* The fields of a Lease that the election uses. */
 struct lease_snapshot {
     char uid[LEASE_ELECTION_UID_BYTES];
-    /* The resourceVersion. Two versions are ordered only if both are numbers. */
+    /* The resourceVersion. Older and newer can be told apart only if both versions are numeric. */
     char version[LEASE_ELECTION_UID_BYTES];
     char holder[LEASE_ELECTION_NAME_BYTES]; /* Empty if the Lease has no holder. */
     char owner[LEASE_ELECTION_UID_BYTES];   /* The UID of the pod that owns the Lease, or empty. */
@@ -77,11 +77,11 @@ struct lease_election_settings {
 
 enum lease_election_action {
     LEASE_ELECTION_NOTHING,
-    LEASE_ELECTION_GET_POD,    /* Read this sidecar's own pod, as before every campaign. */
+    LEASE_ELECTION_GET_POD,    /* Read this sidecar's own pod. Precedes every campaign. */
     LEASE_ELECTION_GET_HOLDER, /* Read the pod of the Lease's holder. */
-    LEASE_ELECTION_READ,       /* Read the Lease. */
-    LEASE_ELECTION_CREATE,     /* Create the Lease from the struct lease_write. */
-    LEASE_ELECTION_UPDATE      /* Apply the struct lease_write to the newest known version of the Lease. */
+    LEASE_ELECTION_READ,
+    LEASE_ELECTION_CREATE, /* Create the Lease from `write`. */
+    LEASE_ELECTION_UPDATE  /* Apply `write` to the newest known version of the Lease. */
 };
 
 struct lease_write {
@@ -92,7 +92,7 @@ struct lease_write {
 };
 
 enum lease_election_outcome {
-    LEASE_ELECTION_DONE,     /* The request succeeded. */
+    LEASE_ELECTION_DONE,
     LEASE_ELECTION_CONFLICT, /* The write was rejected because the Lease already exists or has changed. */
     LEASE_ELECTION_MISSING,  /* The object does not exist. */
     LEASE_ELECTION_FAILED,   /* The request was not applied. */
@@ -111,12 +111,12 @@ struct lease_election {
      * this time.
      */
     struct mono observed;
-    struct mono confirmed_at; /* When the Lease's state, or its absence, was last confirmed. */
+    struct mono confirmed_at; /* When a read or the watch last confirmed `lease`. */
     struct holder holder;     /* The state of the holder's pod, for a Lease without a duration. */
     uint64_t rollbacks;       /* How often a read returned an older version, as after an etcd restore. */
     /* The UID of the last deleted Lease. Late events for it are ignored. */
     char deleted_uid[LEASE_ELECTION_UID_BYTES];
-    int64_t transitions_max; /* The highest leaseTransitions ever seen. A new Lease continues from it. */
+    int64_t transitions_max; /* The highest leaseTransitions seen. A new Lease counts on from there. */
     /*
      * The earliest time to acquire a Lease after one was deleted, because the deleted Lease's holder may lead
      * until then.
@@ -127,8 +127,8 @@ struct lease_election {
     char pod[LEASE_ELECTION_UID_BYTES];
 
     /*
-     * acquired_uid, acquired_transitions and acquire_time are the Lease's fields as this process last
-     * acquired it. They show whether the Lease is still this process's.
+     * The Lease's UID, leaseTransitions and acquireTime when this process last acquired it. If they are
+     * unchanged, no other process has acquired the Lease since.
      */
     char acquired_uid[LEASE_ELECTION_UID_BYTES];
     int64_t acquired_transitions;
@@ -136,14 +136,14 @@ struct lease_election {
     struct mono valid_until; /* For --strategy=renew: the lease deadline. */
     struct mono renew_at;
     /*
-     * For --strategy=owner: the resourceVersion on which a release with an unknown outcome was based. That
-     * release may still be applied, so this pod must not lead while the Lease has this version.
+     * For --strategy=owner: the resourceVersion in a request to release the Lease, if that request's outcome
+     * is unknown. It may still be applied, so this pod must not lead while the Lease has this version.
      */
     char releasing_version[LEASE_ELECTION_UID_BYTES];
 
     char polled_holder[LEASE_ELECTION_NAME_BYTES]; /* The holder whose pod is being read. */
     struct mono sent;                              /* When the pending request was sent. */
-    struct lease_write write;                      /* The most recent write. */
+    struct lease_write write;
     struct wall last_written;
     struct mono unconfirmed_sent;
     struct mono retry_at;
@@ -160,7 +160,7 @@ struct lease_election {
 
     /* --- the state reported to the application --- */
     char leader[LEASE_ELECTION_NAME_BYTES]; /* Empty if no leader is known. */
-    bool known;                             /* True once any leader has been reported. */
+    bool known;                             /* True once `leader` has been nonempty. */
     uint64_t changes;                       /* How often `leader` has changed. */
     struct mono vacant_since; /* The start of a vacancy that is not reported yet, or MONO_NEVER. */
     uint64_t won;             /* How often this pod has become the leader. */

@@ -69,8 +69,8 @@ static void warn(struct options *options, const char *format, ...)
 }
 
 /*
- * Recognizes the variables that Kubernetes adds to every container for a Service whose name starts with
- * "elector".
+ * Returns true for a variable that Kubernetes injects to describe a Service. A Service named "elector"
+ * produces ELECTOR_* variables that are not options.
  */
 static bool is_service_variable(struct str name, struct str value)
 {
@@ -526,7 +526,7 @@ enum err options_read(struct options *options, int argc, char *const *argv, char
         return err;
     }
     check_variables(options, env);
-    /* Parse --backend first, because it determines which names are valid. */
+    /* Parse --backend first, because it determines which election and pod names are valid. */
     for (int first = 1; first >= 0; first--) {
         for (size_t i = 0; i < ARRAY_LENGTH(rows) && err == EA_OK; i++) {
             if ((rows[i].type == BACKEND) == first) {

@@ -27,8 +27,8 @@ struct routing {
     struct kube_watch *watch; /* Watches the Service. NULL unless this pod leads. */
     json_t *uid;              /* The pod's UID. NULL until the pod has been read. */
     json_t *labels;           /* The pod's labels. */
-    json_t *version;  /* The Service's resourceVersion. NULL while the Service is unknown or missing. */
-    json_t *selector; /* The Service's selector. */
+    json_t *version; /* The Service's resourceVersion. NULL while the Service is unknown or missing. */
+    json_t *selector;
     struct error logged_error; /* The last logged error, to suppress repeats. */
     bool busy;                 /* True while `request` is in progress. */
     bool routed;               /* True if the Service selected this pod when the leader last checked it. */
@@ -83,7 +83,7 @@ static void send_request(struct routing *r, const char *what, const char *resour
                                        .path = str_of(path),
                                        .body = str_of(body),
                                        .deadline = mono_add_us(loop_now(r->loop), CALL_TIMEOUT_US),
-                                       /* on_timer() retries, after checking that the pod still leads. */
+                                       /* on_timer() retries instead, if the pod still leads. */
                                        .no_retry = true,
                                        .done = done,
                                        .user = r};
@@ -134,8 +134,9 @@ static void label_pod(struct routing *r)
 /* --- the Service's selector --- */
 
 /*
- * Returns the merge patch that makes the selector match only this pod. Other keys are removed only if they
- * would exclude this pod, so that deployment tools still find the selector that they applied.
+ * Returns the merge patch that makes the selector match only this pod, by setting LABEL to the pod's UID.
+ * Other keys stay unless they would exclude this pod, so that deployment tools still find the selector that
+ * they applied.
  */
 static json_t *selector_changes(const struct routing *r)
 {

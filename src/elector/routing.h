@@ -26,7 +26,7 @@ struct routing_options {
     void *user;
 };
 
-/* Creates the struct routing and starts labeling this pod with its UID. Failures are logged and retried. */
+/* Starts labeling this pod with its UID. Failures are logged and retried. */
 struct routing *routing_new(const struct routing_options *options);
 
 /*

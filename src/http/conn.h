@@ -46,8 +46,8 @@ struct http_conn_ops {
 struct http_conn {
     const struct http_conn_ops *ops;
     struct http_server *server;
-    struct stream *stream;   /* NULL after the stream has closed. */
-    struct list server_link; /* The link in the server's list of connections. */
+    struct stream *stream; /* NULL after the stream has closed. */
+    struct list server_link;
     struct loop_timer timer; /* For the protocol's own timeouts. Calls ops->timeout. */
     /*
      * Limits the connection's lifetime. server.c uses it for the maximum age, for the grace period that
@@ -63,7 +63,7 @@ struct http_conn {
     bool draining;          /* Set by server.c before it first calls ops->drain. */
     /*
      * True if the connection exceeded a connection limit when it was accepted. It is closed after a few
-     * seconds unless the request handler clears the exceeded limit in `caller`.
+     * seconds unless the request handler resets caller.exceeded_limit to NULL.
      */
     bool on_probation;
 };
@@ -98,7 +98,6 @@ struct http2_shared *http_server_http2(struct http_server *server);
 /* The size of an HTTP/1.1 exchange, for the server's slab. */
 extern const size_t http1_exchange_bytes;
 
-/* Accessors for the protocol implementations. */
 struct loop *http_server_loop(const struct http_server *server);
 const struct http_limits *http_server_limits(const struct http_server *server);
 const struct http_handler *http_server_handler(const struct http_server *server, void **user);

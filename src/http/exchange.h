@@ -95,8 +95,7 @@ struct http_caller {
      * after its first response.
      */
     const char *exceeded_limit;
-    uint8_t
-        accounting; /* Which limits the connection is counted against. Only src/api interprets this value. */
+    uint8_t accounting; /* The connection limits that apply. Opaque outside src/api. */
 };
 
 struct exchange {

@@ -43,7 +43,6 @@ enum http_fault {
     FAULT_COUNT
 };
 
-/* Returns the HTTP status of the error response. */
 int http_fault_status(enum http_fault fault);
 /* Returns the `code` field of the error body for this HTTP status. */
 const char *http_fault_code(int status);

@@ -148,7 +148,7 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     } else if (conn->ops->overdue(conn, conn->drained_at)) {
         stream_abort(conn->stream);
     } else {
-        /* No request has been running for the whole grace period, so start another period. */
+        /* Only long-lived or recently started requests remain, so start another grace period. */
         grace_start(conn);
     }
 }
@@ -179,9 +179,9 @@ static void stall_start(struct http_server *server)
 }
 
 /*
- * Aborts connections whose client has stopped reading. One periodic scan is cheaper than restarting a timer
- * for every response. Handlers stop writing at EXCHANGE_HIGH_BYTES of unsent output, so that amount shrinks
- * from time to time unless the client reads almost nothing.
+ * Aborts connections whose unsent output has stopped shrinking, which means that the client is not reading.
+ * Handlers stop writing at EXCHANGE_HIGH_BYTES, so new output cannot hide a slow client's progress for long.
+ * One periodic scan is cheaper than restarting a timer for every response.
  */
 static void stall_check(struct loop *loop, struct loop_task *task)
 {

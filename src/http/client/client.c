@@ -55,10 +55,10 @@ struct http_transfer {
     struct buf body;
     struct http_response_parser response;
     struct sse_reader events;
-    struct list idle_link; /* The link in client->idle. */
+    struct list idle_link;
     unsigned server;
     unsigned tried;
-    bool is_event_stream; /* The response is an event stream. */
+    bool is_event_stream;
     /*
      * True if the request was sent on a reused connection and no response bytes have arrived yet. The server
      * may have closed that connection in the meantime.

@@ -17,8 +17,8 @@ struct http_response_parser {
     /* --- results --- */
     int status;                          /* 0 until all headers have arrived. */
     char type[HTTP_RESPONSE_TEXT_BYTES]; /* The Content-Type, truncated if necessary. */
-    bool complete;                       /* The whole response has arrived. */
-    bool keep_alive;                     /* The response is complete, and the connection can be reused. */
+    bool complete;
+    bool keep_alive; /* The response is complete, and the connection can be reused. */
 
     /* --- private --- */
     llhttp_t llhttp;

@@ -17,8 +17,8 @@ struct grpc_state {
     /* The size of `message` on the wire, to be returned to HTTP/2 flow control after on_call. */
     uint32_t unconsumed;
     /*
-     * The number of bytes that decompression added to streamed messages that the service has not acknowledged
-     * yet. They must not be returned to HTTP/2 flow control.
+     * The bytes that decompression added to streamed messages still awaiting grpc_consumed(). They were never
+     * on the wire, so they must not be returned to HTTP/2 flow control.
      */
     uint32_t inflated_excess;
     char *inflated; /* The current message after decompression, on the heap, or NULL. */
@@ -317,7 +317,7 @@ static void unary_data(struct grpc_state *state, struct str piece, bool last)
             state->message = arena_str(&call->ex->arena, state->message);
         }
     }
-    /* These status codes follow doc/statuscodes.md in the gRPC repository. */
+    /* The status codes for a wrong number of messages follow doc/statuscodes.md in the gRPC repository. */
     if (state->has_message && piece.n > 0) {
         grpc_finish(call, GRPC_UNIMPLEMENTED, STR("expected one request message, got several"));
     } else if (last && state->has_message) {
@@ -517,8 +517,8 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
 }
 
 /*
- * Frees the request's memory, which a long-running stream no longer needs. This resets the arena, so the
- * call's state moves. Returns its new address.
+ * Frees the request's memory, which a long-running stream no longer needs. That resets the arena, which holds
+ * `state`, so use the returned copy afterward.
  */
 static struct grpc_state *discard_request(struct grpc_state *state)
 {

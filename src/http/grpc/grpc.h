@@ -11,7 +11,6 @@
 #include "base/error.h"
 #include "http/exchange.h"
 
-/* The standard gRPC status codes. */
 enum grpc_status {
     GRPC_OK = 0,
     GRPC_CANCELLED = 1,

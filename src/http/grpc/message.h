@@ -14,8 +14,8 @@
 #define GRPC_PREFIX_BYTES ((size_t)5)
 
 enum grpc_read {
-    GRPC_READ_MORE,    /* All input was consumed without completing a message. */
-    GRPC_READ_MESSAGE, /* A complete message is available. */
+    GRPC_READ_MORE, /* All input was consumed without completing a message. */
+    GRPC_READ_MESSAGE,
     GRPC_READ_BAD_FLAG,
     GRPC_READ_TOO_LARGE /* The length in the prefix exceeds the limit. */
 };

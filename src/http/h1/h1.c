@@ -63,7 +63,7 @@ static void enter_closing(struct h1_conn *h1)
 {
     sm_move(&h1->state, H1_CLOSING);
     h1->deadline = MONO_NEVER;
-    /* `pending` is freed only when the stream has closed, because the current request may point into it. */
+    /* Do not free `pending` until the stream has closed, because the current request may point into it. */
 }
 
 void h1_close(struct h1_conn *h1)
@@ -95,8 +95,8 @@ static void request_end(struct h1_conn *h1)
     h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
         /*
-         * Resume reading at the end of the iteration. Doing it now could start the next request from inside a
-         * store's callback.
+         * Resume reading at the end of the iteration. This function can run in a store's callback, and the
+         * next request should not start there.
          */
         stream_flush_later(h1->conn.stream);
     }

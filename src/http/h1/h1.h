@@ -23,9 +23,9 @@ enum h1_state { H1_IDLE, H1_HEAD, H1_BODY, H1_RESPONSE, H1_CLOSING, H1_STATES };
 #define H1_ARENA_BYTES 2048
 
 enum h1_framing {
-    H1_BY_LENGTH, /* The body's size is given in Content-Length. */
-    H1_BY_CHUNKS, /* The body uses chunked transfer encoding. */
-    H1_BY_CLOSE   /* The body ends when the connection closes (HTTP/1.0). */
+    H1_BY_LENGTH,
+    H1_BY_CHUNKS,
+    H1_BY_CLOSE /* The body ends when the connection closes (HTTP/1.0). */
 };
 
 struct h1_exchange;
@@ -55,15 +55,14 @@ struct h1_exchange {
     char *input_buffer;
     size_t input_bytes;
     size_t input_capacity;
-    size_t discarded;        /* The number of body bytes discarded so far. */
+    size_t discarded;
     enum h1_framing framing; /* How a streamed response is framed. */
     uint8_t minor;           /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
     bool discard;            /* The handler does not need the rest of the body. */
     bool awaits_continue;    /* The client waits for "100 Continue" before it sends the body. */
     /* True while the request is delayed to test whether the client is still there (h1_start_probe()). */
     bool probing;
-    bool
-        prefix_sent; /* True if h1_start_probe() has already sent the first bytes of the response, H1_RESPONSE_PREFIX. */
+    bool prefix_sent; /* h1_start_probe() has already sent H1_RESPONSE_PREFIX. */
     alignas(16) char memory[H1_ARENA_BYTES];
 };
 

@@ -30,7 +30,7 @@ static void hx_new(struct h1_conn *h1)
 
 /* --- the request head --- */
 
-/* Appends bytes to hx->gathered. `hint` is the expected total size, or 0 if that is unknown. */
+/* Appends bytes to hx->input_buffer. `hint` is the expected total size, or 0 if that is unknown. */
 static void buffer_input(struct h1_exchange *hx, const void *bytes, size_t n, size_t hint)
 {
     if (hx->input_bytes + n > hx->input_capacity) {

@@ -304,7 +304,7 @@ static size_t hx_write(struct exchange *ex, struct str bytes)
     if (bytes.n > 0 && hx->framing == H1_BY_CLOSE) {
         stream_write(stream, bytes.p, bytes.n);
     } else if (bytes.n > 0 && hx->framing == H1_BY_CHUNKS) {
-        /* Empty writes are skipped, because a chunk of size 0 would end the response. */
+        /* The condition excludes empty writes, because a chunk of size 0 would end the response. */
         write_chunk(stream, bytes);
     }
     return stream_backlog(stream);

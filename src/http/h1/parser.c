@@ -120,8 +120,8 @@ static size_t line_text(struct h1_scan *scan, const struct http_limits *limits, 
                         size_t n, enum http_fault *fault)
 {
     /*
-     * Search at most one byte past the size limit. A line that is too long and has a stray LF later on then
-     * gets the same error however the input is split into reads.
+     * Search at most one byte past the size limit. Otherwise a line that is too long and also has a stray LF
+     * would get different errors depending on how the input is split into reads.
      */
     size_t capacity = line_capacity(scan, limits);
     size_t span = n <= capacity ? n : capacity + 1;

@@ -22,9 +22,9 @@ struct h1_scan {
     uint32_t line;        /* The index of the current line. The request line is 0. */
     uint32_t line_bytes;  /* The length of the current line so far, without CRLF. */
     uint32_t field_bytes; /* The total size of the complete header lines, including CRLF. */
-    uint8_t empty_lines;  /* The number of empty lines before the request line. */
-    bool cr;              /* The last byte was a CR. */
-    bool done;            /* The empty line that ends the headers was seen. */
+    uint8_t empty_lines;
+    bool cr;   /* The last byte was a CR. */
+    bool done; /* The empty line that ends the headers was seen. */
 };
 
 #define H1_SCAN_TRAILERS ((struct h1_scan){.line = 1})

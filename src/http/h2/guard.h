@@ -54,7 +54,7 @@ struct h2_guard {
     int64_t ping_min_us; /* The minimum interval between PINGs, or 0 for no limit. */
     struct mono last_ping;
     struct mono last_refill; /* When `overhead` and `resets` were last refilled. */
-    /* The tokens left for frames that carry no request. `resets` has those for stream resets. */
+    /* The tokens left in the two buckets: for frames that carry no request, and for stream resets. */
     uint32_t overhead;
     uint32_t resets;
     uint32_t resets_max;

@@ -14,7 +14,8 @@
  */
 #define SETTINGS_ENTRIES_MAX 32
 #define OUTBOUND_ACKS_MAX    200
-#define EXCHANGES_KEEP       256
+/* The number of free exchanges kept for reuse. */
+#define EXCHANGES_KEEP 256
 /*
  * How long queued requests are delayed after a pause of the process, so that any resets that cancel them can
  * be read first.
@@ -147,7 +148,7 @@ void h2_conn_flush_later(struct h2_conn *conn)
 }
 
 /*
- * Writes nghttp2's pending frames until the stream's backlog is full. Returns false if the session has
+ * Writes nghttp2's pending frames until the socket's output backlog is full. Returns false if the session has
  * failed.
  */
 static bool send_frames(struct h2_conn *conn)
@@ -215,6 +216,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         conn->dispatch_after = mono_add_us(conn->last_input, WAIT_FOR_RESETS_US);
     }
     conn->in_session = true;
+    /* nghttp2 consumes all input unless the session has ended, so none needs to be saved. */
     ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
     h2_conn_deliver_chunk(conn);
     conn->in_session = false;
@@ -228,7 +230,7 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     }
     /*
      * Schedule a flush if there are queued requests to dispatch or frames to send, or if the session has
-     * ended. No input needs saving, because nghttp2 consumes all of it unless the session has ended.
+     * ended.
      */
     bool can_dispatch = conn->waiting != NULL && !h2_conn_congested(conn);
     if (can_dispatch || nghttp2_session_want_write(conn->nghttp2) != 0 ||

@@ -27,8 +27,8 @@
 #include "http/h2/mem.h"
 
 /*
- * The sizes of the flow-control windows. A stream's window fits the largest gRPC message, so a request can be
- * received completely even before the handler starts to consume it.
+ * The sizes of the flow-control windows. A stream's window is larger than the largest gRPC message, so a
+ * whole request can arrive before the handler consumes any of it.
  */
 #define H2_STREAM_WINDOW_BYTES ((int32_t)128 * 1024)
 #define H2_CONN_WINDOW_BYTES   ((int32_t)1024 * 1024)
@@ -86,7 +86,7 @@ struct h2_conn {
     struct http2_shared *shared;
     nghttp2_session *nghttp2;
     struct h2_session_mem mem;
-    struct list streams;        /* All open streams. */
+    struct list streams;
     struct h2_stream *writable; /* The list of streams whose on_writable must be called. */
     /*
      * `chunk` is the last piece of request body received, which is still in the read buffer. `chunk_owner` is
@@ -107,14 +107,14 @@ struct h2_conn {
     size_t pending_bytes; /* The size of the unsent response data of all streams. */
     struct h2_guard guard;
 
-    struct mono timer_due;  /* When the timer fires, or MONO_NEVER if it is not running. */
-    struct mono last_input; /* When input was last received. */
+    struct mono timer_due; /* When the timer fires, or MONO_NEVER if it is not running. */
+    struct mono last_input;
     struct mono opened;
     struct mono idle_since; /* When the last stream closed. */
     struct mono head_since; /* When the current header block started, or MONO_NEVER outside a header block. */
     /*
-     * When output last made progress: response data was sent or was queued with none pending before, or a
-     * keepalive PING was sent with none pending. Used for the write timeout and for keepalives.
+     * The start of the write timeout and of the keepalive interval for output. Set when response data is
+     * sent. With no output pending, also set when new data or a keepalive PING is queued.
      */
     struct mono last_progress;
     struct mono ping_sent;       /* When our unacknowledged keepalive PING was sent, or MONO_NEVER. */
@@ -136,8 +136,8 @@ enum h2_input {
     H2_IN_WAIT_END, /* Queued in conn->waiting, and completely received. */
     H2_IN_BUFFER,   /* Collecting the body for on_request. */
     H2_IN_STREAM,   /* Passing the body to on_data. */
-    H2_IN_DISCARD,  /* Discarding the body. */
-    H2_IN_END       /* The request is complete. */
+    H2_IN_DISCARD,
+    H2_IN_END /* The request is complete. */
 };
 
 /*
@@ -181,12 +181,14 @@ struct h2_stream {
     bool out_arena_used;
     uint8_t n_trailers;
 
-    /* The number and total size of the request headers received so far, for checking limits. */
+    /*
+     * The number and total size of all request headers received so far, including those that are not stored.
+     */
     uint32_t header_count;
     uint32_t header_bytes;
-    uint32_t head_bytes; /* The size of the headers that were stored. */
-    size_t body_bytes;   /* The number of body bytes received. */
-    size_t unconsumed;   /* Body bytes not yet returned to the connection's receive window. */
+    uint32_t head_bytes; /* The size of the headers stored in the exchange. */
+    size_t body_bytes;
+    size_t unconsumed; /* Body bytes not yet returned to the connection's receive window. */
 
     /* The output that nghttp2 has not read yet is out[out_at..out_n). */
     uint32_t out_at;
@@ -196,8 +198,8 @@ struct h2_stream {
     nghttp2_nv *trailers; /* Allocated in the arena. */
 
     /*
-     * The arena's memory after exchange_discard_request() has freed `memory`. It is large enough for the
-     * state of a gRPC call.
+     * Backs the exchange's arena after exchange_discard_request() has freed `memory`. It is large enough for
+     * the state of a gRPC call.
      */
     _Alignas(16) char small_arena[];
 };
@@ -272,7 +274,6 @@ void h2_drain_start(struct h2_conn *conn);
  * without the usual warning first. Must not be called from an nghttp2 callback.
  */
 void h2_drain_now(struct h2_conn *conn);
-/* Call this after a GOAWAY without an error code was sent. */
+/* Call this after sending a GOAWAY that has no error code. */
 void h2_on_goaway_sent(struct h2_conn *conn);
-/* Call this when the client acknowledges a PING. */
 void h2_on_ping_ack(struct h2_conn *conn, const uint8_t opaque[8]);

@@ -106,8 +106,8 @@ static void h2_free(void *p, void *user)
 }
 
 /*
- * Returns the usable size of an allocation. nghttp2 never grows the frame buffer today, but h2_realloc()
- * would handle that by copying it.
+ * Returns the usable size of an allocation. The shared frame buffer has no struct block header, so it is a
+ * special case, although nghttp2 currently never reallocates it.
  */
 static size_t capacity_of(const struct h2_session_mem *session_mem, const void *p)
 {

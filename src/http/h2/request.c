@@ -294,7 +294,7 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
         }
         ex->body = str_from(memory->body.bytes, memory->body.n);
     }
-    /* Only a body would be invalid after the handler returns. The headers are already in the arena. */
+    /* Only the headers are in the arena. A body is invalid after the handler returns. */
     ex->stable = ex->body.n == 0;
     if (chunk) {
         conn->chunk_owner = NULL;

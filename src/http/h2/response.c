@@ -326,7 +326,10 @@ static void h2_consumed(struct exchange *ex, size_t n)
     if (is_closed(stream)) {
         return;
     }
-    /* If the stream was reset or rejected, its bytes have already been returned to the window. */
+    /*
+     * Return no more than is outstanding. A reset or rejected stream has already returned all its bytes to
+     * the flow-control window.
+     */
     if (n > stream->unconsumed) {
         n = stream->unconsumed;
     }

@@ -76,7 +76,7 @@ static void schedule_final_goaway(struct h2_conn *conn, int64_t us)
 /* Calls on_drain for each stream, so that open-ended responses can finish. */
 static void drain_streams(struct h2_conn *conn)
 {
-    /* Only nghttp2 calls close streams, so the list cannot change during the loop. */
+    /* Streams close only while nghttp2 processes frames, so the list cannot change in this loop. */
     assert(!conn->in_session);
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {
         struct h2_stream *stream = CONTAINER_OF(at, struct h2_stream, conn_link);
@@ -197,9 +197,8 @@ static void check_output(struct h2_timeout_check *check)
 }
 
 /*
- * Returns the time from which the keepalive interval is counted. This is normally the last input. While a
- * response is open, it is the last output if that is earlier, because proxies cut off a silent response even
- * if the client keeps sending.
+ * Returns when the keepalive interval starts, normally at the last input. While a response is open, the last
+ * output counts if it is earlier, because proxies cut off a silent response even if the client keeps sending.
  */
 static struct mono silent_since(const struct h2_conn *conn)
 {
