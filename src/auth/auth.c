@@ -373,8 +373,8 @@ struct rule_search {
     enum auth_role role;
     struct str name; /* The certificate name that matched. Empty if the token matched. */
     /*
-     * The label of the rule with the highest role or, if it has none, of another rule that matches the
-     * caller.
+     * The label= of the allowing rule with the highest role. If that rule has no label, the label of another
+     * rule that matches the caller.
      */
     struct str label;
 };

@@ -54,8 +54,10 @@ void auth_release(struct auth *auth); /* Accepts NULL. */
 void auth_lint(const struct auth *auth, bool bind,
                void (*report)(void *arg, unsigned line, const char *problem), void *arg);
 
-/* Returns whether any rule matches this caller. Clears has_token if no rule matches the token, so that a
- * caller with a valid certificate cannot pose as several callers by sending made-up tokens. */
+/*
+ * Returns whether any rule matches this caller. Clears has_token if no rule matches the token. Otherwise a
+ * caller with a valid certificate could evade per-caller limits by sending made-up tokens.
+ */
 bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 
 /* The action to authorize. */

@@ -56,7 +56,6 @@ static inline void *arena_alloc(struct arena *arena, size_t n)
     return p;
 }
 
-/* Allocates `n` zeroed bytes. */
 void *arena_zalloc(struct arena *arena, size_t n);
 
 /* Returns a NUL-terminated copy of `s`. The terminator is not included in the length. */

@@ -63,7 +63,6 @@ struct clock {
     void *arg;
 };
 
-/* The operating system's clocks. */
 extern const struct clock clock_system;
 
 static inline struct mono clock_mono(const struct clock *c)

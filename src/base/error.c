@@ -83,8 +83,8 @@ static size_t append(char *text, size_t cap, size_t n, struct str suffix)
 }
 
 /*
- * Appends formatted text. The temporary buffer is larger than the message, so that append() can detect
- * truncation.
+ * Appends formatted text. `scratch` is larger than error->text, so that append() sees an overlong text and
+ * ends it with "...".
  */
 static size_t append_format(char *text, size_t cap, size_t n, const char *format, va_list args)
     __attribute__((format(printf, 4, 0)));

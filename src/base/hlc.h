@@ -16,8 +16,8 @@
 
 /*
  * These limits keep a wrong wall clock or a hostile value from exhausting the range. The clock ignores wall
- * times of HLC_WALL_LIMIT or more, and observed values of HLC_SEEN_LIMIT or more. Each limit is 5 * 10^14
- * below the next, which is enough for 17 years at a million values per second.
+ * times of HLC_WALL_LIMIT or more, and hlc_observe() values of HLC_SEEN_LIMIT or more. The three limits are 5
+ * * 10^14 apart, which is enough for 17 years at a million values per second.
  */
 #define HLC_WALL_LIMIT (HLC_LIMIT - (UINT64_C(1) << 50)) /* in the year 2219 */
 #define HLC_SEEN_LIMIT (HLC_LIMIT - (UINT64_C(1) << 49))

@@ -29,8 +29,8 @@ static pthread_mutex_t lost_lock = PTHREAD_MUTEX_INITIALIZER;
 static uint64_t lost_lines; /* lines dropped since the last successful write */
 static _Atomic int min_level = LOG_INFO;
 /*
- * The calling thread's log tap, or NULL. The initial-exec model avoids dynamic thread-local storage, which
- * aborts the process if it cannot allocate.
+ * The calling thread's receiver of log events (log_use()), or NULL. The initial-exec model avoids dynamic
+ * thread-local storage, which aborts the process if it cannot allocate.
  */
 static __thread struct log_tap *tap __attribute__((tls_model("initial-exec")));
 

@@ -16,7 +16,6 @@ void rng_seed(struct rng *rng, uint64_t seed);
 /* Seeds the generator with getrandom(). Aborts if that fails. */
 void rng_seed_system(struct rng *rng);
 
-/* Returns 64 random bits. */
 uint64_t rng_next(struct rng *rng);
 
 /* Returns a uniform value in [0, bound). `bound` must be positive. */

@@ -166,7 +166,8 @@ void secret_add_url(struct buf *out, struct str url)
     if (at != NULL) {
         /*
          * A password may contain unescaped special characters, so treat everything up to the last @ as
-         * credentials. If that @ is inside a query parameter, no host follows it, and everything is masked.
+         * credentials. If that @ is inside a query parameter, the text after it may be part of a secret, so
+         * mask everything.
          */
         struct str before = str_from(rest.p, (size_t)(at - rest.p));
         size_t user_n = length_until(before, ":");

@@ -45,8 +45,8 @@ struct slab_page {
 };
 
 /*
- * The size of the header that malloc stores before each block. Pages are allocated this much smaller than
- * their alignment, so that the next page's header fits and the pages can be adjacent.
+ * The size of the header that malloc stores before each block. A page is allocated this much smaller than
+ * page_bytes, so that malloc can place its next header and the next aligned page directly after it.
  */
 #define MALLOC_HEADER_BYTES ((size_t)16)
 

@@ -106,7 +106,8 @@ static struct wheel_entry *mark_slot(struct wheel *wheel, unsigned level, uint64
 }
 
 /*
- * Returns the lowest level that covers the future time `tick`, and sets *pos to its position in that level.
+ * Returns the lowest level that covers the future time `tick`, and sets *pos to the position (time / slot
+ * width) of its slot.
  */
 static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *pos)
 {
@@ -208,7 +209,8 @@ static size_t drain(struct wheel *wheel, unsigned level, uint64_t pos, size_t bu
 }
 
 /*
- * Returns true if the slot after the level's current one has entries to drain, and sets *pos to its position.
+ * Returns true if the slot after the level's current one has timers to move down, and sets *pos to that
+ * slot's position.
  */
 static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 {

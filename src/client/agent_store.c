@@ -181,8 +181,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
     self->store.ops = &agent_store_ops;
     self->options = *options;
     /*
-     * Delay the first request for the reason why the election is blocked. Most campaigns are decided before
-     * then, and never need it.
+     * Delay the first agent_store_request_block(), which asks why no leader can be elected. Most campaigns
+     * are decided sooner, and never need that request.
      */
     self->block_request_at = mono_add_ms(clock_mono(options->clock), INSPECT_MS);
     self->watch.kind = agent->kind;

@@ -122,8 +122,8 @@ bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t toke
         return true;
     }
     /*
-     * Read the clock only after moving the timer. If the old deadline is still in the future now, the timer
-     * cannot have fired for it, so no waiter has seen the leadership end.
+     * Read the clock only after set_timer(). shared_lease_renew() succeeds only if the old deadline is still
+     * in the future, which then proves that the timer has not fired and signaled the end of the leadership.
      */
     return shared_lease_renew(lease, until, clock_mono(&clock_system));
 }

@@ -34,8 +34,8 @@ static int64_t operation_timeout_ms(const struct election_settings *settings)
 /* --- Redis --- */
 
 /*
- * Rejects a prefix or project name that cannot be used in Redis keys. The store would detect it only after
- * election_run() has returned.
+ * Rejects a key prefix or election name (`project`) that cannot be used in Redis keys. The store would detect
+ * this only after election_run() has returned.
  */
 static enum err check_keys(const struct election_settings *settings, const struct election_config *config,
                            struct error *error)
@@ -62,9 +62,9 @@ static enum err check_keys(const struct election_settings *settings, const struc
 }
 
 /*
- * libelection's default key prefix is the project name, and the agent's is "ela". If the configured prefix is
- * one of these two defaults, returns the other one, otherwise NULL. The store uses the result to warn about
- * processes that run the same election under the other prefix.
+ * libelection's default key prefix is the election's name (`project`), and the agent's is "ela". If the
+ * configured prefix is one of these two defaults, returns the other one, otherwise NULL. The store uses the
+ * result to warn about processes that run the same election under the other prefix.
  */
 static const char *other_default_prefix(const struct election_settings *settings)
 {
@@ -77,8 +77,8 @@ static enum err configure_redis(struct election_settings *out, const struct elec
                                 struct error *error)
 {
     /*
-     * This mapping must match the agent's redis.key_layout. Otherwise the two would use different keys and
-     * could both elect a leader.
+     * Each layout must select the same keys as the agent's redis.key_layout of that name. Otherwise
+     * libelection and an agent could each elect a leader.
      */
     static const enum redis_layout layouts[] = {[ELECTION_REDIS_FLAT] = REDIS_FLAT,
                                                 [ELECTION_REDIS_KIND] = REDIS_SHARED,

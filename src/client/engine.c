@@ -206,9 +206,9 @@ static void remember_result(struct election *e, const struct election_request *r
         remember_metadata(e, request->lease.token, request->lease.metadata);
     }
     /*
-     * Update e->blocked, the reason why no leader can be elected. Keep the old value if the response has no
-     * information about it: a read that found no leader, or an agent's response without a leader. With an
-     * agent, job.c fetches the reason separately.
+     * Update e->blocked, the reason why no leader can be elected. Keep the old value if no leader was found
+     * by a read or through an agent, because such responses omit the reason. With an agent, job.c fetches it
+     * separately.
      */
     bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
     if (has_leader || (!e->settings.uses_agent && request->err != EA_NOT_FOUND)) {

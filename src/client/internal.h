@@ -124,7 +124,7 @@ struct election {
     pthread_cond_t changed;
     enum phase phase;
     enum election_error result;
-    unsigned references; /* reference count: the program's handle and the callback thread */
+    unsigned references; /* the program's handle and the callback thread each hold one */
     bool step_down_posted;
     char step_down_to[ELECTION_NAME_BYTES]; /* successor for the pending step-down request; empty to resign */
     bool is_loop_stopped;                   /* no more messages may be posted to the loop */
@@ -133,7 +133,7 @@ struct election {
     struct failover failover;
     struct election_entry entries[ELECTION_ENTRIES_MAX];
     char entry_reasons[ELECTION_ENTRIES_MAX][64];
-    uint64_t n_entries; /* number of entries ever added; `entries` is a ring buffer */
+    uint64_t n_entries; /* number of history events ever added to the ring buffer `entries` */
     uint64_t n_logged;  /* number of entries that have been passed to the logger */
     struct unreported_change changes[CHANGES_MAX];
     unsigned n_changes;

@@ -34,8 +34,9 @@ static void on_inspect(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Makes the loop's thread fetch from the agent either the store ID or the reason why the election is blocked.
- * Does nothing without an agent, because a store reports both unasked. The caller must hold the lock.
+ * Makes the loop's thread ask the agent for the store ID, or for the reason why no leader can be elected.
+ * Does nothing on a direct store, which provides both without an extra request. The caller must hold the
+ * lock.
  */
 static void inspect_agent(struct election *e)
 {

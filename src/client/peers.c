@@ -70,9 +70,12 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
 }
 
 /*
- * Publishes a PEER_STEP_DOWN message, at most once a second per lease, which asks the leader to yield if this
- * node has a better priority. The message is also sent if the lease already has this node's name. The
- * previous leader then repeats its handover notification, so that this node can claim the lease.
+ * Publishes a PEER_STEP_DOWN message, at most once a second per lease. It asks the leader to yield if this
+ * node has a better priority.
+ *
+ * The message is also sent if the lease has this node's name although the node does not lead, because the
+ * node may have missed a handover. The previous leader then repeats its PEER_TAKE_OVER, so that this node can
+ * claim the lease.
  */
 static void request_step_down(struct election *e, const struct failover_response *response)
 {

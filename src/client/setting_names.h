@@ -7,7 +7,8 @@
 #include <stddef.h>
 
 /*
- * Copies `from` to `out` with libelection's names. Truncates the result to `bytes`, including the terminator.
+ * Copies the message `from` to `out`, replacing the agent's setting names with libelection's. Truncates the
+ * result to `bytes`, including the terminator.
  */
 void setting_names_translate(char *out, size_t bytes, const char *from);
 

@@ -26,8 +26,9 @@ struct shared_lease {
 /* --- called on the loop's thread --- */
 
 /*
- * Publishes the deadline and token of a new leadership. Readers rely on no two leaderships having the same
- * deadline: if the deadline is unchanged after reading the token, the two belong together.
+ * Publishes the deadline and token of a new leadership. `until` must differ from the deadlines of earlier
+ * leaderships: a reader loads the deadline before and after the token, and trusts the token if both loads
+ * agree.
  */
 void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token);
 

@@ -188,8 +188,9 @@ static void fill_entries(const struct election *e, struct election_stats *out)
 }
 
 /*
- * Returns the state to report to the program. With an agent, a follower is nearly always in STANDING, because
- * its campaign is waiting at the agent. Report FOLLOWING instead while another node leads.
+ * Returns the state to report to the program. With an agent, a follower is nearly always in STANDING
+ * (campaign in flight), because its campaign waits at the agent. Report FOLLOWING instead while another node
+ * leads.
  */
 static enum election_state public_state(const struct failover *f)
 {

@@ -190,8 +190,8 @@ static enum err check_kube(struct config *config, const struct config_io *io, bo
                          config->origin[CONFIG_SETTING_kube_config], in_cluster_origin);
     }
     /*
-     * Warn about a missing cluster only if the user set kube.enable explicitly. Otherwise the agent just logs
-     * it at info level.
+     * Warn about a missing cluster only if the user set kube.enable explicitly. With the default, the agent
+     * only logs an info message.
      */
     if (config->kube_enable && config->origin[CONFIG_SETTING_kube_enable] != NULL &&
         config->kube_in_cluster && !in_cluster) {

@@ -79,7 +79,7 @@ struct config {
 
 struct config_io {
     char **env; /* NULL-terminated array of "NAME=value"; NULL for an empty environment */
-    int argc;   /* the number of arguments, including argv[0] */
+    int argc;
     char **argv;
     const char *dotenv; /* Path of the .env file, or NULL to read none. The file need not exist. */
     /* NULL-terminated names of the stores in this build. If NULL, only "embedded" is accepted. */

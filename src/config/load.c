@@ -271,7 +271,7 @@ static void on_dotenv_entry(void *arg, unsigned line, struct str name, struct st
 {
     struct config_loader *loader = arg;
     char origin[ORIGIN_BYTES];
-    /* The environment overrides .env, unless the variable is empty there. */
+    /* Ignore this .env entry if the environment has a nonempty value for the same variable. */
     if (loader->failed != EA_OK || str_of(env_get(loader->io->env, name)).n > 0) {
         return;
     }

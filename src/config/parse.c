@@ -109,7 +109,6 @@ static struct str strip(struct str s)
     return quoted ? str_trim(str_from(s.p + 1, s.n - 2)) : s;
 }
 
-/* Returns the number of comma-separated items. */
 static size_t count_items(struct str text)
 {
     size_t n = 1;
@@ -219,8 +218,8 @@ static bool read_integer(struct str text, uint64_t *out)
 }
 
 /*
- * Parses an integer within the row's bounds. Where `none` is allowed, it is stored as the lower bound minus
- * one.
+ * Parses an integer within the row's bounds. The value `none`, if the row allows it, is stored as row->low -
+ * 1.
  */
 static enum err parse_integer(const struct config_row *row, struct str text, int64_t *member,
                               struct error *error)

@@ -95,7 +95,6 @@ extern const struct config_unsupported config_unsupported_settings[];
 extern const size_t config_unsupported_count;
 extern const struct config_alias config_aliases[];
 
-/* Returns the address of the row's member in `config`. */
 static inline void *config_member(struct config *config, const struct config_row *row)
 {
     return (char *)config + row->offset;

@@ -319,7 +319,7 @@ void config_diff(const struct config *running, const struct config *fresh,
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         const struct config_row *r = &config_rows[i];
-        /* Skip config_file: only the settings in the file matter, not its path. */
+        /* CONFIG_NOT_IN_FILE excludes config_file: only the settings in that file matter, not its path. */
         if ((r->flags & CONFIG_NOT_IN_FILE) == 0 &&
             !config_value_equal(r, config_member_const(running, r), config_member_const(fresh, r))) {
             row(arg, r->key, (r->flags & CONFIG_RELOADABLE) != 0);

@@ -42,7 +42,7 @@ static const struct health_service *service_find(const char *name)
     return NULL;
 }
 
-/* Returns the current status of `service`, which is NULL for an unknown service name. */
+/* Returns the current status of `service`. Pass NULL for an unknown service name. */
 static enum serving serving_now(const struct health_service *service, const struct api_worker *worker)
 {
     char reason[API_REASON_BYTES];
@@ -92,7 +92,6 @@ static void watch_send(struct health_watch *watch, enum serving serving)
     watch->is_backlogged = grpc_send(watch->grpc, message) > EXCHANGE_HIGH_BYTES;
 }
 
-/* Sends the status if it has changed. */
 static void watch_update(struct health_watch *watch)
 {
     enum serving serving = serving_now(watch->service, watch->worker);

@@ -20,7 +20,8 @@ struct heartbeat_row {
 };
 
 /*
- * Collects the results of all store servers. It is on the heap, because a slow server can outlast the call.
+ * Collects the live candidates from all of the store's servers. It is on the heap, because a slow server may
+ * respond after the API call has ended.
  */
 struct heartbeat_call {
     struct api_call *call; /* NULL once the response is sent. */

@@ -1,4 +1,7 @@
-/* ListJobs: reads pages of checkpoints until it has a page of job records that the caller may observe. */
+/*
+ * The ListJobs method. A job's record is its election's checkpoint, so it reads checkpoints until it has a
+ * page of job records that the caller may observe.
+ */
 #include "api/access/authorize.h"
 #include "api/codec/page_token.h"
 #include "api/codec/pb.h"
@@ -14,7 +17,7 @@
 struct job_listing {
     struct api_call *call;
     struct election_request request;
-    struct arena scratch; /* Reset after each read, so that skipped checkpoints do not accumulate. */
+    struct arena scratch; /* Holds one page of checkpoints from the store. Reset after each read. */
     struct loop_task next;
     size_t page_size;
     struct str last; /* The page cursor of the last job in `jobs`. */

@@ -1,9 +1,11 @@
 /*
  * Detects one election that is used under two names. A proxy that decodes %2F turns election `team/job` of
- * kind `default` into election `job` of kind `team`, so candidates on each side would elect their own leader.
+ * kind `default` into election `job` of kind `team`, so candidates with and without that proxy would elect
+ * separate leaders.
  *
- * After granting a new lease over HTTP, the agent reads the other name. Both sides write before they read, so
- * at least one sees the other and releases its lease before responding.
+ * After granting a new lease over HTTP, the agent reads the lease of the other name. Each of two competing
+ * campaigns writes its lease before that read, so at least one finds the other's lease and releases its own
+ * before responding.
  */
 #include "api/service/election.h"
 
@@ -102,8 +104,8 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     check->state = state;
     check->done = done;
     /*
-     * lease.leader points to the store's memory, which is valid only during its callback. Use the request's
-     * copy of the same name.
+     * lease.leader points to the store's memory, which is valid only during the store's callback. The
+     * candidate has just been elected, so request->candidate is a lasting copy of that name.
      */
     request->lease.leader = request->candidate;
     check->lookup =

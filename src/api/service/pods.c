@@ -69,9 +69,9 @@ static enum err validate(const PB(GetPodsRequest) * request, struct error *error
 /* --- The response --- */
 
 /*
- * Returns `text` as a string that stays valid until the response is sent. The query's strings are
- * null-terminated, but valid only during on_found(). They are copied unless the response is sent within that
- * callback, as a small one on worker 0 is.
+ * Returns `text` as a string that stays valid until the response is sent. The query's null-terminated strings
+ * are valid only during on_found(), so they are copied. A small response on worker 0 needs no copy, because
+ * on_found() itself sends it.
  */
 static char *response_text(struct pods_call *pods, struct str text)
 {

@@ -117,7 +117,9 @@ enum err validate_campaign(struct election_call *state, struct error *error)
         err = range_check_ms("wait", in->wait, 0, WAIT_MAX_MS, error);
     }
     if (err == EA_OK) {
-        /* Clamping is harmless, because INT32_MAX exceeds the longest fail_back_delay. */
+        /*
+         * `waited` is only compared with fail_back_delay, which is below INT32_MAX, so clamping is harmless.
+         */
         state->waited_ms = in->waited < INT32_MAX ? in->waited : INT32_MAX;
         err = range_check_ms("waited", in->waited, 0, INT64_MAX, error);
     }

@@ -40,8 +40,8 @@ struct waiting_call {
     struct loop_timer timeout;
     enum wait_end_reason end_reason;
     /*
-     * True if, after its timeout, the call may make a final campaign because no other candidate is ahead of
-     * it.
+     * Set at the timeout: true if the call may campaign one last time, because no candidate is queued ahead
+     * of it.
      */
     bool may_campaign;
     uint64_t token; /* For a handover, the fencing token of the first lease that it read, or 0 before that. */
@@ -50,8 +50,9 @@ struct waiting_call {
     bool was_extended;       /* True if the timeout was already postponed because `last_read` was too old. */
     uint64_t required_token; /* For a handover, the fencing token that the request requires, or 0 for any. */
     /*
-     * When a handover gives up. If a read before this time shows that the leader has renewed, at an agent
-     * that did not know of the handover yet, the handover also waits for that renewal to expire.
+     * When a handover fails. The timeout is later if a read before this time shows that the leader has
+     * renewed (at an agent that did not know of the handover yet): the handover then waits for that renewal
+     * to expire.
      */
     struct mono handover_deadline;
 };
@@ -62,8 +63,8 @@ static struct waiting_call *waiting_of(struct waiter *waiter)
 }
 
 /*
- * Stops the wait's timer and restores the request's callback, so that the call can complete like any other.
- * Time before `since` is excluded from the latency metric.
+ * Stops the wait's timer and restores the request's callback, so that the call can complete like one that
+ * never waited. Time before `since` is excluded from the latency metric.
  */
 static struct election_call *end_wait(struct waiting_call *waiting, struct mono since)
 {
@@ -107,8 +108,8 @@ static void on_final_read(struct election_request *request)
     if (request->err == EA_OK && str_eq(request->lease.leader, request->candidate) && !state->exclusive &&
         scheduler_allow(worker->api->scheduler, request, loop_now(worker->loop)).us == MONO_NEVER.us) {
         /*
-         * The candidate is already the leader. Its campaign only renews the lease, so it need not wait for
-         * its turn.
+         * The candidate is already the leader. Its campaign only renews the lease, so it may bypass the
+         * queue.
          */
         submit(state, OP_CAMPAIGN, state->waiting->on_decided);
         return;
@@ -227,8 +228,8 @@ static void on_handover_read(struct waiter *waiter)
         waiting->token = lease->token;
     }
     /*
-     * Set the deadline at the first read. Restart it after a long gap between reads: other agents stop
-     * blocking renewals when a handover goes silent, so the leader may have renewed.
+     * Set the deadline at the first read, and restart it after a long gap between reads. During the gap,
+     * other agents received no messages about this handover and may have let the leader renew.
      */
     if (waiting->handover_deadline.us == 0 ||
         (mono_before(mono_add_ms(waiting->last_read, GAP_MS), now) && waiting->gaps++ < GAPS_MAX)) {
@@ -265,7 +266,7 @@ static void enqueue(struct election_call *state)
     call->ex->long_lived = true;
     list_insert(&worker->waiting, &waiting->worker_link);
     waiting->timeout.fire = on_timeout;
-    /* A handover has no `on_gone`: once begun, it continues even if its caller disconnects. */
+    /* Only a campaign sets `on_gone`. A handover continues even if its caller disconnects. */
     if (is_handover) {
         waiting->waiter.is_handover = true;
         waiting->waiter.drain_ms = state->drain_ms;

@@ -338,7 +338,8 @@ static bool wants_json(const struct exchange *ex)
 }
 
 /*
- * Uses the Accept header to choose between a stream and an election that is named "events" or "hold":
+ * A path that ends in "events" or "hold" can mean a stream of election X, or an election of kind X with that
+ * name. The Accept header decides:
  *
  *   GET  /election/X/events   is a stream only if the client accepts server-sent events.
  *   POST /election/X/hold     is a stream unless the client accepts JSON but not server-sent events.

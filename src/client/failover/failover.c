@@ -13,8 +13,8 @@
 /* maximum random delay of a follower's request after a leader change */
 #define POLL_JITTER_MS INT64_C(20)
 /*
- * The minimum time for which a successor counts as alive after it was last seen. Agents report a waiting
- * candidate only once per second.
+ * The minimum time for which a handover's successor counts as alive after it was last seen. An agent repeats
+ * the preemption request of its waiting candidate only once per second.
  */
 #define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000)
 /*
@@ -130,8 +130,8 @@ void failover_set_leader(struct failover *f, const char *leader, uint64_t token,
 }
 
 /*
- * Reports that there is no leader, without adding a history entry. The caller has recorded the cause, if
- * there is one.
+ * Reports that there is no leader. Unlike failover_set_leader(), adds nothing to the event history, so the
+ * caller must record any cause.
  */
 void failover_clear_leader(struct failover *f)
 {
@@ -333,8 +333,8 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now)
 }
 
 /*
- * Whether a delay that began at `since` has elapsed. The delay is the longer of this node's own setting and
- * the corresponding election option.
+ * Whether a delay that began at `since` has elapsed. The delay (min_tenure or fail_back_delay) is the longer
+ * of this node's setting and the election's option.
  */
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms)
 {
@@ -460,7 +460,9 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
     char name[ELECTION_NAME_BYTES];
     (void)snprintf(name, sizeof name, "%.*s", STR_ARG(message->candidate));
     if (failover_is_self(f, name)) {
-        /* The lease was handed to this node's name. Claim it with the next request. */
+        /*
+         * PEER_TAKE_OVER means that the lease was handed to this node's name. Claim it with the next request.
+         */
         if (message->type == PEER_TAKE_OVER && message->token != f->token) {
             f->offered_token = message->token;
             f->offered_version = message->version;
@@ -543,8 +545,8 @@ void failover_poll_soon(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
         /*
-         * A random delay keeps all followers from sending at once. A node that is not yet allowed to
-         * campaign, as at startup, does not wait.
+         * A random delay keeps all followers from sending at once. Skip the delay if the node still needs the
+         * read that allows it to campaign, as at startup.
          */
         struct mono soon =
             f->is_safe_to_campaign ? mono_add_us(now, rng_range(&f->rng, 0, POLL_JITTER_MS * 1000)) : now;

@@ -58,7 +58,8 @@ enum failover_op {
     FAILOVER_HAND_OVER,
     /* renews a lease that was won after a long wait at the agent, to get a fresh deadline */
     FAILOVER_CONFIRM,
-    FAILOVER_CLAIM /* takes over a lease that another process handed to this node's name (invariant F4) */
+    /* claims a lease handed to this node's name; only one process with that name can win (invariant F4) */
+    FAILOVER_CLAIM
 };
 
 /* A request for the caller to send to the store. Its strings remain valid until the response is applied. */
@@ -67,13 +68,19 @@ struct failover_request {
     struct mono start;
     struct mono deadline;
     uint64_t token; /* fencing token of the lease to renew, release or claim */
-    /* For a campaign: the highest token that this node has released. The store must not resume that lease. */
+    /*
+     * For a campaign: the highest fencing token that this node has released. If the store still has that
+     * lease, it must grant a new one instead of renewing it.
+     */
     uint64_t past;
     const char *successor; /* for a handover: the new leader */
-    /* For a claim: the request succeeds only if the lease still has this version. */
+    /*
+     * For a claim: identifies the handover's write of the lease. The claim fails if the lease was written
+     * again since.
+     */
     struct lease_version version;
     int32_t priority;
-    bool exclusive;    /* for a campaign: never adopt an existing lease with this node's name */
+    bool exclusive;    /* for a campaign: never renew an existing lease with this node's name */
     int64_t wait_ms;   /* for a campaign: how long the agent may wait for the lease */
     int64_t waited_ms; /* for a campaign: how long this node has been a candidate */
 };
@@ -134,7 +141,7 @@ struct failover_settings {
     int64_t fail_back_delay_ms;
     int64_t min_tenure_ms;
     int64_t close_timeout_ms;
-    bool long_poll; /* true if the node uses an agent, which holds a campaign open until the lease is free */
+    bool long_poll; /* true if the node uses an agent, where a campaign can wait for the lease */
     uint64_t seed;
     struct failover_hooks hooks;
 };
@@ -156,26 +163,26 @@ struct failover {
 
     struct mono tick_at;
     struct mono pause_until; /* the node does not campaign before this time */
-    unsigned deferred_ticks; /* campaigns skipped so that a preferred node can win */
+    unsigned deferred_ticks; /* campaigns skipped so that a node with a better priority can win */
     bool is_heartbeat_due;
 
     enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */
-    struct mono sent_at;         /* when the last request was sent */
-    bool is_request_due;         /* true to send the next request without waiting for tick_at */
+    struct mono sent_at;
+    bool is_request_due; /* true to send the next request now instead of at tick_at */
 
     uint64_t token; /* The fencing token of this node's lease until it is released or lost, otherwise 0. */
     uint64_t past; /* The highest token that this node has released. It never leads under that token again. */
     /*
-     * True once a read has shown that no other process holds a lease under this node's name. A campaign
-     * before that could adopt the other process's lease (invariant F4).
+     * True once a read has shown that no other process holds a lease under this node's name. An earlier
+     * campaign could renew that process's lease, and both would lead (invariant F4).
      */
     bool is_safe_to_campaign;
     bool is_held_by_same_name; /* another process with this node's name holds the lease */
     bool has_unique_name;      /* true if no other process can have this node's name */
     bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
     bool has_campaigned;       /* true once any campaign has been won or lost */
-    int64_t wait_ms;           /* how long the last campaign could wait at the agent */
-    bool has_lost_campaign;    /* true if the last campaign lost; the next waits longer at the agent */
+    int64_t wait_ms;           /* the wait limit that the last campaign sent to the agent */
+    bool has_lost_campaign;    /* true if the last campaign lost; the next then gets a longer wait_ms */
     uint64_t offered_token;    /* token of a lease that was handed to this node, or 0 */
     struct lease_version offered_version;
     struct mono candidate_since;
@@ -184,8 +191,8 @@ struct failover {
     /* Until this time, the node campaigns with the worst priority. Set by job_demote(). */
     struct mono demoted_until;
     /*
-     * The time since which the agent has reported a waiting candidate with a better priority in every renewal
-     * response. 0 if the last response reported none.
+     * When the agent began to report, in every renewal response, that a candidate with a better priority is
+     * waiting. 0 if the last response reported none.
      */
     struct mono challenged_at;
     struct election_options options;
@@ -198,7 +205,8 @@ struct failover {
     bool is_in_on_start;
     bool is_in_on_stop;
     bool holds_lease; /* while STOPPING: the node still holds the lease */
-    bool must_resign; /* While STOPPING: true if the node must resign even though its renewal was rejected. */
+    /* while STOPPING: an agent rejected a renewal, maybe for a handover that resigning completes */
+    bool must_resign;
     struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
     struct mono close_deadline; /* when a closing node stops waiting for on_start */
@@ -248,8 +256,8 @@ void failover_hand_over(struct failover *f, const char *successor, struct mono n
 void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /*
- * Steps down because a renewal was passed to hooks.set_deadline after the previous lease deadline. The
- * program may already have seen its leadership end.
+ * Steps down because a renewal succeeded only after the previous lease deadline, so the program may already
+ * have seen its leadership end.
  */
 void failover_on_late_renewal(struct failover *f, struct mono now);
 
@@ -268,7 +276,9 @@ int64_t failover_heartbeat_timeout_us(const struct failover *f);
  */
 bool failover_is_candidate(const struct failover *f, struct mono now);
 
-/* The priority to advertise. It is the worst priority while job_demote() is in effect. */
+/*
+ * The priority to send in campaigns and heartbeats. Until demoted_until, a follower sends the worst priority.
+ */
 int32_t failover_priority(const struct failover *f, struct mono now);
 /* How long the node has been a candidate without interruption. */
 int32_t failover_waited_ms(const struct failover *f, struct mono now);
@@ -281,7 +291,7 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
  */
 struct failover_request failover_next_request(struct failover *f, struct mono now);
 
-/* Returns true if a heartbeat is due, and marks it as sent. A heartbeat is due once per tick. */
+/* Returns true if a heartbeat is due, and marks it as sent. A heartbeat is due about every tick_ms. */
 bool failover_take_heartbeat(struct failover *f);
 
 /* When to call failover_tick() and failover_next_request() again if no other input arrives first. */

@@ -5,7 +5,7 @@
 #include "core/lease.h"
 
 /*
- * How many ticks a node waits before it campaigns for a vacant election, if a node with a better priority is
+ * How many campaigns (one per tick_ms) a node skips in a vacant election, if a node with a better priority is
  * alive.
  */
 #define DEFER_TICKS 2
@@ -111,8 +111,8 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
 /* --- applying responses --- */
 
 /*
- * Returns the time at which a granted lease is considered to have started. This is the request's send time.
- * If the agent reported an earlier deadline than the term implies, the start moves back by the difference.
+ * Returns the time from which a granted lease's term is counted: the request's send time, or earlier if
+ * necessary so that the lease ends by the deadline that the agent reported.
  */
 static struct mono lease_start(const struct failover *f, const struct failover_response *response)
 {
@@ -195,7 +195,7 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
     f->token = response->token;
     /*
      * The lease deadline counts from the send time, so after a long wait at the agent little of the lease may
-     * be left. In that case stay in STANDING, where choose_op() renews the lease before the node leads.
+     * be left. In that case do not lead yet: choose_op() first renews the lease with FAILOVER_CONFIRM.
      */
     if (!f->settings.long_poll || mono_sub(now, f->sent_at) <= f->settings.tick_ms * 1000) {
         accept_grant(f, response, now, wall);
@@ -214,8 +214,8 @@ static void on_renew_response(struct failover *f, const struct failover_response
                             response->held ? "held by another node, or handover in progress"
                                            : "lease not found in the store");
         /*
-         * An agent also rejects renewals during a handover. Resigning after the work has stopped completes
-         * that handover.
+         * The rejection may mean that the agent is handing this lease over. Resign once the work has stopped,
+         * which lets that handover complete.
          */
         f->must_resign = response->held && f->settings.long_poll;
         return;
@@ -266,9 +266,9 @@ static void on_release_response(struct failover *f, enum failover_op op,
 }
 
 /*
- * Applies the response to a read. If the node finds a lease under its own name before it has campaigned, that
- * lease belongs to another process: a predecessor that is still resigning, or one with the same name. A
- * campaign would adopt the lease, so the node waits for it to end (invariant F4).
+ * Applies the response to a read. A lease that has this node's name before the node has campaigned belongs to
+ * another process with the same name, such as a previous run that is still resigning. A campaign would renew
+ * that lease and both would lead, so the node waits for it to end (invariant F4).
  */
 static void on_read_response(struct failover *f, const struct failover_response *response, struct mono now)
 {
