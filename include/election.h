@@ -71,16 +71,16 @@ extern "C" {
 
 enum election_error {
     ELECTION_OK = 0,
-    ELECTION_CONFIG = 1,      /* invalid setting; the message names it */
-    ELECTION_NOMEM = 2,       /* out of memory */
-    ELECTION_SYSTEM = 3,      /* a system call failed; the message names it */
-    ELECTION_TIMEOUT = 4,     /* the wait timed out */
+    ELECTION_CONFIG = 1, /* invalid setting; the message names it */
+    ELECTION_NOMEM = 2,
+    ELECTION_SYSTEM = 3, /* a system call failed; the message names it */
+    ELECTION_TIMEOUT = 4,
     ELECTION_CALLBACK = 5,    /* called from a callback, where it would deadlock */
     ELECTION_CLOSED = 6,      /* the instance is closed */
     ELECTION_NOT_LEADING = 7, /* this node is not the leader */
     ELECTION_FORKED = 8,      /* called in a forked child */
     ELECTION_ABANDONED = 9, /* closed, but on_start or on_stop did not return in time; see election_close() */
-    ELECTION_INVALID = 10   /* invalid argument */
+    ELECTION_INVALID = 10
 };
 
 /* Returns a short description, such as "out of memory". Never NULL. */
@@ -117,8 +117,8 @@ enum election_redis_mode {
 };
 
 enum election_redis_layout {
-    ELECTION_REDIS_FLAT = 0, /* the lease's key is PREFIX/PROJECT for the default kind */
-    ELECTION_REDIS_KIND = 1, /* the lease's key is PREFIX/lease/KIND/PROJECT */
+    ELECTION_REDIS_FLAT = 0, /* the lease's key is <redis_prefix>/<project> for the default kind */
+    ELECTION_REDIS_KIND = 1, /* the lease's key is <redis_prefix>/lease/<kind>/<project> */
     ELECTION_REDIS_AUTO = 2  /* detect the layout that the servers already use */
 };
 
@@ -162,11 +162,11 @@ struct election_config {
     const char *redis_urls;
     enum election_redis_mode redis_mode;
     enum election_redis_layout redis_layout;
-    const char *redis_prefix;          /* key prefix; default: project, or "ela" on PostgreSQL */
-    bool redis_allow_eviction;         /* allow Redis servers that may evict keys; unsafe */
-    const char *redis_tls_ca;          /* CA certificates (PEM file); default: the system's */
-    const char *redis_tls_cert;        /* client certificate (PEM file); requires redis_tls_key */
-    const char *redis_tls_key;         /* private key of the client certificate (PEM file) */
+    const char *redis_prefix;   /* key prefix; default: the value of `project`, or "ela" on PostgreSQL */
+    bool redis_allow_eviction;  /* allow Redis servers that may evict keys; unsafe */
+    const char *redis_tls_ca;   /* CA certificates (PEM file); default: the system's */
+    const char *redis_tls_cert; /* client certificate (PEM file); requires redis_tls_key */
+    const char *redis_tls_key;  /* private key of the client certificate (PEM file) */
     const char *redis_tls_server_name; /* name to verify; default: the host of the URL */
 
     /*
@@ -386,15 +386,15 @@ struct election_node {
 };
 
 enum election_act {
-    ELECTION_ACT_ELECTED = 0,      /* the node became the leader */
+    ELECTION_ACT_ELECTED = 0,      /* the entry's node became the leader */
     ELECTION_ACT_HANDED_OVER = 1,  /* this node handed its lease over to the entry's node */
-    ELECTION_ACT_RESIGNED = 2,     /* the node released its lease */
-    ELECTION_ACT_LOST = 3,         /* the node's lease expired or was taken over */
+    ELECTION_ACT_RESIGNED = 2,     /* the entry's node released its lease */
+    ELECTION_ACT_LOST = 3,         /* the lease of the entry's node expired or was taken over */
     ELECTION_ACT_STEPPED_DOWN = 4, /* this node began to stop its work */
     ELECTION_ACT_START_FAILED = 5, /* on_start returned nonzero */
     ELECTION_ACT_STOP_LATE = 6,    /* on_stop did not return within 1 s */
-    ELECTION_ACT_JOINED = 7,       /* the node's first heartbeat arrived */
-    ELECTION_ACT_LEFT = 8          /* the node's heartbeats stopped */
+    ELECTION_ACT_JOINED = 7,       /* the first heartbeat of the entry's node arrived */
+    ELECTION_ACT_LEFT = 8          /* the entry's node stopped sending heartbeats */
 };
 
 /* Returns the event's name, such as "elected". */
@@ -418,7 +418,7 @@ struct election_stats {
     char leader[ELECTION_NAME_BYTES]; /* last known leader; empty if there is none */
     uint64_t leader_token;            /* 0 if there is no leader or its token is unknown */
     bool is_leader;                   /* the result of election_is_leader() */
-    uint64_t revision;                /* the result of election_revision() */
+    uint64_t revision;                /* this node's fencing token, as from election_revision() */
     enum election_state state;
     int64_t renewed_ms;  /* Unix time of this node's last renewal, or 0 */
     bool store_up;       /* the store or an agent is available */

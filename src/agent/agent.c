@@ -539,8 +539,8 @@ static void on_drained(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Stops all workers once the last one has drained. A drained worker must keep running until then, because a
- * request on another worker may need an election that it owns.
+ * Stops all workers once the last one has closed its connections. The others must keep running until then,
+ * because the embedded store divides the elections among the workers, and a request may need any of them.
  */
 void agent_worker_drained(struct agent *agent)
 {

@@ -42,7 +42,7 @@ struct agent_worker {
     struct http_server *admin;  /* Serves probes and metrics on admin.port, or is NULL. */
     struct listener *listeners[WORKER_LISTENERS_MAX];
     size_t n_listeners;
-    /* The client that admit() has just let in. accept_client() runs next and reads it. */
+    /* The limit accounting of the connection being accepted. admit() sets it for accept_client(). */
     struct http_caller admitted_caller;
     struct loop_pause_watcher late;
     struct loop_message drain_message;
@@ -195,7 +195,7 @@ enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned 
  */
 enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_port, int *admin_port,
                        struct error *error) EA_MUST_CHECK;
-void worker_start(struct agent_worker *worker); /* Starts the worker's thread. */
+void worker_start(struct agent_worker *worker);
 /* Starts accepting connections on the sockets that systemd passed. Any thread can call this. */
 void worker_start_accepting(struct agent_worker *worker);
 void worker_stop(struct agent_worker *worker); /* Any thread can call this. */

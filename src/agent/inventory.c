@@ -99,8 +99,8 @@ static void succeed(struct inventory *self)
 {
     int64_t took_ms = mono_sub(loop_now(self->loop), self->began) / 1000;
     /*
-     * Base the pause on the shorter of the last two listings. Otherwise one stall of the store would cause a
-     * long pause, and delay the alerts that use these metrics.
+     * Base the pause before the next listing on the faster of the last two. Otherwise one stall of the store
+     * would cause a long pause, and delay the alerts that use these metrics.
      */
     int64_t interval_ms = (took_ms < self->took_ms ? took_ms : self->took_ms) * INTERVAL_FACTOR;
     self->took_ms = took_ms;

@@ -20,7 +20,10 @@ void inventory_stop(struct inventory *inventory);
 /* Call this after the loop has been freed. Accepts NULL. */
 void inventory_free(struct inventory *inventory);
 
-/* Starts the periodic listing if it is not running yet. Any thread can call this and the functions below. */
+/*
+ * Starts the periodic listing if it is not running yet. Any thread can call this, inventory_is_failing() and
+ * inventory_count().
+ */
 
 void inventory_start(struct inventory *inventory);
 /* Returns true if listing keeps failing although the store is available. */

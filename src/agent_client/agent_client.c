@@ -25,7 +25,7 @@ struct agent_client {
     enum agent_client_state state;
     enum err failure; /* The error of the last call, or EA_OK. */
     char reason[REASON_BYTES];
-    /* The last heartbeat sent, kept for its callbacks. Do not use its strings. */
+    /* A copy of the last heartbeat sent, kept for its callbacks. Its strings may have been freed. */
     struct election_heartbeat heartbeat;
     struct http_request heartbeat_request;
     bool warned_no_heartbeats; /* True once we have logged that the agent does not support heartbeats. */
@@ -208,7 +208,6 @@ static void send_request(struct agent_call *call)
     buf_fini(&json);
 }
 
-/* Parses the body into `response` and returns the result of the call. */
 static enum err read_response(const struct agent_call *call, struct agent_response *response)
 {
     const struct http_request *http = &call->http;

@@ -88,8 +88,8 @@ struct agent_call {
 void agent_client_send(struct agent_client *client, struct agent_call *call);
 
 /*
- * Cancels the call if it is in progress, without calling `done`. Sets call->unsure if the agent may have
- * received the request.
+ * Cancels the call if it is in progress, without calling `done`. Sets call->outcome_unknown if the agent may
+ * have received the request.
  */
 void agent_call_cancel(struct agent_call *call);
 

@@ -18,7 +18,7 @@ struct agent_request_fields {
     int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
 };
 
-/* Appends "/ROOT/KIND/ELECTION", percent-encoded. An empty election is omitted. */
+/* Appends "/<root>/<kind>/<election>", percent-encoded. An empty election is omitted. */
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election);
 
 /*

@@ -80,7 +80,7 @@ void api_set_auth(struct api *api, struct auth *auth, bool bind);
 struct api_limits {
     uint32_t caller_rate;
     uint32_t caller_streams;
-    uint32_t streams; /* The limit for all callers together, as is `connections`. */
+    uint32_t streams; /* `streams` and `connections` limit all callers together. */
     uint32_t connections;
     uint32_t caller_connections;
     uint32_t elections;

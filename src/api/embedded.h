@@ -35,7 +35,7 @@ extern const size_t embedded_openapi_bytes;
 struct embedded_web {
     struct str name;
     struct str type; /* The Content-Type header. */
-    struct str etag; /* The ETag header, which changes with the contents. */
+    struct str etag; /* The ETag header. */
     struct str bytes;
 };
 

@@ -6,6 +6,9 @@
 extern const struct api_method api_methods[METHOD_COUNT];
 extern const struct api_page api_pages[API_PAGES];
 
-/* All gRPC methods. The `id` is the enum method_id of a METHOD row, and METHOD_COUNT for a STREAM row. */
+/*
+ * All gRPC methods. Each `id` is the method's enum method_id, or METHOD_COUNT for a STREAM row of
+ * methods.def, which has none.
+ */
 extern const struct grpc_method *const api_grpc_methods[];
 extern const size_t api_n_grpc_methods;

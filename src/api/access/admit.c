@@ -40,7 +40,10 @@ static void reject_after_delay(struct api_call *call, enum metrics_limit limit)
     rejection->call = call;
     rejection->limit = limit;
     if (call->method->format == RESPONSE_BIDI) {
-        /* Reject a bidirectional stream immediately, because its client keeps sending messages. */
+        /*
+         * Reject a bidirectional stream without the delay, which would not stop its client from sending more
+         * messages.
+         */
         reject_now(call->worker->loop, &rejection->timer);
     } else {
         struct loop *loop = call->worker->loop;

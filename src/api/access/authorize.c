@@ -212,7 +212,10 @@ static struct auth_action required_permission(const struct api_call *call)
     if (permission.kind.p != NULL && permission.kind.n == 0) {
         permission.kind = STR(KIND_DEFAULT);
     }
-    /* The agent chooses the member's slot, so the caller needs permission for all slots of the group. */
+    /*
+     * The agent chooses which election GROUP.member-K (slot) the caller joins, so the caller needs permission
+     * for all of them.
+     */
     if (call->method->id == METHOD_ASSIGN) {
         permission.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
                                            STR_ARG(protobuf_get_text(request, STR("group"))));

@@ -62,8 +62,8 @@ void connection_limit_identify(struct api_worker *worker, struct exchange *ex, u
         return;
     }
     /*
-     * Unless the connection was accepted over a limit (SPARE), it is already included in the total. Passing 0
-     * then skips the check of the total.
+     * Check the total limit only for a SPARE connection, which was accepted over a limit. Any other
+     * connection is already counted in the total, so pass 0 (no limit).
      */
     uint32_t total_limit = connection->accounting == SPARE ? limit_of(&api->connections) : 0;
     enum quota_result result =

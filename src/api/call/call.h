@@ -45,11 +45,11 @@ struct call_message {
 };
 
 struct api_call {
-    struct list worker_link; /* Link in api_worker.calls. */
+    struct list worker_link;
     const struct api_method *method;
     struct api_worker *worker;
     struct exchange *ex;
-    struct arena *arena; /* The arena of the exchange. */
+    struct arena *arena;
     /*
      * The decoded request, of the type method->request. NULL before decoding and after call_forget_request().
      */
@@ -68,8 +68,8 @@ struct api_call {
     bool aborted; /* True if the agent, not the client, caused `gone`. The client may still be running. */
     bool holds_stream_quota; /* The call counts against the stream limits (access/quota.h). */
     bool is_rest;
-    bool is_streaming;      /* call_send_event() has begun the response. */
-    bool is_bidi;           /* True for a bidirectional gRPC stream. */
+    bool is_streaming; /* call_send_event() has begun the response. */
+    bool is_bidi;
     bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
     /* --- Set by the access layer --- */

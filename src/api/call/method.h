@@ -22,7 +22,6 @@ enum method_id {
     METHOD_COUNT
 };
 
-/* API_PAGES is the number of PAGE rows. */
 enum {
 #define METHOD(...)
 #define STREAM(...)
@@ -40,7 +39,7 @@ enum {
  */
 enum api_response_format {
     RESPONSE_WHOLE,   /* All fields, under their own names. */
-    RESPONSE_LEADER,  /* The field `value` is renamed to `leader`. */
+    RESPONSE_LEADER,  /* The protobuf field `value` is written as `leader`. */
     RESPONSE_LEASE,   /* The field `value` is omitted, because the HTTP status conveys it. */
     RESPONSE_NOTHING, /* An empty object. */
     RESPONSE_EVENTS,  /* A stream of server-sent events, each with one whole message. */

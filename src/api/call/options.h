@@ -12,7 +12,7 @@ struct change_log;
 struct kube;
 struct kube_cache;
 
-/* The default timeout of a store operation (guarantee 6 in docs/guarantees.md). */
+/* The default time within which a store operation completes or fails (guarantee 6 in docs/guarantees.md). */
 #define API_OPERATION_TIMEOUT_MS 3000
 
 /*
@@ -37,7 +37,7 @@ struct api_options {
     uint64_t rate;                /* The limits.rate setting, in calls per second. 0 means no limit. */
     /* Authorization rules, or NULL to allow everything. The API takes its own references. */
     struct auth *auth;
-    bool bind; /* The auth.bind_candidate setting. */
+    bool bind; /* auth.bind_candidate: each caller may use only its own candidate name. */
     /* True if the main port requires a client certificate. API calls on the admin port then need one too. */
     bool client_cert_required;
     struct kube *kube; /* The Kubernetes client, which runs on worker 0. NULL if Kubernetes is not enabled. */

@@ -27,7 +27,7 @@ struct api_worker {
     unsigned index;
     struct grpc_server *grpc;
     struct auth *auth; /* Authorization rules, or NULL to allow everything. */
-    bool bind;         /* The auth.bind_candidate setting. */
+    bool bind;         /* auth.bind_candidate: each caller may use only its own candidate name. */
     atomic_uint_fast64_t denied;
     struct list calls;   /* All calls that are not complete yet. */
     struct list watches; /* Open Health.Watch streams. */
@@ -63,7 +63,8 @@ struct api {
     struct log_limit denials;
     atomic_uint_fast64_t rate; /* Calls per second, or 0 for no limit. */
     struct quotas *quotas;
-    atomic_uint_fast32_t caller_rate; /* The limits.* settings of the same names. 0 means no limit. */
+    /* This field and the next four hold the limits.* settings of the same names. 0 means no limit. */
+    atomic_uint_fast32_t caller_rate;
     atomic_uint_fast32_t caller_streams;
     atomic_uint_fast32_t streams;
     atomic_uint_fast32_t connections;

@@ -15,9 +15,8 @@
 void json_encode(struct json_writer *json, const char *key, const ProtobufCMessage *message);
 
 /*
- * Writes the message as a top-level object, using the argument `value` as the key of its field "value". If
- * the argument is NULL, that field is omitted. This is for wrapper messages such as BoolValue, whose field
- * has a different JSON name in each method.
+ * Writes a wrapper message such as BoolValue as a top-level object. Its field "value" has a different JSON
+ * name in each method, so the caller passes that name as `value`, or NULL to omit the field.
  */
 void json_encode_value(struct json_writer *json, const ProtobufCMessage *message, const char *value);
 

@@ -123,8 +123,8 @@ static void submit(struct hold_session *session, enum election_op op, uint64_t t
         request->deadline = mono_min(request->deadline, mono_add_ms(request->start, request->term_ms / 6));
     } else if (is_in(session, TO(DRAINING)) && !session->call->is_bidi && !session->has_foreign_deadline) {
         /*
-         * Renew for slightly longer than the term. The lease must outlast the drain, plus the two offers to
-         * the successor that follow it, which take PASS_MS each.
+         * Lengthen the term so that the lease outlasts the drain. Afterward, the lease is offered to the
+         * successor up to twice, for PASS_MS each time.
          */
         int64_t term_ms = (int64_t)request->term_ms + PASS_MS + PASS_MS;
         request->term_ms = (int32_t)(term_ms < options->max_term_ms ? term_ms : options->max_term_ms);
@@ -254,8 +254,8 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns the lease. The session stays registered with the scheduler as the leader until that completes, so
- * that scheduler_allow() still limits any renewal that the client sends separately.
+ * Resigns the lease. Until that completes, the session stays registered with the scheduler as the leader, so
+ * that a client that also sends its own renewals cannot renew past the end of a drain (scheduler_allow()).
  */
 static void resign(struct hold_session *session, uint64_t token)
 {
@@ -285,8 +285,8 @@ static void release_lease(struct hold_session *session, enum hold_code code)
 
 /*
  * Returns whether the client may have renewed the lease through another call, and may therefore still be
- * leading. Missing a very recent renewal is safe: it changes the lease's version, so the store rejects the
- * session's attempt to release the lease.
+ * leading. Overlooking a very recent renewal is safe, because the store rejects the session's release if the
+ * lease was renewed after session->version.
  */
 static bool may_lead_elsewhere(struct hold_session *session)
 {
@@ -312,8 +312,8 @@ static void apply_ending(struct hold_session *session)
     } else {
         if (ending != ENDING_RELEASE) {
             /*
-             * The client has confirmed that it stopped. Clear the version, so that the store releases the
-             * lease even if another call has renewed it since.
+             * The client has confirmed that it stopped. A zero version makes the release unconditional, so
+             * that it succeeds even if another call has renewed the lease.
              */
             session->version = (struct lease_version){0};
         }
@@ -384,9 +384,10 @@ static void on_options(struct election_request *request)
 /* --- Renewals --- */
 
 /*
- * Detects, from a changed lease version, that the client has renewed the lease through another agent. For an
- * HTTP client, such renewals serve as heartbeats. Two in a row are required at first, because a single one
- * may come from the client's previous stream or from another process with the same name.
+ * Detects that the client has renewed the lease through another agent: the lease's version, which every
+ * renewal changes, is not the one that this session last wrote. Such renewals serve as an HTTP client's
+ * heartbeats. Two in a row are required at first, because a single one may come from the client's previous
+ * stream or from another process with the same name.
  */
 static void note_version(struct hold_session *session, const struct election_lease *lease)
 {
@@ -402,8 +403,8 @@ static void note_version(struct hold_session *session, const struct election_lea
 
 /*
  * Returns whether to end the stream, so that the client moves its lease to an agent that can reach the store.
- * HTTP streams are never ended for this reason: a program detects the outage when its own renewal requests
- * fail, and curl cannot fail over.
+ * This applies only to gRPC. An HTTP client either detects the outage when its own renewals fail or, like
+ * curl, cannot fail over.
  */
 static bool should_fail_over(const struct hold_session *session)
 {
@@ -521,8 +522,8 @@ static void on_elected(struct waiter *waiter)
     end_operation(session);
     session->version = lease.version;
     /*
-     * If the version has a time but no `by`, the store also reported this grant to other calls, from which
-     * the client may have obtained a lease deadline.
+     * A version with `at` but no `by` is the store's signal that other calls were also told of this grant.
+     * The client may have obtained a lease deadline from one of them.
      */
     session->has_foreign_deadline = lease.version.by == 0 && lease.version.at != 0;
     session->expects_new_version = false;
@@ -571,7 +572,7 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
             return_to_queue(session, false);
         } else if (notice == WAITER_CHALLENGED &&
                    !succession_pass(waiter, session->has_retried_pass, session->version)) {
-            /* The successor has left, and no other candidate can take the lease. */
+            /* The successor has stopped waiting, and there is no other candidate to offer the lease to. */
             resign(session, waiter->token);
         }
     } else if (notice == WAITER_LEASE_CHANGED && !session->is_busy) {
@@ -593,8 +594,8 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
     } else if (notice == WAITER_RENEWED && leads_over_http) {
         hold_note_activity(&session->hold, now_of(session));
         /*
-         * The client's renewal will change the lease's version. Keep note_version() from counting it as
-         * activity a second time.
+         * The client's own renewal was just counted as activity. Keep note_version() from counting it again
+         * when it sees the renewed lease.
          */
         session->expects_new_version = true;
         arm_timer(session);
@@ -618,8 +619,8 @@ void hold_session_begin(struct hold_session *session, const struct waiter_candid
     list_insert(&worker->holds, &session->worker_link);
     if (token == 0 || session->fast_release) {
         /*
-         * Campaign for a new lease. A fast_release client cannot resume its old lease, because its previous
-         * agent may be resigning that lease right now.
+         * Campaign for a new lease. With fast_release, an agent resigns the lease as soon as the stream
+         * breaks, so the client's old lease cannot be resumed.
          */
         session->past = token;
         start_campaign(session);

@@ -18,7 +18,7 @@
 #include "scheduler/waiter.h"
 
 enum session_state {
-    SESSION_SILENT, /* Not in the wait queue, because it is new or has had no heartbeat for a term. */
+    SESSION_SILENT, /* Not campaigning, because the session is new or has had no heartbeat for a term. */
     SESSION_CAMPAIGNING,
     SESSION_RESUMING, /* Renewing a lease that the client won on another stream. */
     SESSION_LEADING,
@@ -41,7 +41,7 @@ enum session_ending {
      */
     ENDING_RELEASE,
     ENDING_DETACH, /* The client may still be leading, so the session ends without releasing the lease. */
-    ENDING_MOVED,  /* The client has resumed its lease on a newer stream, so it is not released. */
+    ENDING_MOVED,  /* The client has resumed its lease on a newer stream, so the lease is not released. */
 };
 
 /*
@@ -67,7 +67,7 @@ enum hold_code {
 };
 
 struct hold_session {
-    struct list worker_link; /* Link in api_worker.holds. */
+    struct list worker_link;
     struct api_call *call;
     struct sm state;
     enum session_ending ending;
@@ -83,8 +83,8 @@ struct hold_session {
     struct mono deadline;     /* When the current state times out, or MONO_NEVER. */
     struct mono challenge_at; /* When to check again whether another candidate should replace this leader. */
     /*
-     * The lease version from the session's last grant or renewal. The lease is released only if it still has
-     * this version.
+     * Identifies the session's last grant or renewal. Releasing the lease has no effect if another call has
+     * renewed it since.
      */
     struct lease_version version;
     uint64_t past;           /* The highest fencing token that the client has given up. */
@@ -94,18 +94,18 @@ struct hold_session {
     uint8_t foreign_renewals;
     uint8_t failures; /* Consecutive renewals that failed because the store was unavailable. */
     /*
-     * True if the client may have obtained a lease deadline through another call. It may then keep leading
-     * after this stream closes.
+     * True if the client may have won or renewed the lease through a call other than this stream. It may then
+     * keep leading after this stream closes.
      */
     bool has_foreign_deadline;
     /*
-     * True if the next change of the lease's version has a known cause, such as a failed renewal that still
-     * took effect. That change is not taken as a sign that the client is alive.
+     * True if the next renewal may find the lease rewritten for a known reason, such as a failed renewal that
+     * still took effect. That write is not taken as a sign that the client is alive.
      */
     bool expects_new_version;
     /*
-     * True while the session's own read, renewal or resignation is in flight. Campaigns do not count, because
-     * `waiter` submits them.
+     * True while a read, renewal or resignation is in flight. Campaigns do not count, because the scheduler
+     * submits them.
      */
     bool is_busy;
     bool owes_reply; /* True if the reply to the last heartbeat is waiting for a renewal to complete. */

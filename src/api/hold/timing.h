@@ -44,9 +44,9 @@ void hold_init(struct hold_timing *hold, int32_t term_ms, bool has_heartbeats, s
 /* Records activity of the client. From now on, a term without activity stops the renewals. */
 void hold_note_activity(struct hold_timing *hold, struct mono now);
 /*
- * Records a heartbeat. If the last renewal would be more than two fifths of the term old by the next
- * heartbeat, schedules a renewal and returns true. The caller should then delay its reply to the heartbeat
- * until that renewal completes.
+ * Records a heartbeat. Schedules a renewal and returns true if waiting for the next heartbeat would leave the
+ * lease unrenewed for more than two fifths of the term. The caller should then delay its reply to the
+ * heartbeat until the renewal completes.
  */
 bool hold_heartbeat(struct hold_timing *hold, struct mono now);
 bool hold_is_silent(const struct hold_timing *hold, struct mono now);
@@ -60,12 +60,12 @@ void hold_lost(struct hold_timing *hold);
 
 /*
  * Begins a drain: the client is asked to stop by `deadline`, and is given no later lease deadline. Returns
- * the time by which the client has certainly stopped even if it misses the `drain` event, which is when all
- * lease deadlines that it already has have passed. A client without heartbeats is assumed to have renewed by
- * request as late as `now`.
+ * the time by which the client has certainly stopped even if it misses the `drain` event: the later of
+ * `deadline` and the end of its current term. An HTTP client may just have sent its own renewal, so its term
+ * is counted from `now`.
  *
- * Renewals keep the stored lease valid until `deadline` for a client with heartbeats, and otherwise until the
- * returned time.
+ * Renewals keep the stored lease valid until `deadline` for a gRPC client, and until the returned time for an
+ * HTTP client.
  */
 struct mono hold_begin_drain(struct hold_timing *hold, struct mono deadline, struct mono now);
 

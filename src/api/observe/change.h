@@ -10,13 +10,16 @@
 #include "base/str.h"
 #include "core/event.h"
 
-/* The values of ElectionEvent.action that are not leader changes (enum election_action). */
+/* The values of ElectionEvent.action in addition to the leader changes of enum election_action. */
 #define CHANGE_LEADS    "leads"    /* Part of a snapshot: the election has this leader. */
 #define CHANGE_VACANT   "vacant"   /* Part of a snapshot: the election has no leader. */
 #define CHANGE_COMPLETE "complete" /* Ends the snapshot of several elections. */
 #define CHANGE_LAGGED   "lagged"   /* Changes were skipped, and a new snapshot follows. */
 
-/* A position in this agent's sequence of changes. Clients see it as the event ID "TOKEN-NUMBER". */
+/*
+ * A position in this agent's sequence of leader changes: the change's fencing token and its sequence number.
+ * Clients see it as the event ID "TOKEN-NUMBER".
+ */
 struct change_id {
     uint64_t token;
     uint64_t number; /* 0 if there is no ID. */

@@ -13,7 +13,7 @@
 #define DELAY_MS           500
 #define CAUSE_RETENTION_MS 5000
 #define CAUSES_MAX         1000
-/* How long after the rate limit first drops a log line the number of dropped lines is logged. */
+/* The delay from the first log line that the rate limit drops until the count of dropped lines is logged. */
 #define SUMMARY_MS 5000
 
 /* Rate limits for log lines. The limit per election keeps a single election from using up the total. */
@@ -21,7 +21,7 @@
 #define TOTAL_INTERVAL_US    INT64_C(100000)
 #define ELECTION_BURST       50
 #define ELECTION_INTERVAL_US INT64_C(1000000)
-#define ELECTION_SLOTS       1024 /* Elections that hash to the same slot share a limit. */
+#define ELECTION_SLOTS       1024 /* Rate limit buckets. Elections that hash to the same one share it. */
 
 struct change_log_line {
     struct list link;

@@ -134,8 +134,8 @@ struct observe {
     struct election_map map; /* Maps (kind, election) to its struct topic. */
     struct change_id last;   /* The ID of the newest change. */
     /*
-     * A ring buffer of the latest changes, indexed by change number. A slot is NULL if start_history() used
-     * its number.
+     * A ring buffer of the latest changes, indexed by change number. An entry is NULL if start_history()
+     * skipped that number to invalidate older event IDs.
      */
     struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];
@@ -174,8 +174,8 @@ void topic_invalidate_all(struct observe *observe);
 void topic_refresh(struct observe_worker *worker, struct topic *topic);
 
 /*
- * Ends the Observe streams with this error, except those whose part of the store (store shard) is still up.
- * Call it on worker 0.
+ * Ends the Observe streams with this error. On a sharded store, a stream for one election continues if the
+ * server that holds it is still up. Call it on worker 0.
  */
 void topic_fail_unavailable(struct observe *observe, const struct error *error);
 

@@ -20,7 +20,7 @@ void observe_drain(struct observe *observe, struct api_worker *worker);
 void observe_store_changed(struct observe *observe);
 /* Call when the worker has new authorization rules. */
 void observe_reauthorize(struct observe *observe, const struct api_worker *worker);
-/* Call observe_free() after the loops have stopped, the store is closed and all requests have ended. */
+/* Free the result only after the loops have stopped, the store is closed and all requests have ended. */
 struct observe *observe_new(struct api *api);
 /* Returns whether that worker's loop must run again before observe_free(). */
 bool observe_is_busy(struct observe *observe, const struct api_worker *worker);

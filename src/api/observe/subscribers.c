@@ -22,8 +22,8 @@
 #define SLOW_POLL_MS           20
 
 /*
- * How long a group is kept after its last observer has left, so that a client can reconnect and resume from
- * its last event ID.
+ * How long a topic stays cached for a worker after its last observer there has left, so that a client can
+ * reconnect and resume from its last event ID.
  */
 #define IDLE_MS 30000
 
@@ -128,7 +128,6 @@ static struct observer *observer_of_snapshot_link(struct list *link)
     return CONTAINER_OF(link, struct observer, snapshot_link);
 }
 
-/* Stops sending changes to the observer. */
 static void stop_listening(struct observer *observer)
 {
     if (observer->group->next == &observer->listening_link) {

@@ -22,7 +22,7 @@ static void unlock(struct observe *observe)
 
 /* --- Topics. Static functions expect the caller to hold the lock. --- */
 
-/* Takes the next change number, and returns its empty slot among the recent changes. */
+/* Takes the next change number, and returns its cleared entry in the ring buffer observe->recent. */
 static struct observe_change **next_change_slot(struct observe *observe, uint64_t token)
 {
     observe->last = (struct change_id){token, observe->last.number + 1};

@@ -1,7 +1,8 @@
 /*
- * The Assign method: wins or renews the caller's slot in a shard group, and returns its shards when they
- * change (core/shards/DESIGN.md, A1 and A5). The shards are computed in rounds; a round lists the group's
- * leases once (group.h). A call's state lives in its arena, and is used on its worker thread.
+ * The Assign method: wins or renews the caller's slot (its membership lease) in a shard group, and returns
+ * the caller's shards when they change (core/shards/DESIGN.md, A1 and A5). The shards are computed in rounds;
+ * a round lists the group's leases once (group.h). A call's state lives in its arena, and is used on its
+ * worker thread.
  *
  *      with a token ──► renew ───────────────────────► wait for rounds ──► respond
  *                         │ the lease has ended             ▲
@@ -120,7 +121,7 @@ static void submit(struct assign_call *state, enum election_op op,
         .user = state,
     };
     if (op == OP_RESIGN) {
-        /* The version makes the resignation fail if another call has since renewed the slot. */
+        /* Resign the slot's lease only if no other call has renewed it since this call did. */
         state->request.version = state->lease_version;
     } else {
         state->request.term_ms = state->in->term;
@@ -155,8 +156,8 @@ static void resign_and_fail(struct assign_call *state, enum err err, struct str 
 }
 
 /*
- * Called when the client disconnects. Resigns the slot only if this call has just won it, so that the client
- * does not know of it. An existing slot is kept, because the client may be failing over to another agent.
+ * Called when the client disconnects. A slot that this call has just won is resigned, because the client
+ * never learned of it. An older slot is kept, because the client may be failing over to another agent.
  */
 static void on_gone(struct api_call *call)
 {
@@ -262,8 +263,8 @@ static void on_renewed(struct election_request *request)
 /* --- Rounds: computing the caller's shards from a listing of the group's leases --- */
 
 /*
- * Hashes an assignment to its version. The result is nonzero, below 2^53 like a fencing token, and the same
- * on every agent and architecture.
+ * Returns the response's `version`, a hash of the slot's fencing token and the assigned shards. It is
+ * nonzero, below 2^53 like a fencing token, and the same on every agent and architecture.
  */
 static uint64_t version_of(uint64_t token, const int32_t *assigned, size_t n)
 {

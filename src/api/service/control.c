@@ -78,7 +78,7 @@ static void on_standby_state(struct standby_state_request *standby_state)
 {
     struct control *control = standby_state->user;
     struct control_update *update = standby_state->write ? first_update(control) : NULL;
-    /* The configured default applies unless the store has a valid state. */
+    /* The default_state setting applies unless the store holds "active" or "standby". */
     bool standby = control->api->options.standby
                        ? strcmp(standby_state->text, state_names[READINESS_ACTIVE]) != 0
                        : strcmp(standby_state->text, state_names[READINESS_STANDBY]) == 0;

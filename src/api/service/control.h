@@ -16,8 +16,8 @@
 struct api_call;
 
 /*
- * Starts reading the stored state. Call it after the API's workers are initialized and before their loops
- * run.
+ * Starts reading the agent's standby state from the store. Call it after the API's workers are initialized
+ * and before their loops run.
  */
 struct control *control_new(struct api *api);
 void control_free(struct control *control);

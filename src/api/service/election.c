@@ -38,8 +38,8 @@ static int64_t stored_left_ms(const struct election_call *state)
 }
 
 /*
- * Fails a call whose lease was granted so late that its deadline has already passed (guarantee 3 in
- * docs/guarantees.md).
+ * Fails a call whose lease was granted so late that its deadline has already passed. An expired grant is
+ * never reported as a success (guarantee 3 in docs/guarantees.md).
  */
 static void fail_late(struct api_call *call)
 {
@@ -149,8 +149,8 @@ static void respond_granted(struct election_call *state)
         value.successor = call_text(state->call, state->successor);
     }
     /*
-     * If the handover's target took the lease through its own call, this call did not grant the lease. It
-     * then reports the stored expiry instead of a lease deadline.
+     * If the handover's target took the lease through its own call, the term did not start with this request.
+     * Report the expiry in the store instead of computing it from this request's start.
      */
     bool is_claimed_by_target = state->request.op == OP_HANDOVER && state->request.renewed;
     value.expires_in = is_claimed_by_target ? stored_left_ms(state) : granted_left_ms(state);
@@ -287,8 +287,8 @@ static bool is_grant(const struct election_request *request)
 }
 
 /*
- * Returns whether the response may give the candidate the fencing token of a lease that another call won.
- * That other call must then no longer resign the lease if its client disconnects.
+ * Returns whether the response may tell the candidate of a lease that it won through another call. The
+ * candidate may then be leading, so the other call must not resign the lease when its client disconnects.
  */
 static bool reveals_lease(const struct election_request *request)
 {
@@ -353,8 +353,8 @@ static void on_result(struct election_request *request)
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
         /*
-         * After a handover, notify the target at whichever agent it waits, unless it has already taken the
-         * lease through its own call.
+         * After a handover, notify the target, which may be waiting at any agent. Skip this if the target has
+         * already taken the lease through its own call.
          */
         bool is_claimed_by_target = state->waiting != NULL && request->renewed;
         if (request->op == OP_HANDOVER && !is_claimed_by_target) {

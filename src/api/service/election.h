@@ -75,8 +75,8 @@ void info_respond_list(struct election_call *state);
 void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request));
 
 /*
- * Call after a successful grant. Checks that the election has no other leader under its alias, the name that
- * it has behind a proxy that decodes %2F (path_alias.c). Returns false if no check is needed. Otherwise,
- * later calls done(state), or resigns the lease and fails the call.
+ * Call after a successful grant. A proxy that decodes %2F gives an election with a slash in its name a second
+ * name. This checks that no other candidate leads under that name (path_alias.c). Returns false if no check
+ * is needed. Otherwise, later calls done(state), or resigns the lease and fails the call.
  */
 bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state));

@@ -30,7 +30,7 @@ struct groups_worker {
     struct groups *groups;
     struct list all; /* This worker's shard groups. Only its thread uses the list. */
     struct loop_message message;
-    /* The lock protects the remaining fields. */
+    /* groups.lock protects the remaining fields. */
     struct list notified;
     bool posted;
 };
@@ -51,26 +51,27 @@ struct group {
     struct str kind;
     struct str name;
     struct list worker_link;
-    struct map_node node; /* The lock protects this field and the next. */
+    struct map_node node; /* groups.lock protects this field and the next. */
     struct list notified;
 
     unsigned calls;
     int32_t term_ms;        /* The term in the most recent Assign call. */
     struct loop_timer idle; /* Frees this struct after its last call has ended. */
     struct list arrived; /* Calls that arrived after the last listing (round) began, and need the next one. */
-    struct list waiting; /* Calls that receive the result of the current round. */
+    struct list waiting; /* Calls that receive the result of the current listing. */
     bool taken[SLOTS_MAX]; /* Slots that have a member, or that group_pick_slot() has handed out. */
     struct shard_vacancies vacancies;
 
-    struct loop_timer timer; /* Begins the next round. */
-    struct mono next_round;  /* When the next round is due, or MONO_NEVER if none is requested. */
+    struct loop_timer timer; /* Begins the next listing of the group's leases. */
+    struct mono next_round;  /* When the next listing is due, or MONO_NEVER if none is requested. */
     struct mono last_round;
     bool in_round;
     unsigned pages;
     struct election_request request;
-    struct arena arena; /* Reset after each round. */
+    struct arena arena; /* Reset after each listing. */
     struct election_leader *rows;
-    size_t n_rows; /* The length of `rows`. It is kept after a round, to size the next round's first page. */
+    /* The length of `rows`. It is kept after a listing, to size the next listing's first page. */
+    size_t n_rows;
 };
 
 /* --- Rounds: listing a group's leases, and passing the result to the waiting calls --- */
@@ -290,7 +291,7 @@ static void on_idle(struct loop *loop, struct loop_timer *timer)
     }
 }
 
-/* The caller holds the lock. */
+/* The caller holds groups.lock. */
 static struct group *group_new(struct api_worker *worker, struct str kind, struct str name)
 {
     struct groups *groups = worker->api->groups;
@@ -340,9 +341,9 @@ void group_close(struct group *group)
     struct loop *loop = group->worker->loop;
     if (--group->calls == 0) {
         /*
-         * Keep the group's state for a term, so that the member's next call still finds the record of vacant
-         * shards. A group that has no members, for example after a rejected call, has no such record and is
-         * freed quickly.
+         * Keep the group's state for a term, so that a member's next call can still tell how long each shard
+         * has been vacant. A group without members, for example after a rejected call, tracks no vacancies
+         * and is freed quickly.
          */
         int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
         loop_timer_start(loop, &group->idle, mono_add_ms(loop_now(loop), kept_ms));
@@ -364,7 +365,7 @@ static void deliver(struct loop *loop, struct loop_message *message)
     uv_mutex_unlock(&per_worker->groups->lock);
 }
 
-/* The caller holds the lock. */
+/* Makes the group's worker list the group's leases again. The caller holds groups.lock. */
 static void notify(struct map_node *node, void *unused)
 {
     struct group *group = CONTAINER_OF(node, struct group, node);
