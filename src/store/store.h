@@ -111,7 +111,7 @@ struct store_options {
  */
 #define STORE_STANDBY_STATE_BYTES 32
 struct standby_state_request {
-    const char *name; /* The name of the agents (EA_NAME). */
+    const char *name; /* EA_NAME. Agents with the same name share one standby state. */
     bool write;
     /*
      * The printable text to write. On completion, the stored text, which is empty if none was ever written.

@@ -343,8 +343,8 @@ static enum err check_options(const struct store_options *options, struct error 
 static void find_layout(struct redis_store *self)
 {
     /*
-     * For these configured layouts, the workers can start without first reading the stored layout. If the
-     * layout is flat, each connection's handshake still rejects a server that stores the kind layout.
+     * With these configured key layouts, the workers can start without reading the layout that Redis stores.
+     * With REDIS_FLAT, each connection's handshake still rejects a server that uses the `kind` layout.
      */
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {

@@ -35,7 +35,7 @@ struct redis_request {
 };
 
 enum step_result {
-    STEP_NEXT,   /* continue with the next step */
+    STEP_NEXT,
     STEP_WAIT,   /* a callback continues the request, and may already have completed and freed it */
     STEP_FINISH, /* the result is final, so skip the remaining steps */
 };
@@ -184,8 +184,8 @@ static enum step_result add_cached_options(struct redis_request *self)
 
 /*
  * Adds the leader's metadata and the election's current options to the result, which can take a round trip. A
- * winning campaign normally skips this, because a new grant already returns the options. The exception is a
- * campaign that only renewed its lease, in an election whose options may have changed since.
+ * winning campaign skips this, because a new grant already returns the options. A campaign that only renewed
+ * its lease does not skip it if the election has options, because they may have changed.
  */
 static enum step_result add_leader_metadata(struct redis_request *self)
 {
@@ -296,8 +296,8 @@ static enum step_result reject_early_campaign(struct redis_request *self)
         return STEP_NEXT;
     }
     /*
-     * Discard the cached options. They may have been cleared on the nodes, and is_locked() applies the stored
-     * ones.
+     * Replace the cached options with the request's own, because the cached ones may have been cleared in
+     * Redis. is_locked() then applies any that Redis still stores.
      */
     self->options = self->copy.options;
     bool locked = is_locked(self);

@@ -6,10 +6,7 @@
 
 #include "store/redis/worker/state.h"
 
-/*
- * These set up and release a worker's request state. All requests must be complete before
- * redis_requests_fini().
- */
+/* All requests must be complete before redis_requests_fini(). */
 void redis_requests_init(struct redis_worker *worker);
 void redis_requests_fini(struct redis_worker *worker);
 

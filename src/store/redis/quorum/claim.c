@@ -87,9 +87,9 @@ bool claim_is_allowed(const struct quorum *q, const struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         /*
-         * A token other than the expected one may belong to a concurrent claim that reached the other nodes
-         * after they replied, so it may yet win (I8). The expected token is exempt, because its claim
-         * finished earlier.
+         * A token other than a->expected_token may belong to a concurrent claim, which can still win if it
+         * reached the other nodes after they replied to this attempt (I8). The claim for a->expected_token
+         * has already finished.
          */
         bool is_unexpected =
             slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;

@@ -1,8 +1,7 @@
 /*
  * Serves identical reads or renewals with one attempt. A request is attached to an identical one whose
  * commands have not been sent yet. The shared result then reflects a moment after both requests arrived, and
- * a renewed term covers both. A single RENEW round takes ownership of the grant on behalf of all of them
- * (I3).
+ * a renewed term covers both. One RENEW round writes one operation ID for all of the requests (I3).
  */
 #include "store/redis/quorum/internal.h"
 

@@ -324,7 +324,7 @@ struct quorum_command {
     /* The sender may use these fields between hooks.send and quorum_reply(). */
     struct quorum_command *next;
     void *user;
-    unsigned redirects; /* how often a Redis cluster has redirected the command */
+    unsigned redirects; /* how often the command was resent after a cluster redirect or NOSCRIPT */
 };
 
 enum quorum_result {

@@ -16,24 +16,24 @@ struct quorum;
 #define QUORUM_FAULTS(FAULT)                                                                         \
     FAULT(resign_any_token)    /* bug: a resignation ignores the given token and owner */            \
     FAULT(set_on_recovering)   /* bug: campaigns write to recovering nodes and count them */         \
-    FAULT(owner_clock_frozen)  /* bug: every operation of this agent has the same owner clock */     \
+    FAULT(owner_clock_frozen)  /* bug: all operation IDs of this agent are equal */                  \
     FAULT(adopt_without_renew) /* bug: a candidate wins if a majority has its name, without RENEW */ \
     FAULT(undo_adopted)        /* bug: a failed campaign also undoes a lease that existed before */  \
     FAULT(final_with_floor)    /* bug: a node rejoins before its leases are restored */              \
-    FAULT(any_owner_counts)    /* bug: a renewal counts nodes that have another owner */             \
-    FAULT(past_ignored)        /* bug: a campaign adopts a token that its client has resigned */     \
+    FAULT(any_owner_counts)    /* bug: RENEW counts nodes that a newer operation has renewed */      \
+    FAULT(past_ignored)        /* bug: a campaign reuses a token that its client has resigned */     \
     FAULT(renew_not_undone)    /* bug: a failed renewal keeps the extended expiry */                 \
     FAULT(validity_unchecked)  /* bug: a request succeeds after its lease deadline */                \
     FAULT(ceiling_not_raised)  /* bug: tokens and terms may exceed the bounds that nodes store */    \
-    FAULT(fresh_when_quorum)   /* bug: a blank majority is taken for a new deployment */             \
+    FAULT(fresh_when_quorum)   /* bug: any majority of empty nodes counts as a new deployment */     \
     FAULT(claim_all_at_once)   /* bug: a claim replaces a grant that may still reach a majority */   \
     FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
-    FAULT(refill_unchecked)    /* bug: a renewal refills empty nodes without checking fences */      \
-    FAULT(holdoff_one_term)    /* bug: a promotion is waited out for one term only */                \
-    FAULT(holdoff_adopts)      /* bug: a campaign can adopt a lease during a hold-off */             \
-    FAULT(holdoff_no_request)  /* bug: the requested term is ignored */                              \
-    FAULT(holdoff_no_election) /* bug: the stored term of the election is ignored */                 \
-    FAULT(holdoff_no_recent)   /* bug: the terms of other elections are ignored */                   \
+    FAULT(refill_unchecked)    /* bug: a renewal refills nodes that have seen a higher token */      \
+    FAULT(holdoff_one_term)    /* bug: the hold-off after a failover lasts one term, not two */      \
+    FAULT(holdoff_adopts)      /* bug: a campaign can reuse its old lease during a hold-off */       \
+    FAULT(holdoff_no_request)  /* bug: the hold-off ignores the requested term */                    \
+    FAULT(holdoff_no_election) /* bug: the hold-off ignores the election's stored term */            \
+    FAULT(holdoff_no_recent)   /* bug: the hold-off ignores the terms of other elections */          \
     FAULT(holdoff_no_setting)  /* bug: store.holdoff is ignored */                                   \
     FAULT(holdoff_uncapped)    /* bug: one long term delays all elections */                         \
     FAULT(holdoff_stale_terms) /* bug: terms that have expired still count */                        \

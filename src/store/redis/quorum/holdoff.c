@@ -42,8 +42,8 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
         term_ms = 0;
     }
     /*
-     * Capping the shared wait is safe only because each election also waits for its own stored term. An
-     * eviction may have removed that term, so there is no cap after one.
+     * Capping the wait that applies to all elections is safe only because each election also waits for its
+     * own stored term. An eviction may have removed that term, so there is no cap after an eviction.
      */
     bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
     if (term_ms > SHARED_TERM_MAX_MS && capped) {
@@ -76,7 +76,8 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
     }
     /*
      * Enforce a minimum wait. For one operation timeout, an agent may still count a reply from before the
-     * loss. Lost tokens may also be up to QUORUM_AHEAD_US ahead of the clock (I23).
+     * data loss. The clock, from which new tokens are taken, must also pass the lost tokens, which can be
+     * QUORUM_AHEAD_US ahead (I23).
      */
     int64_t shortest_ms = max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
     next.term_ms = max_i64(next.term_ms, shortest_ms / next.factor);

@@ -48,9 +48,9 @@
 #define QUORUM_RECOVERY_POLL_MS 100
 
 /*
- * How far ahead of the hybrid clock the ceiling (the upper bound for tokens that nodes store) is raised. A
- * recovering node rejects all tokens up to the other nodes' ceiling. A recovery takes longer than this
- * interval, so new tokens have passed that ceiling when the node rejoins (I23).
+ * Tokens are timestamps. Nodes store an upper bound for them (the ceiling), which is set this far ahead of
+ * the clock. A recovering node rejects all tokens up to the other nodes' ceiling. A recovery takes longer
+ * than this interval, so new tokens have passed that ceiling when the node rejoins (I23).
  */
 #define QUORUM_AHEAD_US INT64_C(2500000)
 
@@ -109,13 +109,13 @@ struct node {
     bool evicted; /* an eviction caused the current recovery */
 
     /*
-     * The progress of the current recovery. The node rejoins when it has the floor, ceiling and longest term
-     * of the ready nodes (has_bounds), and either its leases have been restored (is_resynced) or a term of
-     * wait_ms has passed.
+     * The progress of the current recovery. The node rejoins when it has copied the ready nodes' upper bounds
+     * for tokens and terms (has_bounds), and either its leases have been restored (is_resynced) or wait_ms
+     * has passed.
      */
     bool has_bounds;
     bool is_resynced;
-    /* a poll found this node and enough others to form a majority recovering at once */
+    /* true if a poll found a majority of the nodes, including this one, recovering at once */
     bool in_majority_loss;
     bool wrote_nonce;
     bool delay_reported; /* a slow recovery has already been logged */
@@ -207,8 +207,8 @@ struct quorum {
     bool is_completing;
     bool stopped;
     struct map known_leases;
-    struct wheel known_lease_timers; /* expiry timers of the known leases */
-    struct list under_replicated;    /* the known leases that at least one node may lack */
+    struct wheel known_lease_timers;
+    struct list under_replicated; /* the known leases that at least one node may lack */
     uint64_t n_under_replicated;
     uint64_t known_leases_max;
     uint64_t node_generation; /* incremented whenever a node becomes ready or recovering */
@@ -291,13 +291,14 @@ static inline struct str copy_name(char **at, struct str name)
 /* --- quorum.c --- */
 
 /*
- * Advances the hybrid clock to a token or owner that was read from a node. Returns false if the value is out
- * of range, and the caller must then ignore it.
+ * Advances the hybrid clock, which generates tokens and operation IDs, to a value read from a node. Returns
+ * false if the value is out of range, and the caller must then ignore it.
  */
 bool quorum_observe(struct quorum *q, uint64_t value);
 /*
  * Returns false if a token from a node is out of range. Unlike quorum_observe(), this does not advance the
- * clock. Use it for a value that may be a recovered node's floor, which lies in the future (I23).
+ * clock. Use it for a value that may be a recovered node's minimum token (floor), which is a future timestamp
+ * (I23).
  */
 bool quorum_is_in_range(uint64_t value);
 /* Returns false if a token from a client is too far in the future to have been issued. */

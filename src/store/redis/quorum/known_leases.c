@@ -93,7 +93,6 @@ void known_leases_sweep(struct quorum *q)
     struct wheel_entry *entry = NULL;
     while ((entry = wheel_pop(&q->known_lease_timers, q->now.mono)) != NULL) {
         struct known_lease *lease = CONTAINER_OF(entry, struct known_lease, timer);
-        /* If the lease was renewed after this timer was set, restart the timer. */
         if (mono_before(q->now.mono, lease->valid_until)) {
             wheel_start(&q->known_lease_timers, &lease->timer, lease->valid_until);
         } else {

@@ -125,7 +125,10 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         HOLDS(q, I26, *token != 0);
         return LEADER_CONFIRMED;
     }
-    /* Neither competing claims with different tokens nor a campaign in progress has produced a leader yet. */
+    /*
+     * There is no leader yet if the nodes are split between competing tokens, or if the lease may belong to a
+     * campaign in progress.
+     */
     if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
         return LEADER_UNSETTLED;
     }

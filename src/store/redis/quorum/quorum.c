@@ -49,7 +49,9 @@ uint64_t quorum_clock_next(struct quorum *q)
 struct quorum_owner quorum_owner_new(struct quorum *q)
 {
     uint64_t clock = q->faults.owner_clock_frozen ? 1 : quorum_clock_next(q);
-    /* I3: the owner must be the clock's latest value, so that it outranks every owner that was read. */
+    /*
+     * I3: a new operation ID uses the clock's latest value, so that it exceeds every ID read from the nodes.
+     */
     HOLDS(q, I3, clock == 0 || clock == q->hlc.last);
     return clock != 0 ? (struct quorum_owner){clock, q->options.agent} : (struct quorum_owner){0};
 }

@@ -167,8 +167,8 @@ void quorum_node_up(struct quorum *quorum, struct quorum_now now, unsigned index
 
 /*
  * Reports that the node's cluster slot has moved to another server. Commands in flight stay in flight, and
- * the caller may run them on the new server. Both servers must be connected and fit. The slot's data may not
- * have moved with it, so the node is checked as after a reconnect.
+ * the caller may run them on the new server. Both servers must be connected and pass quorum_hello_unfit().
+ * The slot's data may not have moved with it, so the node is checked as after a reconnect.
  */
 void quorum_node_moved(struct quorum *quorum, struct quorum_now now, unsigned index,
                        const struct quorum_hello *hello);

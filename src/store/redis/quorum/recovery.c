@@ -367,8 +367,8 @@ static void recover_from_ready_nodes(struct quorum *q, struct node *node, const 
             return;
         }
         /*
-         * Every token that was issued is at most the ready nodes' highest ceiling. That value becomes this
-         * node's floor, so that it rejects all those tokens.
+         * No issued token exceeds the highest token bound on the ready nodes. Store that value as this node's
+         * floor, up to which it rejects tokens.
          */
         bool stores_bounds = node->floor >= summary->ready_floor && node->ceiling >= summary->ready_floor &&
                              node->max_term_ms >= summary->ready_term_ms;
@@ -405,7 +405,7 @@ static void recover_after_majority_loss(struct quorum *q, struct node *node,
     int64_t wait_ms = max_i64(longest_ms, q->options.operation_timeout_ms);
     /*
      * The nodes may have lost their upper bound for tokens too. That bound was at most QUORUM_AHEAD_US ahead
-     * of the clock, so a floor that far ahead rejects every earlier token.
+     * of the clock, so rejecting tokens up to that time (the floor) excludes every earlier token.
      */
     uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     uint64_t clock = max_u64(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
@@ -426,8 +426,8 @@ static void recover_after_majority_loss(struct quorum *q, struct node *node,
         write_marker(q, node, make_marker(node, 0, false), floor, floor, summary->any_term_ms);
     } else if (holdoff_is_unsaved || node->max_term_ms < longest_ms) {
         /*
-         * While the node is still waiting, store the hold-off record and the longest term. Leaders cannot
-         * renew until a majority stores their term.
+         * While the node waits to rejoin, store the hold-off record and the longest term on it. A leader can
+         * renew only once a majority stores a term at least as long as its own.
          */
         write_marker(q, node, node->marker, 0, 0, longest_ms);
     }

@@ -346,8 +346,8 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     /*
-     * If the only node turns out to be recovering, send RENEW again in the form that is allowed during a
-     * hold-off.
+     * If the only node turns out to be recovering, send RENEW again without `exact`, so that the node accepts
+     * it during the hold-off.
      */
     if (latest != NULL && latest->cmd.exact && reply->result == QUORUM_RECOVERING) {
         if (node_usable(&q->nodes[0])) {
@@ -367,7 +367,10 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     if (renew_round_saw_newer_owner(q, a) && best + attempt_pending(q, a) < q->majority) {
-        /* A newer request for the same leader has taken ownership of the lease. Retry once (scenario 4). */
+        /*
+         * A newer request for the same leader has renewed the lease, so those nodes do not count for this
+         * attempt. This happens when a leader switches agents (scenario 4). Retry once.
+         */
         if (!renew_round_repeat(q, a)) {
             attempt_fail(q, a, EA_UNAVAILABLE, reason_concurrent);
         }

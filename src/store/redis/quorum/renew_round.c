@@ -1,9 +1,9 @@
 /*
  * The RENEW round, which campaigns and renewals share, and the repair that follows a successful request.
  *
- * RENEW extends the candidate's grant on a node, takes ownership of it and returns its token. A node counts
- * toward the majority only if its reply shows this attempt's owner. An older attempt's delayed undo can then
- * no longer remove the lease (I3).
+ * RENEW extends the candidate's lease on a node, stores this attempt's ID as its `owner` and returns its
+ * token. A node counts toward the majority only if its reply shows that ID. An undo requires the owner to
+ * match, so an older attempt's delayed undo can then no longer remove the lease (I3).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -154,9 +154,9 @@ bool renew_round_repeat(struct quorum *q, struct attempt *a)
 void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     /*
-     * A failed attempt must revert its extension, or retries would keep an unverifiable lease alive forever
-     * (I11, scenario 22). It does so only while it owns the grant, because a newer owner may have returned
-     * the longer expiry to a client.
+     * A failed attempt must restore the old expiry. Otherwise retries would forever extend a lease that no
+     * majority can confirm (I11, scenario 22). Skip this if a newer operation has renewed the lease, because
+     * it may have returned the longer expiry to a client.
      */
     bool owns_grant =
         s->renewed_grant.token != 0 && quorum_owner_equal(s->renewed_grant.owner, a->claim.owner);

@@ -1,15 +1,16 @@
 /*
- * Resignations. A resignation sends RESIGN to all nodes, with the token and owner if the request has them.
+ * Resignations. A resignation sends RESIGN to all nodes, with the token and version if the request has them.
+ * The version is the `owner`: the ID of the operation that last wrote the lease.
  *
  * Deleting the lease is not enough, because a repair in flight could write it back (scenario 11). A node
- * counts only once its fence is above the token. A node that does not have the lease raises its fence only
- * for a RESIGN with `force`. That is sent after some node has confirmed the token, so that a client cannot
- * move fences with a made-up token (T5, I12). A node with another candidate's grant keeps its fence, since
- * raising it would block the repair of that grant.
+ * counts only once its fence, below which it rejects tokens, is above the resigned token. A node without the
+ * lease raises its fence only for a RESIGN with `force`. That is sent after some node has confirmed the
+ * token, so that a client cannot move fences with a made-up token (T5, I12). A node with another candidate's
+ * grant keeps its fence, since raising it would block the repair of that grant.
  *
- * A request with an owner must fail if the lease was renewed since, and the renewing agent must still be able
- * to repair it. Fences are then raised in a second step, once a majority has deleted the lease or no node
- * holds it for another owner.
+ * A request with a version must fail if the lease was renewed since, and the renewing agent must still be
+ * able to repair the lease. Fences are then raised in a second step, once a majority has deleted the lease or
+ * no node holds it with another version.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -101,8 +102,8 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 }
 
 /*
- * Returns true if no repair can write the resigned lease back to this node, because the node has a higher
- * fence or a lease with a later token. A lease without a token is not enough: the candidate's own may still
+ * Returns true if no repair can write the resigned lease back to this node, because the node rejects its
+ * token or has a lease with a later one. A lease without a token is not enough: the candidate's own may still
  * be committed, and another candidate's may be undone.
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
@@ -144,8 +145,8 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
 /*
  * Returns true if it is safe to make the nodes reject the resigned token from now on. Some node must have
  * confirmed that the token is real. In addition, a majority must have deleted the lease, or no node may
- * report that another operation renewed it. A request that specifies an owner waits for all replies to rule
- * that out.
+ * report that another operation renewed it. A request with a lease version waits for all replies to rule out
+ * such a renewal.
  */
 static bool may_force_fence(const struct quorum *q, const struct attempt *a)
 {

@@ -163,9 +163,9 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
-         * A higher fence on a node without the token suggests a later lease. On a recovering node, ignore the
-         * node-wide floor that s->fence includes, because recovery set it and no lease did. Ignore it on a
-         * single node too, where the hold-off prevents a later lease.
+         * A node that lacks `token` but has accepted a higher one suggests a later lease. s->fence includes
+         * the floor, a minimum token that recovery sets without any lease, so use raw_fence on a recovering
+         * node. Use it on a single node too, where the hold-off prevents a later lease.
          */
         counts.may_know_later =
             counts.may_know_later ||
@@ -179,8 +179,8 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
 
 /*
  * Returns true if the node was recovering when it replied, and still appears to be. Another agent may have
- * finished the recovery since, so commands that rely on this result pass the recovery's nonce for the node to
- * check.
+ * finished the recovery since, so commands that rely on this result carry the recovery's ID (nonce), which
+ * the node checks.
  */
 static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 {
@@ -317,7 +317,8 @@ static void choose_grant(struct quorum *q, struct attempt *a)
         below = a->claim.token;
         remove_from_recovering(q, a, below);
         /*
-         * Stop once a removal was sent: it points to a->names.candidate, which another pass would overwrite.
+         * Stop once a removal was sent. That command points to a->names.candidate, which another iteration
+         * would overwrite.
          */
     } while (!restore_of(a)->needs_another_pass);
 }

@@ -39,7 +39,6 @@ enum err redis_keys_check_prefix(struct str prefix, bool is_cluster, struct erro
     return EA_OK;
 }
 
-/* Returns true if election names are written as hash tags. */
 static bool name_is_hash_tag(const struct redis_keys *keys)
 {
     return keys->is_cluster && keys->layout != REDIS_SHARED;
@@ -202,8 +201,8 @@ static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 
 /*
  * Elections are normally found by their lease keys, PREFIX/lease/KIND/NAME. In the flat layout, the default
- * kind uses PREFIX/NAME, which no pattern can single out, so those elections are found by their grant keys.
- * The glob [lt]e* covers both segments, `lease` and `tenure`.
+ * kind uses PREFIX/NAME, which no pattern can single out, so those elections are found by their grant keys,
+ * `PREFIX/tenure/KIND/NAME`. The glob [lt]e* matches both `lease` and `tenure`.
  */
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
 {

@@ -95,8 +95,8 @@ size_t redis_key_write_node(const struct redis_keys *keys, uint32_t tag, char *o
 size_t redis_key_write_probe(const struct redis_keys *keys, uint32_t tag, char *out);
 
 /*
- * These write patterns for SCAN MATCH. The first pattern matches every key under the prefix. The second
- * matches at least one key of each election that has a leader, and few other keys.
+ * Patterns for SCAN MATCH. The prefix pattern matches every key under the prefix. The names pattern matches
+ * at least one key of each election that has a leader, and few other keys.
  */
 #define REDIS_PATTERN_BYTES_MAX (2 * REDIS_KEY_BYTES_MAX)
 size_t redis_key_write_prefix_pattern(const struct redis_keys *keys, char *out);
@@ -109,10 +109,7 @@ size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out);
 bool redis_key_parse_names(const struct redis_keys *keys, struct str key, struct str *kind,
                            struct str *election);
 
-/*
- * The first function writes the SCAN pattern for checkpoint keys. The second extracts the kind and election
- * from such a key.
- */
+/* The SCAN pattern for checkpoint keys, and the parser for the keys that match it. */
 size_t redis_key_write_checkpoints_pattern(const struct redis_keys *keys, char *out);
 bool redis_key_parse_checkpoint(const struct redis_keys *keys, struct str key, struct str *kind,
                                 struct str *election);
@@ -126,7 +123,7 @@ unsigned redis_slot_of(const struct redis_keys *keys, struct str kind, struct st
 
 /*
  * Computes a hash tag for every cluster slot, so that a key can be placed in any chosen slot. tags[slot]
- * becomes the lowest number whose decimal form hashes to that slot. `is_cluster` must have REDIS_SLOTS elements.
+ * becomes the lowest number whose decimal form hashes to that slot. `tags` must have REDIS_SLOTS elements.
  */
 void redis_slot_tags(uint32_t *tags);
 

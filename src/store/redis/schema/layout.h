@@ -15,7 +15,7 @@ enum layout_value {
     LAYOUT_UNKNOWN,
     LAYOUT_NONE, /* the server has no data from this store */
     LAYOUT_FLAT,
-    LAYOUT_KIND, /* corresponds to REDIS_SHARED */
+    LAYOUT_KIND, /* `redis.key_layout: kind`, which is REDIS_SHARED */
 };
 
 enum layout_step {

@@ -32,7 +32,7 @@
 struct wire {
     const struct redis_keys *keys;
     struct str channel; /* the pub/sub channel on which the scripts publish leader changes */
-    bool single_node;   /* true if the deployment has only one node */
+    bool single_node;
     bool allow_eviction;
     bool read_only; /* true if QUORUM_NODE_READ must not write anything; set by `electctl doctor` */
 };

@@ -153,8 +153,8 @@ static enum err read_renewed(const struct resp_value *value, struct quorum_owner
     }
     if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
         /*
-         * The previous owner is unreadable. Substitute this operation's own ID, which no earlier write can
-         * have.
+         * The ID of the operation that last wrote the lease is unreadable. Substitute this operation's own
+         * ID, which no earlier write can have.
          */
         reply->replaced = requester;
     }

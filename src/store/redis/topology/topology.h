@@ -25,7 +25,6 @@ struct slot_range {
     uint16_t port;
 };
 
-/* Sends CLUSTER SLOTS on a ready connection. */
 void cluster_request_slots(struct redis_conn *conn, redis_reply_fn *callback, void *user);
 
 /* Parses one item of the reply to CLUSTER SLOTS. Returns false if it is malformed. */

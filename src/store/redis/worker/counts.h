@@ -43,6 +43,5 @@ void redis_counts_remove(struct redis_counts *counts, uint64_t hash);
 /* Removes some of the expired leases. Call it periodically. */
 void redis_counts_sweep(struct redis_counts *counts, struct mono now);
 
-/* Calls `row` once for each kind. */
 void redis_counts_report(struct redis_counts *counts, void (*row)(void *arg, struct str kind, uint64_t n),
                          void *arg);

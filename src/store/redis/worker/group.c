@@ -382,8 +382,8 @@ void member_move(struct redis_member *member, struct redis_server *server)
         member->next = server->members;
         server->members = member;
         /*
-         * If the quorum was using the old server, defer its notification to the retry timer. This function
-         * may be running inside the handler for a reply from that server.
+         * If the quorum was using the old server, let the retry timer notify it of the move, because this
+         * function may be running inside the handler for a reply from that server.
          */
         if (member->up) {
             /* refresh the new server's role, because it may have been a replica until now */

@@ -76,7 +76,6 @@ struct redis_group *group_of(struct redis_worker *worker, struct str kind, struc
 /* Updates the group's timer and status at the end of the loop iteration. Call it after every call into the quorum. */
 void group_schedule_update(struct redis_group *group);
 
-/* group_submit() passes a request to the quorum, and group_reply() passes it a node's reply to a command. */
 void group_submit(struct redis_group *group, struct election_request *request);
 void group_reply(struct redis_member *member, struct quorum_command *command,
                  const struct quorum_reply *reply);
@@ -88,8 +87,7 @@ bool group_drop_commands(struct redis_member *member, struct redis_queue *queue)
 void member_move(struct redis_member *member, struct redis_server *server);
 
 /*
- * These notify the quorum that the member's server has connected, has a new replication ID, or has
- * disconnected.
+ * Notifies the quorum that the member's server has connected, has a new replication ID, or has disconnected.
  */
 void member_up(struct redis_member *member);
 void member_replication_changed(struct redis_member *member);

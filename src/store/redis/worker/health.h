@@ -9,8 +9,8 @@
 #include "store/redis/worker/group.h"
 
 /*
- * These record a server's state, and log it if it has changed. They differ only in how the caller identifies
- * the server. `node` is the index of its URL, and `position` is its shard.
+ * Records a server's state, and logs it if it has changed. The three functions differ only in how the caller
+ * identifies the server. `node` is the index of the server's URL, and `position` is its shard.
  */
 void health_report_address(struct redis_store *store, unsigned node, unsigned position,
                            const struct redis_conn *conn, enum quorum_node_state state, const char *reason);
@@ -19,7 +19,7 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
                           const char *reason);
 
 /*
- * These record that a server rejects a command, or that it accepts the command again if `failure` is NULL.
+ * Records that a server rejects a command, or that it accepts the command again if `failure` is NULL.
  * `message` is the server's error text, and may be empty.
  */
 void health_report_rejection(struct redis_store *store, unsigned node, unsigned position,

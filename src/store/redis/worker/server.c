@@ -23,7 +23,7 @@
 #define BATCH_WAIT_US        500
 #define CALLS_KEEP           256
 #define FILTER_LENGTH        16
-#define NOSCRIPT_RETRIES_MAX 3 /* the maximum number of retries of a command after NOSCRIPT */
+#define NOSCRIPT_RETRIES_MAX 3
 
 enum call_kind { CALL_SINGLE, CALL_BATCH };
 
@@ -113,8 +113,8 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
         conn_recheck(&server->conn);
     }
     /*
-     * WRONGTYPE may come from wire_read.c, which uses it for an invalid leader name. server->last_error would
-     * then be unrelated, so it is not logged.
+     * wire_read.c also reports an invalid leader name as WRONGTYPE. server->last_error would then hold an
+     * earlier, unrelated error, so it is not logged.
      */
     bool has_message = !redis_error_is(failure, "WRONGTYPE");
     write_probe_note_rejected(server, quorum_verb_name(verb), failure, has_message ? server->last_error : "");
@@ -548,8 +548,8 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * ASKING covers only the next Redis command. A campaign sends SET followed by MGET, so the server rejects the
- * MGET. wire_read.c still reports the result of the SET.
+ * A campaign sends SET followed by MGET. ASKING covers only the SET, so the server rejects the MGET.
+ * wire_read.c still reports the result of the SET.
  */
 void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {

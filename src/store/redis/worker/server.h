@@ -124,14 +124,14 @@ struct buf *server_begin_command(struct redis_server *server, redis_reply_fn *ca
 struct buf *server_call(struct redis_server *server, struct redis_call *call);
 
 /*
- * These start and stop the periodic test of whether the server accepts writes. Call them when the connection
- * comes up and goes down.
+ * The write probe periodically tests whether the server accepts writes. Start it when the connection comes
+ * up, and stop it when the connection goes down.
  */
 void write_probe_start(struct redis_server *server);
 void write_probe_stop(struct redis_server *server);
 
 /*
- * These record that the server rejected or accepted a command, and log the change. A rejection that is not
+ * Records that the server rejected or accepted a command, and logs the change. A rejection that is not
  * transient also triggers a write test. `command_name` must be a static string, because names are compared by
  * address.
  */

@@ -88,7 +88,7 @@ struct redis_worker {
     struct redis_cluster *clusters; /* one per node in cluster mode; NULL in the other modes */
     /* the quorum instances, indexed by shard or slot; NULL for a slot that is not in use */
     struct redis_group **groups;
-    /* detect an address that leads to several servers; only on worker 0 */
+    /* connections that detect an address that leads to several servers; only on worker 0 */
     struct identity_probe *identity_probes;
     size_t n_identity_probes;
 
@@ -206,7 +206,6 @@ static inline struct redis_server *worker_next_server(const struct redis_worker 
     return worker->open ? worker->store->topology->next_server(worker, server) : NULL;
 }
 
-/* Completes a request with an error. */
 static inline void redis_request_fail(struct election_request *request, enum err err, struct str reason)
 {
     election_request_clear(request, err, reason);

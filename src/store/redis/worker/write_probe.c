@@ -106,8 +106,8 @@ static enum err on_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
         /*
-         * The probe succeeded. If it had been failing, clear the logged rejection, whichever command caused
-         * it. Otherwise, a rejection of another command stays until that command succeeds.
+         * The probe succeeded. If the previous probe failed, clear the logged rejection, whichever command
+         * caused it. If not, keep another command's rejection until that command succeeds.
          */
         if (server->rejects_writes) {
             server->rejected_command = probe_command_name;
