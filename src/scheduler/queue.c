@@ -142,8 +142,8 @@ static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 }
 
 /*
- * Wakes the handover, if any, whose target has just left the queue. Either the target has taken the lease and
- * the handover is complete, or the handover must now take it in the target's name.
+ * Call when `target` has left the queue. Wakes the waiter that represents a handover to it, if any. That
+ * waiter either finds that the target leads, or must now take the lease in the target's name.
  */
 static void wake_handover(const struct scheduler *scheduler, const struct waiter *target)
 {
@@ -187,9 +187,9 @@ void queue_set_successor(struct waiter *waiter, uint64_t token)
 /* --- Choosing the next store operation --- */
 
 /*
- * If the election has a handover whose target waits at this agent, lets the target campaign out of turn. This
- * applies to a local handover, and to one whose agent has gone silent. Returns true if a waiter other than
- * `first` will campaign.
+ * If the election has a handover whose target waits at this agent, lets the target campaign without being
+ * first in the queue. The handover must be local, or from an agent that has stopped sending messages. Returns
+ * true if a waiter other than `first` will campaign.
  */
 static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
 {

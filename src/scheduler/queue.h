@@ -68,14 +68,14 @@ static inline struct scheduler *scheduler_of(const struct waiter *waiter)
 
 struct waiter *queue_first(const struct wait_queues *queues, struct str kind, struct str election);
 struct waiter *queue_next(const struct waiter *waiter);
-/* Returns the first waiter of that candidate at or after `from`. Handovers are skipped. */
+/* Returns the candidate's first waiter at or after `from`. Skips waiters that represent a handover. */
 struct waiter *queue_find(struct waiter *from, struct str candidate);
 /*
- * Returns the waiter that should take the lease in a handover: the target's own waiter if the target waits at
- * this agent, and otherwise `handover` itself.
+ * `handover` is a waiter that represents a handover request. Returns the waiter that should take the lease:
+ * the target's own if the target waits at this agent, and otherwise `handover`.
  */
 struct waiter *queue_handover_target(struct waiter *handover);
-/* Returns the first local waiter or handover that should replace the leader. */
+/* Returns the first local waiter that should replace the leader, by priority or by handover. */
 struct waiter *queue_find_challenger(const struct scheduler *scheduler, const struct waiter *leader);
 /* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
@@ -89,8 +89,8 @@ struct mono queue_yields_until(const struct waiter *waiter);
 void queue_wake(struct waiter *waiter);
 void queue_notify(struct waiter *leader, enum waiter_notice notice);
 /*
- * Offers the lease with this fencing token to `successor`, and wakes it. If `version` is nonzero, the
- * successor can take the lease only while it still has that version.
+ * Offers the lease with this fencing token to `successor`, and wakes it. If `version` is nonzero, the offer
+ * fails once a renewal has changed the lease's version.
  */
 void queue_offer(struct scheduler *scheduler, struct waiter *successor, uint64_t token, bool is_handover,
                  struct lease_version version);
@@ -126,13 +126,13 @@ struct queue_status {
 struct queue_status queue_get_status(struct waiter *waiter);
 
 /*
- * Call when the waiter has found the election vacant. If a preferred candidate at another agent gets the
- * first chance, returns the time when that chance ends. Otherwise returns MONO_NEVER.
+ * Call when the waiter has found the election vacant. If local waiters must leave the vacancy to a preferred
+ * candidate at another agent, returns until when. Otherwise returns MONO_NEVER.
  */
 struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent);
 /*
- * Call when lock_delay keeps the election vacant until `until`. A preferred candidate at another agent then
- * gets the first chance after that time.
+ * Call when lock_delay keeps the election vacant until `until`. Local waiters then wait a little longer if a
+ * preferred candidate waits at another agent, so that it can campaign first.
  */
 void queue_note_lock_delay(struct waiter *waiter, struct mono until);
 /* Carries out a handover without drain: offers the lease to the target immediately. */

@@ -57,8 +57,8 @@ void scheduler_message(struct scheduler *scheduler, struct str text)
 
 /*
  * Records that a leader with a Hold stream has also sent a separate renewal or campaign request. Call it
- * before that request reaches the store. The store may merge the request with the stream's own renewal, so
- * the lease's version would not reveal it.
+ * before that request reaches the store. The store may merge the request with the stream's own renewal, and
+ * the stream could then not detect it from the result.
  */
 static void note_renewal(struct waiter *leader, const struct election_request *request)
 {
@@ -106,7 +106,7 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 /*
  * Marks the lease as reported, so that a waiter of the same candidate does not resign it after its client has
  * disconnected. The mark cannot stop a resignation that is already in flight or is made by another agent. The
- * store rejects those, because the reporting call has changed the lease's version.
+ * store rejects those, because they specify the lease's version, which every campaign or renewal changes.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
@@ -123,8 +123,8 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
         }
     }
     /*
-     * Also mark the waiters that are still queued, because their client may have disconnected without the
-     * agent noticing yet.
+     * Also set reported_token in the candidate's queued waiters, whose client may have disconnected
+     * unnoticed.
      */
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
@@ -180,7 +180,7 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
     const struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     /*
      * The length of a hold-off depends on the candidate's term, which an OP_INFO request does not include. If
-     * the store gave the first waiter a later end, report that instead.
+     * the first waiter's hold-off ends later than the one in this result, report the waiter's.
      */
     if (at != NULL && request->lease.leader.n == 0 &&
         mono_before(mono_max(now, request->blocked_until), at->work->hold_off_until)) {

@@ -186,11 +186,11 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
         queue_withdraw_offers(scheduler, &waiter->candidacy, waiter->token, buf_str(&name));
         message.by_handover = remote->is_handover;
         message.type = is_retry && message.by_handover ? PEER_TRANSFER : PEER_TAKE_OVER;
+    } else if (is_found && successor->is_handover && !is_retry && store_is_shared(waiter->worker->store)) {
         /*
          * The handover's target does not wait at this agent. Broadcast the offer, in case it waits at
          * another.
          */
-    } else if (is_found && successor->is_handover && !is_retry && store_is_shared(waiter->worker->store)) {
         buf_add_str(&name, successor->candidacy.candidate);
         message.by_handover = true;
     } else if (is_found) {
@@ -223,8 +223,8 @@ struct str succession_find_successor(struct scheduler_worker *worker, const stru
     struct succession_challenger challenger = {.is_handover = false};
     uv_mutex_lock(&scheduler->lock);
     /*
-     * Accept a confirmation that is up to a term old. If this renewal has to poll a candidate at another
-     * agent, the reply is not used until the next renewal, which can be that much later.
+     * A candidate at another agent counts as still waiting if its last message is up to a term old. Its reply
+     * to a poll is not used until the leader's next renewal, which can be that much later.
      */
     struct str name = find_challenger(&leader, request->term_ms, &challenger);
     bool is_due = name.n > 0 && !challenger.is_handover && !str_eq(name, request->candidate) &&

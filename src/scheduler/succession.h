@@ -33,8 +33,8 @@ bool succession_find_challenger(struct waiter *waiter, struct succession_challen
 /* Asks other agents to confirm that their candidates still want to replace this leader. */
 void succession_poll(struct waiter *waiter);
 /*
- * Records that the leader was asked to stop by `deadline`. If its client also renews by request,
- * scheduler_allow() then grants no later lease deadline.
+ * Records that the leader was asked to stop by `deadline`. scheduler_allow() then keeps renewals that the
+ * client sends outside its Hold stream from moving the lease deadline past that time.
  */
 void succession_drain(struct waiter *waiter, struct mono deadline);
 /*
@@ -44,7 +44,7 @@ void succession_drain(struct waiter *waiter, struct mono deadline);
 void succession_shutdown(struct waiter *waiter);
 /*
  * Offers the waiter's lease to the candidate that should replace it, and returns false if there is none. If
- * `version` is nonzero, the offer holds only while the lease has that version. The waiter gets
+ * `version` is nonzero, the offer fails once a renewal has changed the lease's version. The waiter gets
  * WAITER_LEASE_CHANGED once the lease is taken. Set `is_retry` for the second offer: a handover then takes
  * the lease in the name of its target, which may not be waiting at any agent.
  */

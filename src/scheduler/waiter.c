@@ -171,9 +171,9 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns a lease that was won after the client left. The lease is kept if the candidate already held it or
- * received it by handover, because the candidate may be working under it, or under the lease that it
- * replaced, through another call.
+ * Resigns a lease that was won after the client left. A lease that the candidate already held or received by
+ * handover is kept, because through another call the candidate may be working under that lease or the one it
+ * replaced.
  */
 static void resign_unwanted_grant(struct waiter *waiter)
 {
@@ -185,7 +185,8 @@ static void resign_unwanted_grant(struct waiter *waiter)
     }
     request->token = request->lease.token;
     /*
-     * The version makes the resignation fail if another agent has since confirmed the lease to the candidate.
+     * Every campaign or renewal changes the lease's version. The resignation therefore fails if the candidate
+     * has since renewed the lease through another agent.
      */
     request->version = request->lease.version;
     submit(waiter, OP_RESIGN, on_resigned);
@@ -270,7 +271,8 @@ static void on_leader_seen(struct waiter *waiter)
 
 static void on_vacancy_seen(struct waiter *waiter)
 {
-    if (waiter->is_handover) { /* A handover's `lost` callback checks that its conditions still hold. */
+    if (waiter->is_handover) {
+        /* The callback checks the `from` and `token` conditions of the handover request. */
         waiter->callbacks->lost(waiter);
     }
     if (waiter->is_leaving) {

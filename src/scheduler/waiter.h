@@ -94,7 +94,8 @@ struct waiter_work {
     /* The leader's fencing token when other agents were last notified of this waiter, or 0. */
     uint64_t announced_token;
     bool must_announce; /* Notify other agents of this waiter again, even if the leader has not changed. */
-    struct lease_version offered_version; /* The version that the offered lease must still have. */
+    /* The offered lease's version, which any renewal changes. The offer is valid only for this version. */
+    struct lease_version offered_version;
     /* When the hold-off that rejected this waiter's requests ends, or 0 if there was none. */
     struct mono hold_off_until;
 };
@@ -140,7 +141,10 @@ struct waiter {
     uint64_t offered_token;   /* The lease that the leader has offered to this waiter to take over. */
     /* The lease of the leader that this waiter stepped down for. The waiter does not preempt that leader. */
     uint64_t successor_token;
-    /* The lease of a leader whose priority is known to be at least as good as this waiter's. */
+    /*
+     * The lease of a leader that this waiter cannot preempt, because the leader's priority is equal or
+     * better.
+     */
     uint64_t unchallenged_token;
     /* True after stepping down, until the next leader's lease is stored in `successor_token`. */
     bool has_stepped_down;

@@ -48,7 +48,6 @@ enum err database_delete(struct database_txn *txn, struct str key) EA_MUST_CHECK
 /* Flushes all commits to disk, regardless of the `sync` mode. */
 enum err database_sync(struct database *db, struct error *error) EA_MUST_CHECK;
 
-/* Changes the `sync` mode that was passed to database_new(). */
 void database_set_sync(struct database *db, bool sync);
 
 /* Visits every record in key order. Stops at the first error from `visit` and returns it. */

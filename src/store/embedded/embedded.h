@@ -15,7 +15,7 @@ extern const struct store_ops store_embedded_ops;
 
 /* Inputs from the system that tests replace. */
 struct embedded_seams {
-    const char *boot_id_file; /* the file that contains the kernel's boot ID */
+    const char *boot_id_file;
 };
 
 /*

@@ -50,7 +50,7 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
         }
         if (slot->ceiling == ceiling) {
             found = true;
-            last->slot = i; /* remember the slot, so that a write with a new ceiling does not overwrite it */
+            last->slot = i; /* a write with a new ceiling must use the other slot, to preserve this record */
             last->ceiling = ceiling;
             last->token = slot->token;
         }

@@ -28,8 +28,9 @@
 #define MAP_EXTRA_BYTES    ((size_t)1024 * 1024)
 
 /*
- * The parent waits for the child process for this multiple of the child's CPU time limit. The CPU limit
- * catches a damaged file that makes LMDB loop. The wait is longer, to tolerate a slow disk or a paused host.
+ * The parent's timeout for the child process, as a multiple of the child's CPU time limit. The CPU limit
+ * catches a damaged file that makes LMDB loop. The timeout is longer, to tolerate a slow disk or a paused
+ * host.
  */
 #define WAIT_FACTOR 6
 

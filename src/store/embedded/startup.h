@@ -83,7 +83,6 @@ enum err startup_retry_create(struct startup *startup, struct error *error) EA_M
 enum err startup_restore(struct startup *startup, void (*visit)(void *arg, const struct stored_lease *record),
                          void *arg, struct error *error) EA_MUST_CHECK;
 
-/* Closes what startup_run() opened. */
 void startup_fini(struct startup *startup);
 
 /*

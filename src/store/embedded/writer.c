@@ -394,8 +394,9 @@ static void run_maintenance(struct writer *writer)
 }
 
 /*
- * Returns the current header with the boot ID and the `power` flag filled in. The next start uses them to
- * determine that no writes were lost, so they must not be written while lost leases may still be active.
+ * Returns the current header with the boot ID and the `power` flag (every commit is synced) filled in. From
+ * these fields the next start can conclude that no writes were lost. Do not write this header while leases
+ * lost in a host crash may still be active.
  */
 static struct database_header trusted_header(const struct writer *writer)
 {
@@ -465,7 +466,10 @@ static void write_clean_header(struct writer *writer)
         .header = writer->quarantined ? current_header(writer) : trusted_header(writer), .with_header = true};
     struct error error = ERROR_NONE;
     t.header.clean = !writer->quarantined;
-    /* lower the bound to the last token issued, so that the next run continues from there */
+    /*
+     * Lower the stored upper bound on tokens to the last one issued, so that the next run continues from
+     * there.
+     */
     t.header.ceiling = writer->max_token;
     enum err err = commit(writer, &t, &error);
     if (err == EA_OK) {

@@ -12,8 +12,9 @@
 #include "store/kubernetes/name.h"
 
 /* The annotation with the last leader change and its fencing token, such as "elected 217003041". */
-#define LEASE_LAST_ANNOTATION    "election-agent/last"
-#define LEASE_OPTIONS_ANNOTATION "election-agent/options" /* The election options: "2000 5000 0". */
+#define LEASE_LAST_ANNOTATION "election-agent/last"
+/* fail_back_delay, min_tenure and lock_delay in milliseconds, such as "2000 5000 0". */
+#define LEASE_OPTIONS_ANNOTATION "election-agent/options"
 /* The annotation with the leader's fencing token and metadata, such as "217003041 TEXT". */
 #define LEASE_METADATA_ANNOTATION   "election-agent/metadata"
 #define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"

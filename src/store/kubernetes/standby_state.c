@@ -113,8 +113,8 @@ static void on_response(struct kube_lease_call *call)
     bool was_read = call->request.method == KUBE_GET;
     standby_state->busy = false;
     /*
-     * Only a completed read clears needs_read. standby_state_on_list() may have set it while a write was in
-     * progress.
+     * A completed write must not clear needs_read, which standby_state_on_list() may have set in the
+     * meantime.
      */
     standby_state->needs_read = standby_state->needs_read && !was_read;
     /* A failed create is ignored. If another agent created the Lease first, the watch reports it. */

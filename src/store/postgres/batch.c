@@ -46,9 +46,9 @@ static const char put_missing_sql[] =
     " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING;
 
 /*
- * Begins a writing transaction by taking this process's advisory lock. While commits wait for a missing
- * synchronous standby, the process times out and reconnects repeatedly. The lock keeps each retry from
- * leaving another backend stuck in its commit.
+ * Begins a writing transaction by taking this process's advisory lock. If a commit hangs on a missing
+ * synchronous standby, the process times out and retries on a new connection. Each retry then times out on
+ * the lock, instead of leaving one more server process stuck in a commit.
  */
 static const char begin_write_sql[] =
     "SELECT pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"

@@ -63,8 +63,8 @@ void pg_close(struct pg_connection *c)
         libpq.clear(c->results[--c->n_results]);
     }
     /*
-     * A query in flight is deliberately not canceled: a commit whose wait for replication is canceled reports
-     * success.
+     * Do not cancel a query in flight. If its commit is waiting for replication, canceling would make it
+     * succeed without being replicated.
      */
     libpq.finish(c->conn);
     c->conn = NULL;

@@ -13,8 +13,8 @@
 #define DEFAULT_TERM_MS 15000
 #define SLOW_MS         1000
 /*
- * The minimum term, in database round trips. A renewal has a third of the term, and can take three round
- * trips: its own and two that it waits for.
+ * The minimum term, in database round trips. A renewal must complete within a third of the term, and can take
+ * three round trips: its own and two that are queued ahead of it.
  */
 #define TERM_PER_TRIP 9
 /* The minimum term, as a multiple of the longest database outage that a leader must survive. */
@@ -198,8 +198,8 @@ static int64_t ceil_seconds(int64_t ms)
 }
 
 /*
- * Checks PgBouncer's server_login_retry against the term. Reading the setting replaces the connection with
- * one to PgBouncer's admin console, which admits the roles in stats_users.
+ * Checks PgBouncer's server_login_retry against the term. To read that setting, this reconnects to
+ * PgBouncer's admin console, which admits the roles in stats_users.
  */
 static void examine_pooler(struct pg_examination *x)
 {

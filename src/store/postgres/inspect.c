@@ -151,8 +151,8 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
         server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
         /*
-         * Creating tables cannot affect a publication here: the records table exists already, and the epoch
-         * table is unlogged, so it is never published.
+         * No table will be added to a logical replication publication: the records table exists already, and
+         * the epoch table is unlogged, so it is never published.
          */
         server->publication[0] = '\0';
     }

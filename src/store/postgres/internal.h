@@ -26,15 +26,15 @@
 #define PG_VERSION "r.version::text || '@' || r.epoch"
 
 /*
- * The columns of every statement that reads records. They follow PG_TAG, the index of the operation in its
- * batch.
+ * The columns that every read of records returns. The query puts one column before them: PG_TAG, the index of
+ * the operation in its batch.
  */
 #define PG_ROW "r.key, r.value, " PG_VERSION ", " PG_AGE_US("r.written")
 enum { PG_TAG, PG_KEY, PG_VALUE, PG_ROW_VERSION, PG_AGE };
 
 /*
- * The kinds of writes, in the order in which a batch executes them. Only the first two wait for locks, and
- * they do so in key order, so batches cannot deadlock.
+ * The kinds of writes, in the order in which a batch executes them. Only PG_INSERT and PG_PUT wait for row
+ * locks, and they do so in key order, so batches cannot deadlock.
  */
 enum pg_write { PG_INSERT, PG_PUT, PG_UPDATE, PG_DELETE, PG_NO_WRITE };
 
@@ -92,7 +92,7 @@ struct postgres {
     struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
     bool upgrade_tried;
-    bool polled;   /* a poll has succeeded on this connection, in the current epoch */
+    bool polled;   /* a poll has succeeded on this connection since commits were last lost (in this epoch) */
     bool verified; /* a write and a poll have succeeded on this connection */
     bool poll_due;
     /*

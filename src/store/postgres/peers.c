@@ -222,7 +222,7 @@ void pg_load_candidates(struct cas_store *cas, struct str kind, struct str elect
         struct pg_op *op = pg_op_queue(pg, PG_NO_WRITE, false);
         pg_key_prefix(spaces[i], kind, election, &op->key);
         op->read_bytes = op->key.n;
-        /* Make the key longer than read_bytes, which requests all rows with that prefix. */
+        /* A key longer than read_bytes makes this a prefix read. The extra character is arbitrary. */
         buf_add_str(&op->key, STR("*"));
         op->done = on_candidates;
         op->user = mem_dup(&id, sizeof id);

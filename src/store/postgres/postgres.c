@@ -1,4 +1,4 @@
-/* The store's operations, and the record engine's back end. */
+/* Implements struct store_ops and struct cas_backend (store/record/backend.h) for PostgreSQL. */
 #include <inttypes.h>
 
 #include "metrics/id.h"
@@ -12,8 +12,8 @@ void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struc
     (void)snprintf(out->version, sizeof out->version, "%.*s", STR_ARG(version));
     out->inherited = !str_ends(version, str_of(pg->sql.epoch));
     /*
-     * The age of a row from an earlier epoch is not used: it may have been timestamped by another server's
-     * clock.
+     * Ignore the age of a row from an earlier epoch (before a failover or crash), because another server's
+     * clock may have timestamped it.
      */
     out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE);
 }

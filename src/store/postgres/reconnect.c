@@ -49,8 +49,8 @@ void pg_record_response_time(struct postgres *pg)
 }
 
 /*
- * Doubles the response time limit if the connection goes through a pooler, because a new connection would
- * only start at the end of the pooler's queue. If there is another server, the limit is raised only once,
+ * Behind a pooler, doubles the response time limit instead of timing out, because a new connection would only
+ * wait at the end of the pooler's queue. If there is another server to try, the limit is doubled only once,
  * because that server may have become the primary.
  */
 static void on_slow(struct pg_connection *connection)

@@ -120,8 +120,9 @@ static void send_ddl(struct postgres *pg, enum pg_message message)
     if (message == PG_CREATE_TABLES) {
         pg_add(pg, pg_sql_schema, STR(""));
         /*
-         * If this process already knows an epoch, the tables existed before and were lost. Delete the initial
-         * epoch row, which has no hold-off, so that one with a hold-off replaces it.
+         * If this process already knows an epoch (a period without lost commits), the tables existed before
+         * and were lost. Delete the new epoch row, which marks a new store, so that the next poll starts a
+         * hold-off.
          */
         pg_add(pg, pg->sql.epoch[0] != '\0' ? "DELETE FROM $E;" : "", STR(""));
     }
@@ -141,7 +142,10 @@ static void send_probe(struct postgres *pg)
     send_message(pg, PG_PROBE);
 }
 
-/* Replaces the epoch row if it is missing, is invalid or has the ID `rejected`. */
+/*
+ * Starts a new epoch (a period without lost commits) if the epoch row is missing, is invalid or has the ID
+ * `rejected`.
+ */
 static void send_new_epoch(struct postgres *pg, struct str rejected)
 {
     begin(pg, begin_sql);
@@ -342,8 +346,8 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
 static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
 {
     /*
-     * An epoch without an age is an initial one, created by a process that mistook lost tables for a new
-     * store. An epoch that began before the known one came back with a restored file copy of the database.
+     * An epoch row without an age marks a new store, so its writer mistook lost tables for one. A row that is
+     * older than the known epoch comes from a restored file copy of the database.
      */
     return pg->sql.epoch[0] != '\0' &&
            (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
@@ -482,8 +486,8 @@ void pg_session_close(struct postgres *pg)
     pg_close(&pg->connection);
     pg_batch_abort(pg, CAS_CLOSING_TEXT);
     /*
-     * Schedule send_next(), which fails the operations that are still queued once the engine has canceled its
-     * own.
+     * Schedule send_next(). It runs after cas_close() has canceled the reads and writes of elections, and
+     * fails the operations that are still queued.
      */
     pg_session_wake(pg);
     mem_free(pg->snapshot);

@@ -75,7 +75,10 @@ static void add_literal(struct pg_sql *sql, PGconn *conn, struct str value)
     libpq.freemem(literal);
 }
 
-/* If `value` is NULL, $1 and $I become the parameters of a prepared statement. */
+/*
+ * Appends `template` with the placeholders of pg_sql_add() replaced. If `value` is NULL, $1 and $I become the
+ * parameters of a prepared statement instead of literals.
+ */
 static void expand(struct pg_sql *sql, PGconn *conn, const char *template, const struct str *value)
 {
     for (const char *mark; (mark = strchr(template, '$')) != NULL; template = mark + 2) {

@@ -20,8 +20,9 @@ struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];
     /* the schema of the tables; while it is empty, table names are unqualified */
     char schema[PG_SCHEMA_BYTES];
-    char epoch[PG_UUID_BYTES]; /* the epoch ID; empty until the first poll */
-    struct buf text;           /* the message being built, NUL-terminated */
+    /* the ID of the epoch (a period without lost commits); empty until the first poll */
+    char epoch[PG_UUID_BYTES];
+    struct buf text;  /* the message being built, NUL-terminated */
     bool can_prepare; /* false behind a pooler, where each transaction can run in a different session */
     const char *prepared[PG_PREPARED_MAX]; /* the templates that the session has prepared */
     size_t n_prepared;
@@ -53,7 +54,8 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
 void pg_sql_begin_session(struct pg_sql *sql, bool can_prepare);
 
 /*
- * SQL that creates the tables. In a new store it also inserts the first epoch row, which causes no hold-off.
+ * SQL that creates the tables. In a new store it also inserts an epoch row, to record that no commits were
+ * lost and no hold-off is needed.
  */
 extern const char pg_sql_schema[];
 /*

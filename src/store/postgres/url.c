@@ -161,12 +161,8 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     }
     struct buf encoded = BUF_EMPTY;
     buf_add_str(&encoded, STR("&"));
-    for (size_t i = 0; i < value.n;
-         /*
-          * Percent-encode spaces and "=", which libpq rejects in a value. "+" means a space only in JDBC
-          * URLs.
-          */
-         i++) {
+    /* Percent-encode spaces and "=", which libpq rejects in a value. "+" means a space only in JDBC URLs. */
+    for (size_t i = 0; i < value.n; i++) {
         bool space = value.p[i] == ' ' || (value.p[i] == '+' && t->form == POSTGRES_FORM_JDBC);
         buf_add_str(&encoded, space ? STR("%20") : value.p[i] == '=' ? STR("%3D") : str_from(value.p + i, 1));
     }

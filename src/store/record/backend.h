@@ -108,7 +108,9 @@ struct cas_backend {
     void (*load_candidates)(struct cas_store *store, struct str kind, struct str election);
 };
 
-/* The engine's state. A back end embeds this in its own struct. */
+/*
+ * The state of the record engine, which applies the election rules. A back end embeds this in its own struct.
+ */
 struct cas_store {
     struct store store;
     const struct cas_backend *backend;
@@ -130,9 +132,8 @@ struct cas_store {
     int64_t slow_ms;
 
     /* --- Private to the engine --- */
-    struct mono
-        term_stale_at; /* when term_ms stops counting as recent, so that a longer term may replace it */
-    struct mono leased_until; /* the latest expiry of any lease that this process has granted or renewed */
+    struct mono term_stale_at; /* when a longer term may replace term_ms, the shortest recent term */
+    struct mono leased_until;  /* the latest expiry of any lease that this process has granted or renewed */
     uint64_t seed;
     struct map entries; /* all cached elections, by the hash of their key */
     struct buf key;
@@ -142,7 +143,7 @@ struct cas_store {
     size_t n_stored;   /* the number of entries whose record exists in the back end */
     uint64_t order;
     uint64_t generation;
-    /* rate limit: the earliest time at which the next losing candidate is reported to other processes */
+    /* rate limit: the earliest time to tell other processes about another candidate that lost a campaign */
     struct mono next_share_at;
     _Atomic int64_t holdoff_until_us;      /* when the last hold-off that has blocked a request ends */
     char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged, kept to suppress repeats */

@@ -89,7 +89,9 @@ struct table_entry {
      * entry.
      */
     bool grant_is_implicit : 1;
-    /* Counts renewals modulo 64, so that renewals within one microsecond get different versions. */
+    /*
+     * Counts renewals modulo 64, so that two within one microsecond still get different lease_version values.
+     */
     uint8_t renewals : 6;
     char names[]; /* the election's name, followed by the name of the current or last leader */
 };

@@ -115,7 +115,7 @@ static void report_delete(struct lease_table *table, const struct table_entry *l
     }
 }
 
-/* Reports the election's options and lock delay. The entry must have extras. */
+/* Passes the election's options and lock delay to the put_options hook. lease->extras must not be NULL. */
 static void report_options(struct lease_table *table, const struct table_entry *lease)
 {
     if (table->hooks.put_options != NULL) {
@@ -593,8 +593,10 @@ static void decide_set_options(struct table_decision *d)
     if (!d->lease->active) {
         index_add_vacant(d->table, d->lease);
     }
-    /* Hide the lease from the caller, which would otherwise record this write as a change of the lease and
-     * make its renewals wait for the disk. */
+    /*
+     * Leave outcome->write_sequence NULL. Otherwise the caller would record this write as a change of the
+     * lease, and renewals would wait for the disk.
+     */
     d->lease = NULL;
 }
 
@@ -604,8 +606,7 @@ static void decide_set_checkpoint(struct table_decision *d)
         d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
-    /* Hide the lease from the caller, which would otherwise record this write as a change of the lease and
-     * make its renewals wait for the disk. */
+    /* Leave outcome->write_sequence NULL, so that renewals do not wait for this write to reach the disk. */
     d->lease = NULL;
 }
 

@@ -87,7 +87,7 @@ struct lease_table_hooks {
 
 struct lease_table_options {
     struct mono now;
-    uint64_t seed;        /* hash seed */
+    uint64_t seed;
     uint64_t first_token; /* All fencing tokens will be greater than this. */
     size_t vacant_kept;   /* How many vacant elections keep their history. The oldest is evicted first. */
     /*
