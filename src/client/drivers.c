@@ -43,8 +43,8 @@ static enum err check_keys(const struct election_settings *settings, const struc
     struct error ignored;
     struct redis_keys keys = {.prefix = str_of(settings->prefix),
                               .layout = config->redis_layout == ELECTION_REDIS_FLAT ? REDIS_FLAT : REDIS_KIND,
-                              .tags = config->redis_mode == ELECTION_REDIS_CLUSTER};
-    if (redis_keys_check_prefix(keys.prefix, keys.tags, &ignored) != EA_OK) {
+                              .is_cluster = config->redis_mode == ELECTION_REDIS_CLUSTER};
+    if (redis_keys_check_prefix(keys.prefix, keys.is_cluster, &ignored) != EA_OK) {
         return error_set(error, EA_CONFIG, "redis_prefix: must not contain { on a Redis Cluster%s",
                          config->redis_prefix == NULL ? "; the prefix is the project name unless it is set"
                                                       : "");
