@@ -14,8 +14,8 @@
 #define SHARE_BURST_MS 1000
 
 /*
- * How much is added to the age of a candidate that another process reports. Such reports arrive late, and the
- * extra age keeps them from overriding newer information in this process.
+ * Reports of candidates from other processes arrive with a delay. Each report is treated as this much older
+ * than it states, so that it cannot override newer information in this process.
  */
 #define REPORT_DELAY_US 1000000
 
@@ -84,8 +84,9 @@ void cas_candidate_lost(struct cas_entry *entry, const struct election_request *
 }
 
 /*
- * Returns the cache entry of the candidate's election, creating it if necessary. If the election has no
- * stored record, this starts a timer that frees the entry again unless a request is using it.
+ * Returns the cache entry of the candidate's election, creating it if necessary. An entry without a stored
+ * record must not stay in the cache, so its timer is started. The timer frees the entry if no request needs
+ * it.
  */
 static struct cas_entry *entry_for(struct cas_store *store, const struct cas_candidate *candidate)
 {
@@ -155,9 +156,9 @@ static int32_t shortest_term_ms(const struct election_history *history, struct m
 }
 
 /*
- * If a hold-off or lock delay keeps the election vacant, reports that in the result. A hold-off lasts longer
- * for candidates with longer terms. The reported end is the earliest one, which applies to the recent
- * candidate with the shortest term.
+ * Adds the reason for a vacancy to the result, if that reason is a hold-off or a lock delay. The length of a
+ * hold-off depends on the candidate's term. The result uses the shortest term among the recent candidates,
+ * which gives the earliest end.
  */
 static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
 {

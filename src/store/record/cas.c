@@ -12,7 +12,8 @@
 
 #define CLOSE_PAUSE_NS 200000
 
-#define ASSUMED_TERM_MS    30000 /* the term used to compute timeouts until a request has specified one */
+/* timeouts are computed from this term until the first request with a term arrives */
+#define ASSUMED_TERM_MS    30000
 #define TERM_KEPT_MS       60000
 #define DEFAULT_TIMEOUT_MS 3000 /* the timeout of a request whose client has set no deadline */
 
@@ -76,9 +77,11 @@ static void track_shortest_term(struct cas_store *store, const struct election_r
 }
 
 /*
- * Extends a request's deadline while the back end is slow, unless the client chose the deadline itself (R8).
+ * Extends a request's default deadline while the back end is slow (R8). A deadline that the client chose is
+ * left unchanged.
+ *
  * The new timeout is four times the back end's response time, because the request may have to wait for
- * earlier calls to the back end. It is at most a third of the term.
+ * earlier calls to the back end. The timeout grows to at most a third of the term.
  */
 static void extend_deadline_if_slow(const struct cas_store *store, struct election_request *request)
 {

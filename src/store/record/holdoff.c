@@ -1,11 +1,12 @@
 #include "store/record/holdoff.h"
 
 /*
- * Returns true if this process may restore the lease with this token after the back end has lost writes (H2).
- * That requires that:
- *  - this process granted or renewed the lease, and that term is still running. No process can expire a
- *    lease during its term, so a lost write cannot have replaced the leader without its cooperation.
- *  - this process has seen neither the end of the lease nor a higher token.
+ * Returns true if this process is allowed to restore the lease with this token after the back end has lost
+ * writes (H2). Two conditions must hold:
+ *
+ *  - This process granted or renewed the lease less than one term ago. Within that term, no process can
+ *    expire the lease. A lost write can therefore have replaced the leader only if the leader cooperated.
+ *  - This process has seen neither the end of the lease nor a higher token.
  */
 static bool can_restore(const struct cas_view *view, uint64_t token, struct mono now)
 {
@@ -33,7 +34,10 @@ static bool is_allowed(const struct cas_view *view, const struct election_reques
     case OP_RENEW:
         return request->token != 0 && (is_record_current || can_restore(view, request->token, now));
     default:
-        /* other requests need a record written after the loss, because an older one may be stale (H3) */
+        /*
+         * A record from before the back end lost writes may be stale, so other requests need a newer one
+         * (H3).
+         */
         return is_record_current;
     }
 }
@@ -46,8 +50,9 @@ struct mono holdoff_until(const struct cas_view *view, const struct election_req
         return now;
     }
     /*
-     * Even if the record is vacant, a lost write may have granted a lease. That lease would expire unnoticed
-     * during the hold-off, so campaigns must also wait for the lock delay after the hold-off ends.
+     * The record shows no leader, but the back end may have lost a write that granted a lease. Such a lease
+     * would expire during the hold-off, and its lock delay would follow. Campaigns therefore wait for the
+     * hold-off plus the lock delay.
      */
     bool is_lock_delayed = request->op == OP_CAMPAIGN && !request->by_handover && view->record.inherited &&
                            !view->has_leader && view->expired_at.us == 0;

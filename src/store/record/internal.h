@@ -18,10 +18,11 @@ struct cas_job {
     struct cas_job *next;
     struct cas_job **link; /* the pointer that points to this job, or NULL if it is not queued */
     struct loop_timer deadline;
-    bool tried_side_write; /* true once this lost campaign has tried to store its election options */
+    /* Set when a campaign that lost tries to store its election options. It gets only one try. */
+    bool tried_side_write;
     /*
-     * from the counter store->order; compared with call_order to tell if a back-end call began after this
-     * request
+     * A sequence number from store->order, taken when the request arrived. A back-end call with a higher
+     * call_order began after the request arrived.
      */
     uint64_t arrival_order;
 };
@@ -39,7 +40,9 @@ struct cas_entry {
     struct map_node node;
     struct cas_store *store;
     struct cas_view view;
-    /* the counter of active leases for this election's kind, or NULL until the election first has a leader */
+    /*
+     * The counter of active leases for this election's kind. It is NULL until the election has had a leader.
+     */
     struct cas_kind_count *kind;
     bool is_counted; /* true if this election is included in kind->n_active */
     /* While this is true, entry_process() returns immediately. It prevents reentry from callbacks. */
@@ -65,12 +68,14 @@ struct cas_entry {
 
     /* Fires when the lease expires, a pause ends or the record is due for deletion. */
     struct loop_timer timer;
-    struct mono background_after; /* Calls that no request waits for do not start before this time. */
-    struct mono backoff_until;    /* After repeated conflicts, no call starts before this time. */
-    unsigned conflicts;           /* the number of consecutive conflicts */
+    /* Background calls, such as deleting an old record, are paused until this time. */
+    struct mono background_after;
+    struct mono backoff_until; /* After repeated conflicts, no call starts before this time. */
+    unsigned conflicts;        /* the number of consecutive conflicts */
     /*
-     * The value of store->generation, which counts the full loads of all records, when the change feed last
-     * reported this record. An older value after a load means that the load omitted the record.
+     * store->generation counts how often the change feed has loaded all records. It is copied here whenever
+     * the feed reports this record. If the two differ at the end of a load, the load did not include this
+     * record.
      */
     uint64_t generation;
 
@@ -107,7 +112,7 @@ void entry_process(struct cas_entry *entry);
 
 /*
  * Called after the back end may have lost writes. Cancels the call in progress and discards the planned
- * write, which were based on the earlier state.
+ * write, because both are based on a record that may now be stale.
  */
 void entry_begin_epoch(struct cas_entry *entry);
 

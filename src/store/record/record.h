@@ -58,13 +58,16 @@ struct cas_record {
      */
     int64_t duration_ms;
     int32_t term_ms;
-    /* for each of the most recent leases, the longest term that it used; newest first */
+    /*
+     * One entry for each recent lease, newest first. Each entry is the longest term with which that lease was
+     * granted or renewed.
+     */
     int32_t terms_ms[CAS_TERMS_KEPT];
     struct wall acquired;
     struct wall renewed;
     /*
-     * The action that began the current lease, or that ended the last one if the election is vacant.
-     * ACTION_COUNT if another program wrote the record.
+     * The latest leader change, such as ACTION_ELECTED or ACTION_RESIGNED. The value is ACTION_COUNT if
+     * another program wrote the record.
      */
     enum election_action last;
     struct election_options options;
@@ -72,8 +75,8 @@ struct cas_record {
     struct str checkpoint;
     uint32_t nonce; /* A random number that identifies the write, or 0 if the back end does not store one. */
     /*
-     * True if a lease has been granted since the back end last lost writes, which ends the election's
-     * hold-off.
+     * True if a lease has been granted since the back end last lost writes. After such a grant, the hold-off
+     * no longer applies to this election.
      */
     bool settled;
 

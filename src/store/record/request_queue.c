@@ -18,8 +18,9 @@
 #include "store/record/internal.h"
 
 /*
- * The timeout of a background call (one that no request waits for), and how long background calls pause after
- * a failure. The timeout is short because new requests must wait for the call to finish.
+ * A background call is a call to the back end that serves no request. Its timeout is short, because a new
+ * request must wait until the call has finished. After a failure, background calls pause for
+ * BACKGROUND_PAUSE_MS.
  */
 #define BACKGROUND_TIMEOUT_MS 1000
 #define BACKGROUND_PAUSE_MS   1000
@@ -192,8 +193,8 @@ static void complete_write(struct cas_entry *entry)
     entry->store->leased_until = mono_max(entry->store->leased_until, entry->view.confirmed_until);
     if (job == NULL || entry->plan.kind == PLAN_SIDE_WRITE) {
         /*
-         * There is no request to complete. A side write only stores a lost campaign's options, so that
-         * campaign stays queued and is decided again.
+         * Either no request is waiting, or the write only stored the options of a campaign that lost. Such a
+         * campaign stays in the queue and is decided again.
          */
         return;
     }
@@ -247,9 +248,9 @@ static void resolve_unknown_write(struct cas_entry *entry, const struct cas_reco
     } else if (entry->write_waiter == NULL) {
         plan_apply(plan, &entry->view);
         /*
-         * The write was applied, but its client has already received an error. If it granted a lease, roll
-         * that back. A handover is not rolled back, because the old leader may still be acting and a vacancy
-         * would let a third candidate win (E7).
+         * The write was applied, but the client has already received an error. If the write elected the
+         * client, roll back the lease, because the client does not know that it leads. Never roll back a
+         * handover: the old leader may still be acting, and a vacancy would let a third candidate win (E7).
          */
         entry->needs_undo = plan->kind == PLAN_GRANT && plan->action == ACTION_ELECTED;
     } else if (entry->store->backend->reads_are_durable) {
@@ -393,9 +394,10 @@ static bool is_full(const struct cas_entry *entry)
 }
 
 /*
- * Decides the request. Returns true if the result is ready, or false if entry->plan must be written first. A
- * lost campaign may need a write to store its election options (PLAN_SIDE_WRITE). That write is attempted
- * only once, after which the result counts as ready.
+ * Decides the request. Returns true if the result is ready, or false if entry->plan must be written first.
+ *
+ * A campaign that lost may need a write to store its election options (PLAN_SIDE_WRITE). Each request gets
+ * one try at that write. The next call returns true even if the write failed.
  */
 static bool decide_without_write(struct cas_entry *entry, struct cas_job *job)
 {

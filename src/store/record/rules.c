@@ -61,9 +61,9 @@ static int64_t round_up_ms(const struct cas_view *view, int64_t us)
 }
 
 /*
- * Fills in the plan's holder, options and duration. `not_before` is the expiry of the lease that is being
- * renewed or handed over. The new expiry is never earlier, because the leader may rely on the old one (L3,
- * E7).
+ * Fills in the plan's holder, options and duration. For a renewal or handover, `not_before` is the expiry of
+ * the current lease. The planned lease lasts at least that long, because the leader may be relying on that
+ * expiry (L3, E7).
  */
 static void plan_duration(const struct cas_decision *d, struct mono not_before)
 {
@@ -151,7 +151,10 @@ static void plan_unchanged_lease(const struct cas_decision *d, enum plan_kind ki
         plan->token = (int64_t)view->token;
         plan->duration_ms = round_up_ms(view, mono_sub(view->expires, d->now));
     } else if (!d->has_leader && record->holder[0] != '\0' && record->last != ACTION_COUNT) {
-        /* Clear the expired lease, or a process that starts later would treat it as active. */
+        /*
+         * Remove the expired lease from the record. Otherwise a process that starts later would treat the
+         * lease as active.
+         */
         plan->holder[0] = '\0';
         plan->action = ACTION_EXPIRED;
         plan->renewed = d->wall;
@@ -168,8 +171,8 @@ void plan_write_back(const struct cas_view *view, struct mono now, struct wall w
 }
 
 /*
- * Plans to store the options of a lost campaign if the election has none. Returns false if no write is
- * needed. A lease that another program manages is never modified for this.
+ * Plans a write that stores the options of a campaign that lost. Returns false if no write is needed, for
+ * example because the election already has options. Also returns false if another program manages the lease.
  */
 static bool plan_initial_options(const struct cas_decision *d)
 {
@@ -191,8 +194,8 @@ static bool plan_initial_options(const struct cas_decision *d)
 static bool is_lock_delayed(const struct cas_decision *d)
 {
     /*
-     * If the record's token is higher than the view's, this process missed the last lease and does not know
-     * who held it.
+     * The view's leader is the last leader only if the view's token is current. A higher token in the record
+     * means that this process missed a later lease.
      */
     bool was_last_leader = (int64_t)d->view->token >= d->view->record.token &&
                            str_eq(view_leader(d->view), d->request->candidate);
@@ -214,9 +217,10 @@ static bool decide_campaign(const struct cas_decision *d)
         return !plan_initial_options(d);
     }
     /*
-     * If the candidate already leads, the campaign renews its lease. The candidate gets a new lease instead
-     * if it has already resigned this one (request->past, T4), or if the stored token is 0, which is invalid
-     * (T5).
+     * If the candidate already leads, the campaign renews its lease. In two cases the candidate gets a new
+     * lease instead:
+     *  - The candidate has already resigned the stored lease (request->past, T4).
+     *  - The stored token is 0, which is invalid (T5).
      */
     if (d->has_leader && d->view->token > d->request->past) {
         return plan_renewal(d);
@@ -239,8 +243,8 @@ static bool decide_renew(const struct cas_decision *d)
 }
 
 /*
- * Returns true if the request applies only to one grant or renewal (request->version), and the lease has been
- * renewed or replaced since.
+ * A request can specify the exact grant or renewal that it applies to, in request->version. Returns true if
+ * the request does so and the lease has since been renewed or replaced.
  */
 static bool is_version_outdated(const struct cas_decision *d)
 {
@@ -363,7 +367,8 @@ static void add_term(struct cas_record *record, const struct cas_plan *plan, con
          */
         ms = plan->duration_ms < INT32_MAX ? plan->duration_ms : INT32_MAX;
     } else if (view->longest_ms > cas_record_longest_ms(record) && view->longest_ms > ms) {
-        ms = view->longest_ms; /* restore a longer term that the record lost in a rollback */
+        /* the back end lost the write that stored this longer term, so store it again */
+        ms = view->longest_ms;
     }
     if (ms > record->terms_ms[0]) {
         record->terms_ms[0] = (int32_t)ms;

@@ -15,11 +15,12 @@ enum plan_kind {
     PLAN_RENEW, /* renews the current lease */
     PLAN_END,   /* ends the current lease */
     /*
-     * A write that neither changes the leader nor completes a request. It stores the options of a lost
-     * campaign if the election has none, or rewrites a valid lease after the back end has lost writes (H4).
+     * A write that keeps the leader and does not complete a request. It has two uses:
+     *  - Store the options of a campaign that lost, if the election has no options yet.
+     *  - Store a valid lease again after the back end has lost writes (H4).
      */
     PLAN_SIDE_WRITE,
-    PLAN_SET, /* keeps the lease, and stores options or a checkpoint */
+    PLAN_SET, /* stores options or a checkpoint, and leaves the lease unchanged */
 };
 
 struct cas_plan {
@@ -44,8 +45,8 @@ struct cas_plan {
     struct str checkpoint;
     struct lease_version replaced; /* for PLAN_RENEW, identifies the previous grant or renewal */
     /*
-     * The exact decision time, expiry and term. The times are on the local clock, so the record cannot hold
-     * them.
+     * When the plan was made, when its lease expires, and its term. The two times are on this process's
+     * monotonic clock, so they are not stored in the record.
      */
     struct mono decided;
     struct mono expires;
@@ -53,9 +54,10 @@ struct cas_plan {
 };
 
 /*
- * Decides a request from the cached state in `view`, without calling `done`. Returns false if *plan must be
- * written first. Returns true if the request now holds its result, which the caller may deliver only if the
- * view is up to date.
+ * Decides a request from the cached state in `view`. Does not call request->done.
+ *
+ * Returns false if *plan must be written first. Returns true if the result is stored in the request. The
+ * caller must make sure that the view is up to date before it delivers that result.
  */
 bool rules_decide(const struct cas_view *view, struct election_request *request, struct mono now,
                   struct wall wall, struct cas_plan *plan) __attribute__((warn_unused_result));
@@ -65,8 +67,8 @@ void plan_end(const struct cas_view *view, enum election_action action, struct w
               struct cas_plan *plan);
 
 /*
- * Plans to write a still valid lease again after the back end has lost writes. The rewritten lease lasts
- * until the hold-off ends (H4).
+ * Plans a write that stores the current lease again, after the back end has lost writes. The stored lease
+ * will last until the hold-off ends (H4).
  */
 void plan_write_back(const struct cas_view *view, struct mono now, struct wall wall, struct cas_plan *plan);
 

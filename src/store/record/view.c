@@ -92,8 +92,8 @@ struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms)
 }
 
 /*
- * If the record predates a loss of writes, its lease may have been renewed in a lost write, so the stored
- * duration is unreliable. Makes such a lease expire when the hold-off ends.
+ * Makes the lease expire at the end of the hold-off, if its record was written before the back end lost
+ * writes. One of the lost writes may have renewed the lease, so the stored duration is unreliable.
  */
 static void expire_with_holdoff(struct cas_view *view)
 {
@@ -118,8 +118,11 @@ static bool is_same_lease(const struct cas_view *view, const struct cas_record *
 }
 
 /*
- * Ends the view's current lease, if any, because the record shows a new one. After a handover it does nothing
- * and returns true, and the caller emits one `handed_over` event for both leases.
+ * Called when the record shows a new lease. Ends the view's current lease, if there is one, and returns
+ * false.
+ *
+ * A handover is the exception: the function changes nothing and returns true. The caller then emits a single
+ * `handed_over` event that covers both leases.
  */
 static bool end_previous_lease(struct cas_view *view, const struct cas_record *record, struct mono now,
                                struct wall wall)
@@ -189,10 +192,11 @@ static void apply_holder(struct cas_view *view, const struct cas_record *record,
 }
 
 /*
- * Updates the view from a record that has no leader. If the last lease expired, this also determines when,
- * because the lock delay starts at that time. This process may have missed the last renewals, so it uses the
- * later of its own estimate and the expiry time in the record. The record's time comes from another clock,
- * and is capped at `now`.
+ * Updates the view from a record that has no leader.
+ *
+ * If the last lease expired, this also sets view->expired_at, the start of the lock delay. This process may
+ * have missed the last renewals, so its own estimate can be too early. The record's expiry time is therefore
+ * used if it is later. That time comes from another host's clock, so it is capped at `now`.
  */
 static void apply_vacancy(struct cas_view *view, const struct cas_record *record, struct mono now,
                           struct wall wall)
@@ -229,8 +233,8 @@ static bool is_lease_unchanged(const struct cas_view *view, const struct cas_rec
 }
 
 /*
- * Returns true if the record proves that the cached lease did not expire, because it was renewed, handed over
- * or released. That holds even if the record arrives after the local expiry time.
+ * Returns true if the record shows that the cached lease was renewed, handed over or released. Such a lease
+ * did not expire, even if the record arrives after view->expires.
  */
 static bool disproves_expiry(const struct cas_view *view, const struct cas_record *record)
 {
@@ -253,9 +257,9 @@ static void apply(struct cas_view *view, const struct cas_record *record, bool i
 }
 
 /*
- * Emits events for the leader changes that the change feed skipped, using the record's list of recent changes
- * (R1). `unseen` is the number of changes that this process has not seen. The newest one is left to the
- * caller, which applies the record itself.
+ * Emits events for the leader changes that the change feed skipped (R1). They are taken from record->recent.
+ * `unseen` is the number of changes that this process has not seen. This function skips the newest change,
+ * because the caller emits it when applying the record.
  */
 static void replay(struct cas_view *view, const struct cas_record *record, int64_t unseen, struct mono now,
                    struct wall wall)
@@ -297,8 +301,8 @@ static void load_history(struct cas_view *view, const struct cas_record *record)
 }
 
 /*
- * Returns true if a loss of writes has reverted the record to a state that this process has already seen or
- * moved past.
+ * Returns true if the back end has lost writes and the record now shows an old state. The record then has
+ * either a lower token than this process has seen, or a lease that this process has already seen.
  */
 static bool is_rolled_back(const struct cas_view *view, const struct cas_record *record)
 {
@@ -308,8 +312,9 @@ static bool is_rolled_back(const struct cas_view *view, const struct cas_record 
 }
 
 /*
- * Caches a record that the back end has reverted to an older state, so that the next compare-and-swap uses
- * its version. The view keeps its newer lease and metadata, and the next renewal stores them again.
+ * Caches a record that the back end has reverted to an older state. The next compare-and-swap needs the
+ * version of that record. The view keeps its own, newer lease and metadata. The next renewal writes them to
+ * the back end again.
  */
 static void adopt_rolled_back(struct cas_view *view, const struct cas_record *record)
 {
@@ -319,8 +324,8 @@ static void adopt_rolled_back(struct cas_view *view, const struct cas_record *re
 }
 
 /*
- * Returns true if the record shows a lease that this process has already reported as ended. Events cannot
- * express that, so observers must read the election again.
+ * Returns true if the record shows a lease that this process has already reported as ended. There is no event
+ * for a lease that becomes active again, so observers must reread the election.
  */
 static bool revives_lease(const struct cas_view *view, const struct cas_record *record, struct mono now)
 {
@@ -328,9 +333,10 @@ static bool revives_lease(const struct cas_view *view, const struct cas_record *
         return !view_has_active_lease(view, now);
     }
     /*
-     * When a failover loses a record, its view may report the lease as ended and be freed. A renewal can then
-     * restore the lease, which a new view sees as its first. Such a view therefore treats any lease that was
-     * not granted after the failover as revived.
+     * A view that has never had a leader cannot tell whether the lease was reported as ended. If a failover
+     * lost the record, an earlier view may have reported the end and then been freed. A renewal may have
+     * restored the lease since. To be safe, treat every lease that was granted before the failover as
+     * revived.
      */
     bool restored = view->epoch.follows_loss && !record->settled;
     return record->holder[0] != '\0' &&
@@ -373,14 +379,15 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
     }
     view->confirmed_here = false;
     /*
-     * The lease's duration normally counts from now. The record's age comes from the server's clock, where a
-     * jump could expire the lease early, so it is subtracted only during the initial load (R3).
+     * The lease's duration normally counts from now. Only the initial load counts from the time of the write,
+     * by subtracting the record's age. The age comes from the server's clock, and a jump of that clock could
+     * expire the lease early (R3).
      */
     view->written = is_initial_load && record->age_us > 0 ? mono_add_us(now, -record->age_us) : now;
     /*
-     * Track the longest recent term, which determines the length of a hold-off. It may decrease only if a
-     * lease has been granted since the last loss of writes, which proves that the earlier, longer leases have
-     * ended.
+     * Track the longest recent term, which determines the length of a hold-off. Accept a lower value only if
+     * a lease has been granted since the back end last lost writes. That grant proves that the earlier,
+     * longer leases have ended.
      */
     int32_t longest_ms = cas_record_longest_ms(record);
     if (longest_ms > view->longest_ms || (record->settled && !record->inherited)) {

@@ -12,11 +12,14 @@
 #include "core/history.h"
 #include "store/record/record.h"
 
-/* An epoch is a period in which the back end has lost no write. */
+/*
+ * An epoch is a period during which the back end keeps every write. A new epoch begins whenever writes may
+ * have been lost.
+ */
 struct cas_epoch {
     /*
-     * True if the back end may have lost writes just before this epoch began, as in a failover. False for a
-     * new store, and for a back end that does not track epochs.
+     * True if the epoch began with a possible loss of writes, such as a failover. Always false for a new
+     * store, and for a back end that does not detect such losses.
      */
     bool follows_loss;
     struct mono began;
@@ -34,8 +37,8 @@ struct cas_view {
     /* the longest term of the recent leases, including those whose writes were lost in a failover */
     int32_t longest_ms;
     /*
-     * The fencing token of the last lease that this process itself granted or renewed, and when that term
-     * ends.
+     * These two fields describe the last grant or renewal that this process wrote: its fencing token, and the
+     * time at which its term ends.
      */
     uint64_t confirmed_token;
     struct mono confirmed_until;
@@ -103,8 +106,8 @@ static inline bool view_has_active_lease(const struct cas_view *view, struct mon
 }
 
 /*
- * Returns the end of the lock delay that follows the lease's expiry, or 0 if there is none. Until then, only
- * the last leader can be elected.
+ * Returns when the lock delay ends, or 0 if no lock delay applies. The delay starts when the lease expires.
+ * During the delay, only the last leader can be elected.
  */
 struct mono view_lock_delay_end(const struct cas_view *view);
 
@@ -117,26 +120,27 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
                  struct mono now, struct wall wall);
 
 /*
- * Like view_update(), for a record returned by a call that began at `sent`. Returns true if the back end was
- * rolled back, for example restored from a backup. That is the case if the record is older than the cached
- * one, even though the cached one was received before the call began. The view then accepts the older record,
- * but keeps an active lease.
+ * Like view_update(), for a record that a back-end call returned. `sent` is when the call began.
+ *
+ * Returns true if the back end was rolled back, for example restored from a backup. A rollback is detected
+ * when the call returns an older record than the view already had at `sent`. The view then accepts the older
+ * record, but keeps its lease if that is still active.
  */
 bool view_update_from_response(struct cas_view *view, const struct cas_record *record, struct mono sent,
                                struct mono now, struct wall wall);
 
-/* Reports that the record with this uid was deleted. A NULL uid matches any record. */
+/* Updates the view after the record with this uid was deleted. A NULL uid matches any record. */
 void view_record_deleted(struct cas_view *view, const char *uid, struct mono now, struct wall wall);
 
 /*
- * Tells the view that the back end may have lost writes. The cached record is marked as possibly stale
- * (`inherited`), and its lease now expires when the hold-off ends.
+ * Sets the view's epoch, and marks the cached record as possibly stale (`inherited`). If epoch.follows_loss
+ * is set, the cached lease will expire when the hold-off ends.
  */
 void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 
 /*
- * Returns the end of the hold-off for a request with this term, or a time far in the past if the epoch has no
- * hold-off.
+ * Returns when the hold-off ends for a request with this term. Returns a time far in the past if the back end
+ * has lost no writes (epoch.follows_loss is false).
  */
 struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms);
 

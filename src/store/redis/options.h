@@ -18,13 +18,13 @@ enum redis_mode { REDIS_SINGLE, REDIS_SHARDING, REDIS_CLUSTER };
 enum redis_layout {
     REDIS_FLAT,
     /*
-     * The behavior of `redis.key_layout: kind` in early releases, which placed elections on different shards
-     * and slots than REDIS_SHARED does. It remains only for deployments that those releases created.
+     * A legacy layout, used only by deployments that early releases created with `redis.key_layout: kind`. It
+     * places elections on different shards and slots than REDIS_SHARED does.
      */
     REDIS_KIND,
     /*
-     * `redis.key_layout: kind`. Lease keys have the same names, shards and slots as in third-party election
-     * agents, so both can share a deployment.
+     * Selected by `redis.key_layout: kind`. Lease keys have the same names, shards and slots as in
+     * third-party election agents, so this agent can share a Redis deployment with them.
      */
     REDIS_SHARED,
     /*
@@ -36,7 +36,9 @@ enum redis_layout {
 
 struct redis_options {
     enum redis_mode mode;
-    /* With REDIS_SHARED, a deployment that an early release created keeps using REDIS_KIND. */
+    /*
+     * If this is REDIS_SHARED but Redis already uses the legacy layout REDIS_KIND, the store uses REDIS_KIND.
+     */
     enum redis_layout layout;
     const char *const *urls; /* one for each node of the quorum */
     size_t n_urls;

@@ -1,12 +1,15 @@
 /*
  * Keeps the catalog, the set of known election names, up to date. Runs on worker 0.
  *
- * A round is one scan of the keys of every server. After a round, the leader changes that a server publishes
- * keep the catalog complete, as long as its pub/sub connection (its feed, see feed.c) stays up. Every lease
- * is stored on a majority of the nodes, so following a majority is enough.
+ * A round is one scan of the keys of every server. After a round, the catalog learns of new elections from
+ * the leader changes that each server publishes. This works while the pub/sub connection to that server (its
+ * feed, see feed.c) stays up. Every lease is stored on a majority of the nodes, so the feeds of a majority
+ * are enough.
  *
- * Rounds are repeated periodically to remove finished elections, and to find leases that were written without
- * a pub/sub message, by third-party agents or by the quorum's repairs.
+ * Rounds are repeated periodically, for two reasons:
+ *  - They remove the elections that no longer have a lease.
+ *  - They find leases that were written without a pub/sub message. Third-party agents and the quorum's
+ *    repairs write such leases.
  */
 #include "store/redis/catalog/catalog.h"
 
@@ -23,7 +26,8 @@
  * time.
  */
 #define SCAN_COUNT_BACKGROUND 100
-#define SWEEP_PAUSE_MS        INT64_C(5) /* the pause between batches when finished elections are removed */
+/* the pause between two batches when vacant elections are removed from the catalog */
+#define SWEEP_PAUSE_MS INT64_C(5)
 /* how long to wait for the pub/sub connections before starting a scan */
 #define SUBSCRIBE_WAIT_MS INT64_C(250)
 /*
@@ -32,12 +36,9 @@
  */
 #define ROUND_PAUSE_MIN_MS INT64_C(30000)
 #define ROUND_PAUSE_FACTOR 20
-/*
- * The pause between scans while the catalog is idle. It is idle if there has been no list request for this
- * same length of time.
- */
+/* If no list request has arrived for this long, the pause between scans also grows to this length. */
 #define IDLE_ROUND_PAUSE_MS INT64_C(3600000)
-/* How long the catalog is kept after the last list request before it is emptied. */
+/* The catalog is emptied if no list request has arrived for this long. */
 #define UNUSED_TIMEOUT_MS (24 * IDLE_ROUND_PAUSE_MS)
 #define SWEEP_BATCH       1000
 
@@ -80,8 +81,8 @@ static struct mono server_complete_until(const struct redis_server *server)
 }
 
 /*
- * until[i] is the time up to which the catalog has all elections of server i. Returns the latest time up to
- * which that is true for a majority of the n servers.
+ * The catalog contains every lease that server i granted before until[i]. Returns the latest time that a
+ * majority of the n values in `until` have reached.
  */
 static struct mono majority_complete_until(const struct mono *until, size_t n)
 {
@@ -99,9 +100,10 @@ static struct mono majority_complete_until(const struct mono *until, size_t n)
 }
 
 /*
- * Recomputes complete_until_us, the time up to which the catalog has all elections. It is the minimum over
- * all groups (shards, or cluster slots). A group with the same servers as the previous one is skipped, which
- * applies to most slots of a cluster.
+ * Recomputes complete_until_us. The catalog contains every lease that was granted before that time. Each
+ * group (a shard or a cluster slot) has its own such time, and the result is the earliest of them.
+ *
+ * Most cluster slots have the same servers as the slot before, so the loop skips them.
  */
 static void update_completeness(struct redis_catalog *catalog)
 {
@@ -202,7 +204,7 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     } else if (error.n > 0) {
         write_probe_note_error(scan->server, scan_command_name, error);
     }
-    /* waiting list requests need only a majority, so do not wait for the other scans */
+    /* Update after each server's scan, because scans of a majority are enough to answer a list request. */
     update_completeness(catalog);
     if (--catalog->pending_scans > 0) {
         return;
@@ -211,8 +213,8 @@ static void on_scan_done(struct redis_scan *keys, bool complete, struct str erro
     mem_free(catalog->scans);
     catalog->scans = NULL;
     /*
-     * If the scans covered a majority of the servers of every shard or cluster slot, any election that they
-     * did not find has ended. Start removing those from the catalog.
+     * Start removing the elections that this round did not find, because they no longer have a lease. That is
+     * certain only if the round scanned a majority of the servers of every shard or cluster slot.
      */
     catalog->sweeping = atomic_load_explicit(&catalog->complete_until_us, memory_order_relaxed) >=
                         catalog->round_started_at.us;
@@ -316,9 +318,9 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Runs on worker 0 when a list request is waiting for the catalog. It pings each server's pub/sub connection
- * to confirm that all earlier leader changes have arrived. If the request is still waiting when the timer
- * fires, the servers are scanned.
+ * Runs on worker 0 when a list request is waiting for the catalog. Sends a PING on each server's pub/sub
+ * connection. The replies confirm that all earlier leader changes have arrived. Also starts the catalog's
+ * timer, which scans the servers if the request is still waiting by then.
  */
 static void on_list_requested(struct loop *loop, struct loop_message *message)
 {
@@ -355,8 +357,8 @@ void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed)
 void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice)
 {
     /*
-     * Skip names that are reserved in this key layout. An agent with another layout can publish such a name,
-     * and reading that election would fail the whole list request.
+     * Skip election names that this agent's key layout does not allow. An agent with another layout can
+     * publish such a name. Reading that election would fail, and so would the whole list request.
      */
     if (catalog->active && notice->action != ACTION_RESIGNED &&
         redis_keys_check_name(&catalog->store->deployment.keys, notice->kind, notice->election, NULL) ==

@@ -28,7 +28,7 @@ void redis_lists_close(struct redis_worker *worker);
 /* Creates an empty catalog. Returns NULL if its mutex cannot be created. */
 struct redis_catalog *catalog_new(struct redis_store *store);
 
-/* Returns true if no update request from catalog_is_current() is still queued for worker 0. */
+/* Returns false while a message from catalog_is_current() is waiting in worker 0's queue. */
 bool catalog_is_idle(const struct redis_catalog *catalog);
 
 /* Call this only when catalog_is_idle() returns true and the store's connections are closed. */
@@ -52,8 +52,8 @@ const char *catalog_reason(const struct redis_catalog *catalog);
 void catalog_on_notice(struct redis_catalog *catalog, const struct merge_notice *notice);
 
 /*
- * Called by feed.c when a pub/sub connection is established (`subscribed` is true), is lost, or receives the
- * reply to a PING.
+ * Called by feed.c when a pub/sub connection is established, is lost, or receives the reply to a PING.
+ * `subscribed` is true only in the first case.
  */
 void catalog_on_feed_changed(struct redis_catalog *catalog, bool subscribed);
 
@@ -68,17 +68,18 @@ void feed_sync(struct redis_server *server);
 bool feed_is_subscribed(const struct redis_server *server);
 
 /*
- * Returns the time up to which every leader change that the server published after `since` has arrived.
- * Returns `since` itself if the pub/sub connection has been down at any point since then.
+ * Returns a time T such that all leader changes that the server published between `since` and T have arrived.
+ * Returns `since` if the pub/sub connection has been down at any point after `since`.
  */
 struct mono feed_complete_until(const struct redis_server *server, struct mono since);
 
 /* --- The names of checkpoints (checkpoint_scan.c) --- */
 
 /*
- * Sets request->list to the next page of elections that have a checkpoint, with only their names filled in.
- * Returns false if a key scan must finish first. It starts that scan, and the caller should retry.
- * `requested_at` is the time of the caller's first attempt.
+ * Sets request->list to the next page of elections that have a checkpoint. Only their names are filled in.
+ *
+ * If a key scan is needed first, the function starts the scan and returns false. The caller should then
+ * retry. `requested_at` is the time of the caller's first try.
  */
 bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
                           struct election_request *request);

@@ -35,7 +35,7 @@ struct checkpoint_scan {
      * duplicates.
      */
     struct buf names;
-    struct mono valid_until; /* `names` is used for requests that were made up to this time */
+    struct mono valid_until; /* a request made after this time needs a newer scan than the one in `names` */
     bool slow;
 
     struct buf found; /* the unsorted names from the scan in progress */
@@ -192,8 +192,8 @@ bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
             start(scan);
         }
         /*
-         * If scans are slow, use the previous result once half of the request's time has passed. Otherwise a
-         * scan that outlasts the deadline would fail every list.
+         * If scans are slow, wait for the new scan for only half of the request's timeout, and then use the
+         * previous result. Otherwise every list request would fail when a scan takes longer than the timeout.
          */
         if (!scan->slow || mono_sub(request->deadline, loop_now(worker->loop)) >
                                mono_sub(request->deadline, requested_at) / 2) {

@@ -38,7 +38,8 @@ struct redis_list {
     size_t n_leaders;
     struct list_read *reads;
     size_t n_reads;
-    struct election_request names; /* for OP_LIST_CHECKPOINTS, the page of names that is being read */
+    /* For OP_LIST_CHECKPOINTS: names.list holds the elections whose checkpoints are being read. */
+    struct election_request names;
 };
 
 static void fail(struct redis_list *list, enum err err, struct str reason)

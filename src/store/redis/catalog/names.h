@@ -29,7 +29,10 @@ void redis_names_clear(struct redis_names *names);
 /* Adds an election, or updates the time at which it was last seen. Returns false if the set is full. */
 bool redis_names_add(struct redis_names *names, struct str kind, struct str election, struct mono now);
 
-/* Removes an election that a read at `requested_at` found vacant, unless it has been seen since. */
+/*
+ * Removes an election that a read found vacant. The election is kept if redis_names_add() has been called for
+ * it since `requested_at`, the time of that read.
+ */
 void redis_names_drop(struct redis_names *names, struct str kind, struct str election,
                       struct mono requested_at);
 

@@ -1,6 +1,6 @@
 /*
- * Sends single commands on a connection and passes each reply to a callback. The module allocates and frees the
- * state of each call. Call it only on the connection's loop thread.
+ * Sends single commands on a connection and passes each reply to a callback. The module allocates and frees
+ * the state of each command. Call these functions only on the connection's loop thread.
  *
  * Lease commands do not use this module, because worker/server.c sends them in batches.
  */

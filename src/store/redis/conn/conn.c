@@ -27,10 +27,7 @@
 #define RECHECK_UNFIT_MS INT64_C(1000)
 /* conn_recheck_first() sends no INFO if the last one is more recent than this */
 #define INFO_FRESH_MS INT64_C(100)
-/*
- * The delay after which a late timer is taken to mean that this process was paused. The server is then given
- * more time to reply.
- */
+/* If a timer fires this late, this process was probably paused. The server then gets more time to reply. */
 #define PAUSE_THRESHOLD_MS INT64_C(500)
 
 enum { WAITING, CONNECTING, IDENTIFYING, PREPARING, READY, CLOSING, STATES };
@@ -107,8 +104,8 @@ static void report_down(struct redis_conn *conn, const char *reason)
     (void)error_set(&error, EA_UNAVAILABLE, "%s", reason);
     conn_name_peer(conn, &error);
     /*
-     * Append the Sentinels' error, if any. Without a Sentinel majority, the address that failed may no longer
-     * be the primary's.
+     * Append the Sentinels' error, if any, because it may explain the failure. While the Sentinels have no
+     * majority, the connection uses the last known address, which may be outdated.
      */
     if (conn->primary != NULL) {
         unsigned version;

@@ -113,8 +113,8 @@ struct redis_conn {
     struct loop_timer timer;
     struct mono timer_at;
     /*
-     * The start of the server's current silence: when data last arrived, or when a call was sent on an idle
-     * connection, whichever is later.
+     * The reply timeout counts from this time. It is set when data arrives, and when a call is sent on an
+     * idle connection.
      */
     struct mono last_received;
     int64_t backoff_ms;
@@ -125,7 +125,10 @@ struct redis_conn {
     struct redis_call loading;
     struct redis_call ping;
     struct redis_call recheck;
-    /* when INFO was last sent after the handshake; initially, when the handshake ended */
+    /*
+     * When the last recheck (an INFO command) was sent. Before the first recheck, it is when the handshake
+     * ended.
+     */
     struct mono rechecked_at;
     /*
      * When the latest INFO was sent. lineage.c compares this time across threads, so it is read from the
@@ -152,8 +155,9 @@ struct redis_conn {
 
     uint64_t current_client_id; /* the server's CLIENT ID for this connection */
     /*
-     * The CLIENT ID of the last connection that completed its handshake, and the run_id of its server. The
-     * next handshake kills that connection, so that the server does not execute its commands late.
+     * The CLIENT ID of the last connection that completed its handshake, and the run_id of its server. After
+     * a reconnect, the handshake sends CLIENT KILL with this ID. That keeps the server from executing delayed
+     * commands of the old connection.
      */
     uint64_t last_client_id;
     char last_run_id[QUORUM_ID_BYTES];
@@ -163,8 +167,8 @@ struct redis_conn {
 void conn_init(struct redis_conn *conn, const struct redis_conn_options *options);
 
 /*
- * Starts closing the connection. Pending calls get their `lost` callback, and an open connection reports
- * `down`. conn_is_closed() becomes true a few loop iterations later.
+ * Starts closing the connection. Calls `lost` for each pending call, and options.down if the connection was
+ * open. conn_is_closed() becomes true a few loop iterations later.
  */
 void conn_close(struct redis_conn *conn);
 bool conn_is_closed(const struct redis_conn *conn);
@@ -173,8 +177,8 @@ void conn_fini(struct redis_conn *conn);
 bool conn_is_ready(const struct redis_conn *conn);
 
 /*
- * Returns true during the first connection attempt after startup or after a disconnect, until an attempt
- * fails.
+ * Returns true if the connection is being established and no attempt has failed since startup or the last
+ * disconnect.
  */
 bool conn_is_first_attempt(const struct redis_conn *conn);
 
@@ -203,9 +207,9 @@ void conn_load_scripts(struct redis_conn *conn);
 void conn_recheck(struct redis_conn *conn);
 
 /*
- * Like conn_recheck(), but only queues the INFO in front of the caller's next commands, and skips it if one
- * was sent in the last 100 ms. If INFO shows a change, the connection closes before the replies to those
- * commands are processed.
+ * Like conn_recheck(), but does not flush, so that the INFO is sent just before the caller's next commands.
+ * If INFO shows a change, the connection closes before the replies to those commands are processed. Does
+ * nothing if an INFO was sent in the last 100 ms.
  */
 void conn_recheck_first(struct redis_conn *conn);
 

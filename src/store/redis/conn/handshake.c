@@ -240,8 +240,8 @@ static enum err read_info(struct redis_conn *conn, const struct resp_value *valu
 }
 
 /*
- * Requests the default INFO output, which costs the server about 20 microseconds. Several sections are
- * needed, and Redis before 7.0 does not accept a list of them.
+ * Sends INFO without arguments, because the recheck needs several sections and Redis before 7.0 accepts only
+ * one section name. The default output costs the server about 20 microseconds.
  */
 void handshake_write_recheck(struct buf *out)
 {
@@ -318,8 +318,8 @@ unsigned handshake_write_preparation(const struct redis_conn *conn, struct buf *
 {
     unsigned replies = 0;
     /*
-     * Kill the previous connection, so that the server does not execute its commands late. This may fail
-     * without harm: a late command can delay an election, but cannot make it unsafe.
+     * Kill the previous connection, so that the server does not execute delayed commands from it. A failure
+     * of CLIENT KILL is harmless: a delayed command can slow an election, but cannot make it unsafe.
      */
     if (can_kill_previous(conn)) {
         resp_command(out, RESP_ARGV(STR("CLIENT"), STR("KILL"), STR("ID"), RESP_U64(conn->last_client_id)));

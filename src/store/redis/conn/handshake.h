@@ -21,7 +21,9 @@ enum err handshake_read_hello(struct redis_conn *conn, unsigned remaining, const
 enum err handshake_read_preparation(struct redis_conn *conn, unsigned remaining,
                                     const struct resp_value *value, struct error *error) EA_MUST_CHECK;
 
-/* Sets the error for a process whose key layout differs from the stored one. */
+/*
+ * Fills in `error` to report that this process is configured with a different key layout than Redis stores.
+ */
 enum err handshake_layout_error(bool stored_is_kind, struct error *error);
 
 /* Returns the value of a "name:value" line in an INFO reply, or an empty string if there is none. */
@@ -36,9 +38,10 @@ void handshake_read_replication(struct redis_conn *conn, struct str info);
 /* Appends the INFO command with which a ready connection checks whether the server has changed. */
 void handshake_write_recheck(struct buf *out);
 /*
- * Handles a harmless change of the replication ID. A primary gets a new ID, without losing data, when its
- * first replica or a backup connects, and when it has had no replica for a long time. If the INFO reply shows
- * such a change, this updates conn->hello and returns true.
+ * Returns true, and updates conn->hello, if the INFO reply shows a new replication ID that involves no data
+ * loss. A primary gets such an ID in two cases:
+ *  - Its first replica or a backup tool connects.
+ *  - It has had no replica for a long time.
  */
 bool handshake_update_replication_id(struct redis_conn *conn, const struct resp_value *value);
 /*

@@ -21,9 +21,11 @@ static bool is_successor_of(const struct lineage_entry *a, const struct lineage_
 }
 
 /*
- * Returns true if `a` is the real primary, and `b` is a server that has restarted and only claims that role.
- * A replica that restarts as a primary from its RDB file reports the same IDs as a promoted replica, so the
- * two are told apart by their uptime.
+ * Both servers report that they are the primary. Returns true if `a` is the real one, and `b` has that role
+ * only because it restarted.
+ *
+ * The replication IDs are not enough to decide this. A replica that restarts as a primary from its RDB file
+ * reports the same IDs as a promoted replica. The function therefore also uses the uptime.
  */
 static bool outranks(const struct lineage_entry *a, const struct lineage_entry *b, struct mono now)
 {

@@ -1,11 +1,11 @@
 /*
  * Decides which server to use when one address has led to several primaries. Sentinel URLs and clusters do
- * not use this, because they name their primary. The module does no I/O. The caller owns the struct, which
- * starts zeroed, and provides the locking.
+ * not need this, because they report which server is the primary. The module does no I/O. The caller owns the
+ * struct, zeroes it before use, and provides the locking.
  *
- * Two primaries are a normal, temporary state of a replicated Redis: the former one lingers after a failover,
- * or restarts before it is reconfigured. Any other pair means that a load balancer is in front of independent
- * servers.
+ * A replicated Redis can briefly have two primaries. The former primary may keep running after a failover, or
+ * restart before it is reconfigured as a replica. If neither case explains the two primaries, the address
+ * belongs to a load balancer in front of independent servers.
  */
 #pragma once
 
@@ -16,8 +16,8 @@
 
 #define LINEAGE_SERVERS 4
 /*
- * How long a former primary is rejected after its successor was last seen. The limit lets elections resume
- * after an aborted failover.
+ * A former primary is rejected until its successor has not been seen for this long. After an aborted failover
+ * the former primary is the real one again, so rejecting it forever would stop all elections.
  */
 #define LINEAGE_REJECT_MS INT64_C(60000)
 /*
@@ -25,18 +25,19 @@
  */
 #define LINEAGE_ALIVE_MS INT64_C(5000)
 /*
- * If no new connection has reached a server for this long, the address is assumed to lead to another server
- * now.
+ * If no new connection has reached a server for this long, the address is assumed to point to a different
+ * server, for example after a DNS change.
  */
 #define LINEAGE_MOVED_MS INT64_C(60000)
 /*
- * The uptime below which a primary may be one that has just restarted and is about to be demoted. Sentinel
+ * A primary with less uptime than this may have just restarted and be about to become a replica. Sentinel
  * demotes a restarted primary after about 10 s.
  */
 #define LINEAGE_YOUNG_MS INT64_C(60000)
 /*
- * The time window for detecting a load balancer. If server A replies again this soon after server B did,
- * they are independent primaries. If A reappears later, it may have been a replica in between.
+ * The time window for detecting a load balancer. Suppose that an address leads to server A, then to B, then
+ * to A again. If A returns within this time after the switch to B, the two are independent primaries. If A
+ * returns later, it may have been a replica in between.
  */
 #define LINEAGE_OVERLAP_MS INT64_C(10000)
 

@@ -14,8 +14,8 @@ struct redis_resolver {
     bool quiet;
 
     /*
-     * Guards `primary` and `error`. Only the resolver's loop writes them, so it may read them without the
-     * lock.
+     * Guards `primary` and `error`. Only the resolver's thread writes them, so that thread needs no lock to
+     * read them.
      */
     uv_mutex_t lock;
     struct redis_address *primary;

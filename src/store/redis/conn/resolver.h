@@ -10,7 +10,10 @@
 #include "store/redis/conn/conn.h"
 #include "store/redis/conn/sentinel.h"
 
-/* Returns NULL unless `url` is a Sentinel URL. The arguments must outlive the resolver. */
+/*
+ * Creates a resolver for a Sentinel URL. Returns NULL for any other URL. The arguments must outlive the
+ * resolver.
+ */
 struct redis_resolver *resolver_new(struct loop *loop, const struct redis_url *url, struct tls_identity *tls,
                                     struct str server_name);
 
@@ -26,9 +29,10 @@ void resolver_free(struct redis_resolver *resolver);
 unsigned resolver_version(const struct redis_resolver *resolver);
 
 /*
- * Returns a copy of the primary's address, which the caller frees, or NULL if no primary is known yet. Sets
- * *version as resolver_version() does. Sets `error` if the Sentinels currently have no majority, unless some
- * of them are still being contacted for the first time.
+ * Returns a copy of the primary's address, or NULL if no primary is known yet. The caller frees the copy.
+ * Sets *version to resolver_version().
+ *
+ * Sets `error` if every Sentinel has replied or failed, and no majority agrees on a primary.
  */
 struct redis_address *resolver_primary(struct redis_resolver *resolver, unsigned *version,
                                        struct error *error);

@@ -49,8 +49,8 @@ enum err resp_reader_feed(struct resp_reader *reader, const void *bytes, size_t 
                           struct error *error) EA_MUST_CHECK;
 
 /*
- * Sets *out to the next reply, which is valid until the next call, or to NULL if more bytes are needed.
- * Returns EA_PROTOCOL if the data is not valid RESP2 or is too large.
+ * Sets *out to the next reply, or to NULL if more bytes are needed. The reply is valid until the next call of
+ * this function. Returns EA_PROTOCOL if the data is not valid RESP2 or is too large.
  */
 enum err resp_reader_next(struct resp_reader *reader, const struct resp_value **out,
                           struct error *error) EA_MUST_CHECK;

@@ -48,8 +48,8 @@ enum err sentinel_read_primary(const struct resp_value *value, struct redis_addr
 }
 
 /*
- * Appends each Sentinel's result to the error text: first the failures, then the reported addresses. Entries
- * that do not fit are omitted, except that the first entry is truncated.
+ * Appends each Sentinel's result to the error text: first the failures, then the reported addresses. Stops at
+ * the first entry that does not fit. That entry is dropped, or truncated if it would be the only one.
  */
 static void list_votes(const struct sentinel_vote *votes, size_t n, struct error *error)
 {

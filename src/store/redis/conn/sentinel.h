@@ -28,9 +28,11 @@ enum err sentinel_read_primary(const struct resp_value *value, struct redis_addr
                                struct error *error) EA_MUST_CHECK;
 
 /*
- * Returns the address that more than half of the Sentinels report, or exactly half if all others have failed.
- * Otherwise it returns NULL. It then also sets `error`, unless some Sentinel has neither replied nor failed
- * yet.
+ * Returns the address that more than half of the Sentinels report. Exactly half is enough if all the others
+ * have failed.
+ *
+ * Returns NULL if there is no such address. In that case `error` is set only if every Sentinel has replied or
+ * failed.
  */
 const struct redis_address *sentinel_majority(const struct sentinel_vote *votes, size_t n,
                                               struct error *error);

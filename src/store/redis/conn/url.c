@@ -196,8 +196,9 @@ static bool parse_bool(bool *out, struct str value)
 }
 
 /*
- * Applies one query parameter. If the parameter requires master_name, which may come later in the URL,
- * *misplaced is set to the error to report if master_name never appears.
+ * Applies one query parameter. Some parameters are valid only together with master_name, which can come later
+ * in the URL. For those, *misplaced is set to an error message. The caller reports that message if the URL
+ * has no master_name.
  */
 static const char *parse_parameter(struct redis_url *url, struct str name, struct str value,
                                    const char **misplaced)
@@ -403,8 +404,9 @@ static enum err check_mode(const struct redis_url *url, struct str text, enum re
 }
 
 /*
- * Finds an address that is listed twice, and sets *a and *b to the indexes of its URLs. Such a server would
- * count twice toward a majority. Sentinels may repeat if their master names differ.
+ * Returns an address that is listed twice, or NULL. Such a server would count twice toward a majority. Sets
+ * *a and *b to the indexes of the URLs that list it. Two URLs are allowed to list the same Sentinel if their
+ * master names differ.
  */
 static const struct redis_address *find_duplicate(const struct redis_url *urls, size_t n, size_t *a,
                                                   size_t *b)

@@ -18,10 +18,10 @@
 #include "store/redis/worker/deployment.h"
 
 #define TICK_MS    INT64_C(50)
-#define TIMEOUT_MS INT64_C(5000) /* the time limit for each phase */
+#define TIMEOUT_MS INT64_C(5000) /* the time limit for each of the two phases described above */
 /*
- * The time between the two readings of a server's clock. To detect a drift of 1%, it must be over 100 times
- * the round-trip time.
+ * The time between the two readings of a server's clock. A drift of 1% is detectable only if this interval is
+ * over 100 times the round-trip time.
  */
 #define CLOCK_INTERVAL_MS INT64_C(1000)
 
@@ -254,8 +254,8 @@ static void on_trial_up(struct redis_conn *conn)
     struct server_facts *facts = trial->server->facts;
     trial->finished = true;
     /*
-     * If this trial reached a server with a different run ID while the main connection is still open, the
-     * address leads to two running servers.
+     * The first connection (trial->server->conn) is still open, so its server is still running. If this trial
+     * connection sees a different run ID, the address leads to two running servers.
      */
     facts->multiple_servers |= !is_cluster(trial->server) && !trial->subscribes &&
                                conn_is_ready(&trial->server->conn) &&

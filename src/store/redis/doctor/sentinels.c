@@ -10,8 +10,8 @@
 #define RECOMMENDED_DOWN_AFTER_MS 5000
 
 /*
- * The replies to the three commands sent to each Sentinel, in reverse order. Each value is the number of
- * replies still to come (redis_call.replies).
+ * Each Sentinel is sent MASTER, CKQUORUM and MYID, in that order. A reply is identified by the number of
+ * replies that are still to come (redis_call.replies), so the last reply has the value 0.
  */
 enum { REPLY_MYID, REPLY_CKQUORUM, REPLY_MASTER, REPLIES };
 
@@ -107,10 +107,11 @@ static void report_one(const struct sentinel_facts *facts, const struct sentinel
 }
 
 /*
- * Returns the shortest term, in seconds, with which a leader survives a Redis failover. The outage lasts for
- * down_after_ms, plus up to 10 s for the Sentinels' vote, the promotion and reconnecting. The term must be
- * twice that, because a leader tolerates an outage of only about half its term: it renews every third of the
- * term and stops before the lease expires.
+ * Returns the shortest term, in seconds, with which a leader survives a Redis failover.
+ *
+ * The outage lasts for down_after_ms, plus up to 10 s for the Sentinels' vote, the promotion and
+ * reconnecting. A leader renews every third of the term and stops before its lease expires, so it tolerates
+ * an outage of about half its term. The term must therefore be twice the outage.
  */
 static uint64_t surviving_term_s(uint64_t down_after_ms)
 {
@@ -155,8 +156,8 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
             report_one(&facts[i], &votes[i], majority, options);
         }
         /*
-         * Find the highest down-after-milliseconds of all Sentinels. It determines the failover time, because
-         * with one host down the slowest Sentinel's vote may be needed.
+         * Find the highest down-after-milliseconds of all Sentinels. When a host is down, a failover may need
+         * the vote of every remaining Sentinel, so the slowest one determines the failover time.
          */
         if (facts[i].down_after_ms > down_after_ms) {
             down_after_ms = facts[i].down_after_ms;

@@ -8,8 +8,8 @@
 #include "core/names.h"
 
 /*
- * After one node has published a change, how long to wait for a majority to publish it before reading the
- * lease instead.
+ * How long to wait for a majority of the nodes to publish a change, counted from the first node's message.
+ * After this time, the lease is read from the quorum instead.
  */
 #define CONFIRM_WAIT_MS 100
 /*
@@ -21,12 +21,15 @@
 #define BUSY_RETRY_MS      10   /* the delay before retrying a read that could not be started */
 /* a lease with less than this time left is checked for expiry exactly at its deadline */
 #define EXACT_EXPIRY_MS 1000
-/* expiry checks that are further away are rounded down to a multiple of this, to batch them */
+/*
+ * For any other lease, the time of the expiry check is rounded down to a multiple of this, so that checks
+ * form batches.
+ */
 #define BATCH_WINDOW_MS 250
 /* how long a vacant election is remembered, so that late messages about it are not reported twice */
 #define VACANT_TTL_MS 60000
 #define PENDING_MAX   64 /* the maximum number of unconfirmed changes per election */
-#define SWEEP_BUCKETS 64 /* how many hash buckets one step visits when all elections are reread */
+#define SWEEP_BUCKETS 64 /* how many hash buckets are visited at a time when all elections are reread */
 
 /* A change that at least one node has published, but that has not been reported yet. */
 struct merge_change {
@@ -44,8 +47,9 @@ struct merge_change {
 };
 
 /*
- * The state of one election. Once `known` is set, `token` and `leader` identify the last reported lease, and
- * `has_leader` shows whether it is still active. An election that stays vacant for a minute is freed.
+ * The state of one election. If `known` is true, `token` and `leader` identify the last reported lease, and
+ * `has_leader` is true while that lease is active. The struct is freed after the election has been vacant for
+ * a minute.
  */
 struct merge_item {
     struct election_key key;
@@ -55,8 +59,8 @@ struct merge_item {
     bool reading;
     uint64_t token;
     /*
-     * The fencing token of a lease whose resignation was dropped from a full `pending` list. That lease's end
-     * is still reported as a resignation.
+     * The fencing token of a lease whose resignation was dropped because the `pending` list was full. When
+     * the end of that lease is detected later, it is reported as a resignation instead of an expiry.
      */
     uint64_t resigned_token;
     char *leader;
@@ -171,9 +175,11 @@ static bool is_resignation(enum election_action action)
 }
 
 /*
- * Compares a received notice with a pending change. The order is by fencing token, with a lease's start
- * before its end. Returns 0 if both describe the same change. Two candidates can have the same token if one's
- * campaign failed, and their changes stay in order of arrival.
+ * Compares a received notice with a pending change, and returns 0 if both describe the same change. Changes
+ * are ordered by fencing token, and the start of a lease comes before its end.
+ *
+ * After a campaign fails, another candidate can get the same token. The changes of the two candidates are
+ * ordered by arrival.
  */
 static int compare_change(const struct merge_notice *notice, const struct merge_change *change)
 {
@@ -187,9 +193,9 @@ static int compare_change(const struct merge_notice *notice, const struct merge_
 }
 
 /*
- * Returns true if this fencing token was already reported with another leader. That happens when a campaign
- * times out and is rolled back after a majority has accepted it, and another candidate then wins with the
- * same token.
+ * Returns true if this fencing token was already reported with another leader. That can happen when a
+ * majority accepts a campaign, but the campaign times out and is rolled back. Another candidate can then win
+ * with the same token.
  */
 static bool contradicts(const struct merge_item *item, uint64_t token, struct str leader)
 {
@@ -261,9 +267,11 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
 }
 
 /*
- * Reports the end of the current lease, because a new lease for candidate `next` has started before any end
- * was confirmed. If `next` is the current leader and the old lease had not expired yet, this reports a
- * resignation, and otherwise an expiry.
+ * Reports the end of the current lease. Called when candidate `next` has a new lease, but the end of the
+ * current one was never confirmed.
+ *
+ * The end is normally reported as an expiry. It is reported as a resignation if the same leader was elected
+ * again before its old lease expired.
  */
 static void end_lease_before(struct merge *merge, struct merge_item *item, struct str next, struct wall at)
 {
@@ -330,9 +338,9 @@ static bool can_be_confirmed(const struct merge *merge, const struct merge_chang
 }
 
 /*
- * Returns when to check whether the lease has expired. A distant deadline is rounded down so that many checks
- * share a batch. Checking early is usually enough, because most leases have been renewed by then. A lease
- * that has not is checked again at its exact deadline.
+ * Returns when to check whether the lease has expired. A distant deadline is rounded down, so that many
+ * checks share a batch. The check then comes slightly early, and usually finds the lease renewed. If the
+ * lease was not renewed, it is checked again at its exact deadline.
  */
 static struct mono expiry_check_time(const struct merge_item *item, struct mono now)
 {
@@ -350,8 +358,8 @@ static void schedule(struct merge *merge, struct merge_item *item, struct mono n
         at = mono_min(at, mono_add_ms(item->pending->received_at, CONFIRM_WAIT_MS));
     }
     /*
-     * A scheduled retry or recheck (read_at) takes precedence even if it is later. Otherwise an overdue lease
-     * would be read again without a pause.
+     * If a retry or recheck is scheduled (read_at), wait for it even if another check is due sooner.
+     * Otherwise a lease past its deadline would be reread in a tight loop.
      */
     if (item->read_at.us != MONO_NEVER.us) {
         at = item->read_at;
@@ -371,8 +379,9 @@ static void report_lag(const struct merge *merge, const struct merge_item *item)
 }
 
 /*
- * Handles a change that is dropped because more than PENDING_MAX are waiting for confirmation. This happens
- * after a stall, when the agent reads one node's whole backlog of messages before any from the other nodes.
+ * Handles a change that is dropped because more than PENDING_MAX changes are unconfirmed. That can happen
+ * after the agent has stalled. The agent then reads all queued messages from one node before any from the
+ * other nodes, so no change has a majority yet.
  */
 static void handle_overflow(const struct merge *merge, struct merge_item *item,
                             const struct merge_change *dropped)
@@ -462,8 +471,8 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
                          const struct merge_lease *lease)
 {
     /*
-     * A lease has no fencing token if a third-party election agent granted it, or if too few nodes currently
-     * have its token.
+     * The token is 0 if a third-party election agent granted the lease, or if too few nodes agree on the
+     * token.
      */
     if (lease->token == 0) {
         if (item->has_leader && !str_eq(lease->leader, leader_of(item))) {

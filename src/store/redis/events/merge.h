@@ -67,7 +67,8 @@ struct merge_hooks {
      */
     bool (*read)(void *arg, struct merge_item *item, struct str kind, struct str election);
     /*
-     * Returns the time until which this lease is known to be valid without a read, or 0 if that is unknown.
+     * Returns the time until which this worker already knows the lease to be valid, so that no read is needed
+     * before then. Returns 0 if the worker has no such information.
      */
     struct mono (*valid_until)(void *arg, struct str kind, struct str election, uint64_t token);
     void *arg;

@@ -168,8 +168,8 @@ static void on_message(struct redis_conn *conn, struct str text)
 }
 
 /*
- * At startup, requests wait for the pub/sub connections so that observers miss no change (request.c). This
- * ends that wait once a majority of every shard's servers is subscribed, or once every server has been tried.
+ * Sets store->subscribed once a majority of every shard's servers is subscribed, or once every server has
+ * been tried. At startup, requests wait for that flag (request.c), so that observers miss no leader change.
  */
 static void update_subscribed_flag(struct redis_pubsub *pubsub)
 {
@@ -186,8 +186,8 @@ static void update_subscribed_flag(struct redis_pubsub *pubsub)
 }
 
 /*
- * Called when a pub/sub connection is established. Returns true if a majority of these connections was down
- * until now, in which case leader changes may have been missed.
+ * Called when a pub/sub connection is established. Returns true if leader changes may have been missed. That
+ * is assumed if the connections that were down, including this one, could form a majority of the nodes.
  */
 static bool ends_gap(const struct node_subscription *subscription)
 {
@@ -209,8 +209,8 @@ static void on_up(struct redis_conn *conn)
                  LOG_TEXT("server", redis_url_name(conn->options.url, conn->options.address)));
     }
     /*
-     * If changes may have been missed, make all observers reread their elections. The reads by merge.c are
-     * not enough, because they cover only the elections that it already tracks.
+     * If changes may have been missed, make all observers reread their elections. merge_on_subscribed() is
+     * not enough, because it rereads only the elections that merge.c already tracks.
      */
     if (ends_gap(subscription)) {
         on_lagged(subscription->pubsub, STR(""), STR(""));

@@ -74,9 +74,9 @@ void redis_candidates_flush(struct redis_group *group)
 /* --- Renewals --- */
 
 /*
- * Extends the expiry of the election's meta key (its history and options), which must outlive the lease. To
- * save commands, only a random sample of renewals does this. A leader that renews once per term extends the
- * key four times a day on average.
+ * Extends the expiry of the election's meta key, which holds its history and options and must outlive the
+ * lease. To save commands, only a random sample of renewals does this. The probability is term /
+ * TTL_REFRESH_MS, so a leader that renews once per term extends the key about every six hours.
  */
 void redis_meta_refresh_ttl(struct redis_server *server, const struct quorum_command *command)
 {
@@ -115,9 +115,9 @@ static void release_round(struct heartbeat_round *round)
 }
 
 /*
- * Parses a candidate record of the form "NAME\tPRIORITY\tb", in which "b" marks a heartbeat. Returns false
- * for a record without the "b". Such records come from campaigns, and their timestamps may be from a
- * different clock.
+ * Parses a candidate record of the form "NAME\tPRIORITY\tb". The "b" shows that a heartbeat wrote the record.
+ * Returns false for a record without the "b", which a campaign wrote. Campaigns and heartbeats may take their
+ * timestamps from different clocks.
  */
 static bool parse_candidate(struct str text, struct str *name, int32_t *priority)
 {

@@ -9,7 +9,8 @@
 #define CANDIDATES_REPORTED_MAX 64 /* the maximum number of candidates reported, not counting the leader */
 #define CANDIDATE_MAX_AGE_US    INT64_C(60000000)
 /*
- * How long an election's fence key (its highest fencing token) outlives the lease. It must match common.lua.
+ * How long Redis keeps an election's fence key after the lease ends. That key holds the highest fencing
+ * token. The value must match common.lua.
  */
 #define FENCE_RETENTION_US INT64_C(604800000000)
 
@@ -251,8 +252,8 @@ static int compare_events(const void *a, const void *b)
 }
 
 /*
- * Returns true if a quorum may have held the event's lease. A node counts if it recorded the lease, or if its
- * history does not go back that far.
+ * Returns true if a quorum of nodes may have held the event's lease. A node may have held the lease if its
+ * history contains the lease, or if its history starts after the lease.
  */
 static bool may_have_had_quorum(const struct redis_history *history, const struct election_event *event)
 {
@@ -317,8 +318,9 @@ static void filter_and_sort(struct redis_history *history, const struct election
 }
 
 /*
- * Returns the latest time until which a quorum of nodes held a lease, or 0 if it is unknown. This ignores a
- * failed grant that reached only a minority.
+ * Returns when the election's last lease ends or ended, or 0 if that is unknown. Each node reports its own
+ * end time, and the result is the latest time that a quorum of them reach. A failed grant on a minority of
+ * the nodes therefore has no effect.
  */
 static struct wall last_lease_end(const struct redis_history *history)
 {
@@ -336,8 +338,8 @@ static struct wall last_lease_end(const struct redis_history *history)
 }
 
 /*
- * Builds the expiry event of a vacant election's last lease, if no node has recorded its end. Returns false
- * if there is no such lease, or if its expiry time is unknown or still in the future.
+ * Builds an `expired` event for a vacant election whose history ends with the start of a lease. Returns false
+ * if the history ends in another way. Also returns false if the expiry time is unknown or in the future.
  */
 static bool infer_expiry(const struct redis_history *history, struct wall now, struct election_event *out)
 {
@@ -386,8 +388,8 @@ static void fill_lease(const struct redis_history *history, struct quorum_now no
         }
     }
     /*
-     * history->term_ms belongs to the last grant that was recorded. Do not use it if the current lease is a
-     * different one, for example one that a third-party agent granted without recording it.
+     * history->term_ms is the term of the last recorded grant, so it applies only if the current lease is
+     * that grant. A third-party agent, for example, grants leases without recording them.
      */
     if (lease->elected_at.us == 0 || lease->elected_at.us != history->elected_at.us) {
         return;

@@ -2,11 +2,12 @@
  * Merges the copies of an election's history that the Redis nodes store, for GetElection. The module does no
  * I/O. The caller owns the struct and its arena, and uses them on one thread.
  *
- * The copies can differ, because a node misses events while it is down and may have recorded a grant that
- * failed elsewhere. The result contains the leases that a majority may have held, in fencing token order.
+ * The copies can differ. A node misses events while it is down, and it can record a grant that failed on the
+ * other nodes. The result omits every lease that is known to have reached only a minority. It is sorted by
+ * fencing token.
  *
- * Redis records an expiry only when the next lease is granted (history.lua). Until then, this module infers
- * the expiry if the election is vacant and its last lease has no recorded end.
+ * Redis records an expiry only when the next lease is granted (history.lua). If the election is vacant and
+ * its last lease has no recorded end, this module therefore infers the expiry.
  */
 #pragma once
 
@@ -54,9 +55,12 @@ struct redis_history {
 void redis_history_init(struct redis_history *history, unsigned nodes, struct arena *arena);
 
 /*
- * Each of these functions adds one reply from one node: HGETALL of the meta key, ZREVRANGE ... WITHSCORES of
- * the candidates key, or PTTL of the fence key. An error reply counts as no data. They return EA_PROTOCOL if
- * the reply is malformed.
+ * Each of these functions adds one reply from one node:
+ *  - add_meta: HGETALL of the meta key
+ *  - add_candidates: ZREVRANGE ... WITHSCORES of the candidates key
+ *  - add_fence: PTTL of the fence key
+ *
+ * An error reply adds nothing. The functions return EA_PROTOCOL if the reply is malformed.
  */
 enum err redis_history_add_meta(struct redis_history *history, unsigned node,
                                 const struct resp_value *value) EA_MUST_CHECK;

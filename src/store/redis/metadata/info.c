@@ -34,8 +34,8 @@ static bool is_holding_off(const struct redis_group *group)
 }
 
 /*
- * During a hold-off, reading the lease of a vacant election blocks until the deadline. An earlier deadline
- * leaves time to read the history afterward.
+ * During a hold-off, a read of a vacant election blocks until it times out. The read therefore gets an
+ * earlier deadline than the request, which leaves time to read the history afterward.
  */
 struct mono redis_info_lease_deadline(const struct redis_group *group, const struct election_request *request)
 {

@@ -29,8 +29,8 @@ struct leader_entry {
     uint64_t lease; /* identifies the lease; see lease_id() */
     struct mono cached_at;
     /*
-     * true if the entry was read from the nodes; false if the read failed or the entry came from pub/sub,
-     * which carries no options
+     * True if the entry was read successfully from the nodes. Only then is `options` valid: a pub/sub message
+     * carries only the metadata.
      */
     bool fetched;
     struct stored_options options;

@@ -13,8 +13,8 @@
 /* --- Candidates (candidates.c) --- */
 
 /*
- * Queues a record of a candidate that lost a campaign. redis_candidates_flush() sends the queued records to
- * each node in one script call.
+ * redis_candidates_add() queues a candidate that lost a campaign, so that Redis will list it.
+ * redis_candidates_flush() sends the queued candidates to each node in one script call.
  */
 void redis_candidates_add(struct redis_group *group, const struct quorum_names *names, int32_t priority);
 void redis_candidates_flush(struct redis_group *group);
@@ -53,15 +53,16 @@ struct election_options redis_options_cached(const struct redis_worker *worker, 
 #define LEADER_FRESH_MS 1000
 
 /*
- * leader_metadata_announce() publishes the leader's metadata, and leader_metadata_store() stores it. Call
- * them directly before and directly after writing a lease command with metadata to the server's connection.
+ * Call these two functions when writing a lease command with metadata to the server's connection. Call
+ * leader_metadata_announce() directly before the command, to publish the metadata. Call
+ * leader_metadata_store() directly after the command, to store the metadata.
  */
 void leader_metadata_announce(struct redis_server *server, const struct quorum_command *command);
 void leader_metadata_store(struct redis_server *server, const struct quorum_command *command);
 
 /*
- * Caches the metadata in a pub/sub message that leader_metadata_announce() published. Returns false for any
- * other message.
+ * Handles a received pub/sub message. If leader_metadata_announce() published the message, caches its
+ * metadata and returns true. Otherwise returns false.
  */
 bool leader_metadata_receive(struct redis_worker *worker, struct str message);
 
@@ -69,8 +70,8 @@ bool leader_metadata_receive(struct redis_worker *worker, struct str message);
 struct str leader_metadata_cached(struct redis_worker *worker, const struct election_event *event);
 
 /*
- * Adds metadata and options to a completed request that names a leader, then calls `done`. The request does not
- * fail if they cannot be read.
+ * Adds the leader's metadata and the election's options to a result that has a leader, then calls `done`. If
+ * reading them fails, the request keeps its result.
  */
 void leader_metadata_fill(struct redis_worker *worker, struct election_request *request, int64_t max_age_ms,
                           void (*done)(struct election_request *request));
@@ -90,8 +91,8 @@ struct mono redis_info_lease_deadline(const struct redis_group *group,
 void redis_info_add_history(struct redis_group *group, struct election_request *request);
 
 /*
- * Returns when the lock delay after the last expired lease in `info` ends, or 0 if no delay is in effect. Leases
- * of `candidate` itself are ignored.
+ * Returns the end of the lock delay that the last expired lease in `info` started. Returns 0 if no delay is
+ * in effect. The leases of `candidate` are ignored, because a candidate is exempt from its own lock delay.
  */
 struct mono redis_lock_delay_end(const struct redis_worker *worker, const struct election_info *info,
                                  int32_t lock_delay_ms, struct str candidate);
@@ -110,8 +111,8 @@ void redis_standby_state(struct store *store, struct standby_state_request *requ
 struct redis_store_id *redis_store_id_new(struct redis_store *store);
 
 /*
- * Start and stop the periodic synchronization of the store ID with the nodes. Worker 0 must be open before it
- * is started.
+ * These functions start and stop the periodic synchronization of the store ID with the nodes. Call
+ * redis_store_id_start() only after worker 0 is open.
  */
 void redis_store_id_start(struct redis_store *store);
 void redis_store_id_stop(struct redis_store *store);

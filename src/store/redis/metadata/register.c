@@ -28,8 +28,8 @@
 
 struct stored_checkpoint {
     /*
-     * The fencing token of the leader that wrote the checkpoint, or the previous checkpoint's if that was
-     * higher. 0 if there is no checkpoint.
+     * The fencing token of the leader that wrote the checkpoint, or 0 if there is no checkpoint. The value
+     * never decreases: if the previous checkpoint had a higher token, a write keeps that token.
      */
     uint64_t token;
     uint64_t sequence;
@@ -108,9 +108,9 @@ static void write_checkpoint(struct register_operation *op)
     size_t n = 4;
     if (request->op == OP_SET_CHECKPOINT) {
         /*
-         * Use the higher of the lease's token and the stored checkpoint's, because nodes reject a checkpoint
-         * with a lower token. The stored token can be higher if it came from a host with a wrong clock, and
-         * the key that keeps tokens increasing (the fence key) has since expired.
+         * Nodes reject a checkpoint whose token is lower than the stored checkpoint's, so write the higher of
+         * the two tokens. The stored token can exceed the lease's in a rare case: a host with a wrong clock
+         * issued it, and the fence key, which keeps tokens increasing, has since expired.
          */
         uint64_t token =
             op->lease.lease.token > checkpoint->token ? op->lease.lease.token : checkpoint->token;
@@ -133,8 +133,8 @@ static void write_options(struct register_operation *op)
     char text[OPTIONS_CACHE_TEXT_BYTES];
     struct loop *loop = op->group->worker->loop;
     /*
-     * When nodes disagree, the options with the lowest `since` apply. To replace the stored options, write a
-     * lower `since` than theirs.
+     * `since` is the time at which the options were set, and nodes keep the options with the earliest time.
+     * To replace the stored options, the new ones therefore need a slightly earlier time.
      */
     uint64_t since = op->options.since != 0 ? op->options.since : (uint64_t)loop_wall(loop).us;
     if (since <= 1) {

@@ -1,8 +1,9 @@
 /*
  * Creates the store ID and keeps it synchronized with the Redis nodes (versioned_field.h). Runs on worker 0.
  *
- * The value with the highest version wins, and an older ID has a higher version. All processes therefore
- * converge on the oldest ID, and a running process restores that ID if Redis loses its data.
+ * The nodes keep the ID with the highest version number. The earlier an ID was created, the higher its
+ * version number is. All processes therefore converge on the oldest ID. If Redis loses its data, a running
+ * process restores that ID.
  */
 #include <string.h>
 
@@ -15,8 +16,8 @@
 #define VERSION_MAX      (INT64_C(1) << 53) /* Lua numbers represent integers exactly only up to this value */
 #define STARTUP_RETRY_MS 20
 /*
- * The delay before the next synchronization if the last one failed or returned a new ID. A new ID is checked
- * again soon because another process may have created a different one at the same time.
+ * The next synchronization follows after this short delay if the last one failed or returned a new ID. A new
+ * ID needs an early check, because another process may have created a different ID at the same time.
  */
 #define RECHECK_MS 1000
 #define REFRESH_MS 30000

@@ -22,8 +22,8 @@ struct throttle_entry {
 
 struct throttle {
     /*
-     * Implements the overall rate limit. Each record advances free_at by THROTTLE_GAP_US. Records are
-     * rejected while it is THROTTLE_BURST such steps ahead of the clock.
+     * Implements the overall rate limit. Recording a candidate advances free_at by THROTTLE_GAP_US. No
+     * candidate is recorded while free_at is THROTTLE_BURST such steps ahead of the clock.
      */
     struct mono free_at;
     struct throttle_entry entries[THROTTLE_ENTRIES];

@@ -33,8 +33,8 @@ void versioned_field_exchange(struct redis_store *store, struct versioned_field 
     char key[REDIS_KEY_BYTES_MAX];
     size_t n = redis_key_write_node(&store->deployment.keys, deployment_slot_tag(&store->deployment, 0), key);
     /*
-     * Accept replies that arrive after a majority has replied. If those nodes have lost their data, the
-     * slowest node may be the only one with the newest version.
+     * Keep accepting replies after a majority has replied. That majority may have lost its data, and the
+     * slowest node may then be the only one with the newest version.
      */
     const struct broadcast broadcast = {.group = store->workers[0].groups[0],
                                         .deadline = MONO_NEVER,

@@ -19,7 +19,8 @@ struct versioned_field {
 };
 
 /*
- * Writes field->text to the nodes that have a lower version of the field `name`, and adopts any higher version
- * that a node returns. Calls field->done once, possibly before returning.
+ * Synchronizes *field with the hash field `name` on each node. A node with a lower version stores
+ * field->text. If a node has a higher version, its version and text are copied to *field. Calls field->done
+ * once, possibly before returning.
  */
 void versioned_field_exchange(struct redis_store *store, struct versioned_field *field, struct str name);

@@ -20,8 +20,8 @@
 
 #define REREAD_DELAY_US 1000 /* the nth call of attempt_retry_soon() waits n times this long */
 /*
- * How long after a successful request a node may still reply. After that, it is recorded as lacking the
- * lease.
+ * How long to wait for the remaining nodes after a request has succeeded. A node that has not replied by then
+ * is recorded as lacking the lease.
  */
 #define STALL_MS          50
 #define SMALL_NAMES_BYTES 192
@@ -432,9 +432,9 @@ void attempt_retry_soon(struct quorum *q, struct attempt *a)
 /* --- Completing the request --- */
 
 /*
- * Copies the first request's result to the identical requests that were coalesced with it. If the leader is a
- * request's own candidate, its result points to its own copy of the name, because the first request may be
- * freed earlier.
+ * Copies the first request's result to the identical requests that were coalesced with it. The leader's name
+ * can point into the first request, which may be freed before the others. Each request whose candidate is the
+ * leader therefore uses its own copy of the name.
  */
 static void share_result(struct election_request *first)
 {
@@ -477,8 +477,8 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
         request->err = err;
         request->reason = str_of(reason);
         /*
-         * Mark a read that fails during a hold-off. Clients read before their first campaign, and must be
-         * able to distinguish a hold-off from an outage.
+         * If a read fails during a hold-off, report the hold-off in its result. Clients read before their
+         * first campaign, and must be able to distinguish a hold-off from an outage.
          */
         if (err == EA_UNAVAILABLE && (request->op == OP_GET || request->op == OP_INFO) &&
             holdoff_is_active(q)) {

@@ -24,7 +24,8 @@ enum write_state {
 };
 
 /*
- * The progress of a refill: a renewal writes the lease to a node that has none, in order to reach a majority.
+ * A renewal that lacks a majority can write the lease to a node that has no lease. That write is called a
+ * refill, and this is its state.
  */
 enum refill { REFILL_NONE, REFILL_SENT, REFILL_DONE, REFILL_REJECTED };
 
@@ -37,36 +38,47 @@ struct attempt_slot {
     unsigned round; /* the last round in which the attempt sent this node a command */
     bool in_flight;
     bool was_recovering; /* the node was recovering when the command was sent */
-    bool has_reply;      /* the node has replied in `round`, and the fields below describe that reply */
+    bool has_reply;      /* true if the node has replied to the command of `round` */
     bool has_own_lease;  /* the lease on this node belongs to the attempt's candidate */
     bool committed;
     /*
      * true if the candidate had a lease on this node before the attempt; such a lease is never undone (I10)
      */
     bool had_earlier_lease;
-    bool repair_sent; /* A repair was sent to this node. restore.c clears the flag if the repair fails. */
+    /*
+     * True if the lease was sent to this node to repair a missing copy. restore.c clears the flag if the
+     * repair fails.
+     */
+    bool repair_sent;
     bool repair_accepted;
     bool released; /* a resignation has deleted the lease on this node */
     enum quorum_result result;
     enum write_state written;
-    /* the value of `written` before the latest command, restored if that command wrote nothing */
+    /*
+     * The value that `written` had before the latest command. If that command wrote nothing, `written` is
+     * reset to this value.
+     */
     enum write_state written_before;
     enum refill refill;
     uint64_t name_hash; /* hash of the lease holder's name, or 0 if there is no lease */
     uint64_t fence;
     /*
-     * The highest token that the node has accepted for this election. `fence` can be higher, because it may
-     * include the node's floor, a lower limit for the tokens of all elections.
+     * The highest token that the node has accepted for this election. `fence` is the value that a new token
+     * must exceed. It can be higher than raw_fence, because a node can also have a minimum token for all
+     * elections.
      */
     uint64_t raw_fence;
     /* the node's lease as last reported: its token, and the operation that wrote it */
     struct quorum_claim seen;
-    /* the token and operation ID that a CLAIM must find on the node, or that a HANDOVER replaced */
+    /*
+     * In a campaign or renewal, the lease that a CLAIM command expects to find on the node. In a handover,
+     * the lease that the HANDOVER command replaced.
+     */
     struct quorum_claim expect;
-    /* the token and operation ID in the last HANDOVER that was sent to this node */
+    /* the lease that the last HANDOVER command tried to write to this node */
     struct quorum_claim handover_sent;
     struct quorum_claim renewed_grant;
-    /* when the lease would have expired without the last RENEW; a failed attempt restores this expiry */
+    /* The lease's expiry before the last RENEW extended it. If the attempt fails, it restores this expiry. */
     int64_t previous_expires_ms;
     int64_t left_ms; /* remaining TTL of the lease, or -1 if unknown */
     /*
@@ -113,7 +125,10 @@ struct attempt_ops {
      */
     void (*evaluate)(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                      const struct quorum_reply *reply);
-    /* Called for each idle node after the request has completed, to repair the node or undo a write. */
+    /*
+     * Called after the request has completed, for each node that has no command in flight. Repairs the node's
+     * lease or undoes a write.
+     */
     void (*clean_up)(struct quorum *q, struct attempt *a, struct attempt_slot *s);
     void (*time_out)(struct quorum *q, struct attempt *a);
 };
@@ -123,7 +138,10 @@ struct attempt {
     struct map_node map_node; /* entry in quorum->queue_heads or quorum->coalescable */
     struct attempt *prev;     /* links in the list quorum->attempts */
     struct attempt *next;
-    /* if this campaign is first in its election's queue, the campaigns that wait behind it */
+    /*
+     * The campaigns that are queued behind this one. Only the first campaign in an election's queue uses this
+     * field.
+     */
     QUEUE(struct attempt) waiters;
     struct attempt *queue_next; /* link in `waiters`, quorum->startable or quorum->finished */
     struct wheel_entry timer;
@@ -143,37 +161,68 @@ struct attempt {
      */
     bool shares_result;
     bool is_small; /* allocated from quorum->small_attempts, not large_attempts */
-    /* true if the request succeeded; nodes that lack the lease may then be repaired until valid_until */
+    /*
+     * True if the request succeeded. Until valid_until, the attempt can then still copy the lease to nodes
+     * that lack it.
+     */
     bool won;
-    bool repeated_round; /* true if the RENEW or READ round has been repeated, which is allowed only once */
+    /* true once the attempt has repeated its RENEW or READ round; it gets only one repeat */
+    bool repeated_round;
 
-    /* the ID of the latest operation that wrote the lease before this attempt renewed it */
+    /*
+     * For a renewal, the ID of the previous operation that wrote the lease. If the nodes report different
+     * IDs, this is the newest.
+     */
     struct quorum_owner replaced;
     /* true if the campaign began with RENEW instead of SET, because its candidate was known to lead */
     bool started_with_renew;
-    bool may_have_led;    /* the candidate may already have been leading when the campaign claimed a token */
+    /*
+     * True if some node had an earlier lease of this candidate when the campaign sent CLAIM. The candidate
+     * may have been leading with that lease.
+     */
+    bool may_have_led;
     bool token_confirmed; /* a resignation found the grant with expected_token on at least one node */
-    /* true once a handover retries with a higher token, or a restore has finished reading */
+    /*
+     * In a handover, true once it has been retried with a higher token. In a restore, true once the nodes
+     * have been read.
+     */
     bool in_second_step;
-    bool is_queued;   /* true while in a campaign queue or quorum->startable; it must not be freed then */
+    /*
+     * True while the attempt is in a campaign queue or in quorum->startable. A queued attempt must not be
+     * freed.
+     */
+    bool is_queued;
     bool is_finished; /* true while in quorum->finished, waiting to be freed */
     bool is_blocked;  /* true while suspended by attempt_block(), and counted in quorum->n_blocked */
-    bool awaits_term; /* true while blocked on reading the election's stored term, for a hold-off */
+    /*
+     * True while the attempt waits for a node to return the term of the election's last lease. That term
+     * determines the length of a hold-off.
+     */
+    bool awaits_term;
     bool undo_counted;
     unsigned round;
     unsigned n_tried;
-    unsigned stale_rereads; /* the number of retries because a slow node had made earlier replies stale */
-    unsigned rereads;       /* the number of calls of attempt_retry_soon() */
-    enum phase resume;      /* the phase in which a blocked attempt continues */
-    struct mono started_at; /* when the attempt was created; the leases that it writes start no earlier */
-    struct mono sent_at;    /* the earliest time at which the current round's commands were sent */
+    /*
+     * How often the attempt has reread the nodes because the first replies were outdated by the time a slow
+     * node replied.
+     */
+    unsigned stale_rereads;
+    unsigned rereads;  /* the number of calls of attempt_retry_soon() */
+    enum phase resume; /* the phase in which a blocked attempt continues */
+    /* when the attempt was created, which is a lower bound for the start of any lease that it writes */
+    struct mono started_at;
+    struct mono sent_at; /* when the current round began; none of its commands was sent earlier */
     struct mono deadline;
     struct mono retry_at;
     struct mono valid_until;
     struct wall wall;
     int32_t term_ms;
     int32_t priority;
-    uint64_t holdoff_nonce; /* the ID of the hold-off during which stored_term_ms was read */
+    /*
+     * stored_term_ms is the term of the election's last lease, read from the node during a hold-off.
+     * holdoff_nonce identifies that hold-off, so that a later hold-off reads the term again.
+     */
+    uint64_t holdoff_nonce;
     int64_t stored_term_ms;
     /*
      * The highest fencing token that the client has resigned or handed over. A campaign must win with a
@@ -181,7 +230,10 @@ struct attempt {
      */
     uint64_t resigned_token;
     uint64_t expected_token; /* the token that a renewal, resignation or restore expects to find, or 0 */
-    /* the fencing token that this attempt writes, and the ID of the operation (claim.owner) */
+    /*
+     * The fencing token that this attempt writes. claim.owner is the attempt's operation ID, which the nodes
+     * store with the lease.
+     */
     struct quorum_claim claim;
     struct quorum_claim tried[QUORUM_CLAIMS_MAX];
     struct attempt_slot slots[]; /* one slot per node, followed by the bytes of `names` */
@@ -210,22 +262,21 @@ static inline enum phase attempt_phase(const struct attempt *a)
 void attempt_start_round(struct quorum *q, struct attempt *a, enum phase phase);
 
 /*
- * Suspends the attempt until a node's state, or the bounds for tokens and terms, change.
- * attempt_unblock_all() then calls ops->start, which continues with the phase `resume`.
+ * Suspends the attempt. It continues when a node changes state, or when the upper bounds for tokens and terms
+ * change (bounds.c). attempt_unblock_all() then calls ops->start, which enters the phase `resume`.
  */
 void attempt_block(struct quorum *q, struct attempt *a, enum phase resume);
 void attempt_unblock_all(struct quorum *q);
 
 /*
- * Initializes the slot's command with the attempt's names, token, owner and term. The caller may adjust it
- * before sending.
+ * Initializes s->cmd with the attempt's names, token, operation ID and term, and returns it. The caller can
+ * adjust the command before sending it.
  */
 struct quorum_command *attempt_command(struct attempt *a, struct attempt_slot *s, enum quorum_verb verb,
                                        struct mono deadline);
 /*
- * Both functions send s->cmd. attempt_send() is for a command whose reply counts in the current round, and
- * discards the node's previous reply. attempt_send_uncounted() is for undos and repairs, and keeps that
- * reply.
+ * Both functions send s->cmd. Use attempt_send() for the commands of a round: it discards the node's previous
+ * reply. Use attempt_send_uncounted() for undos and repairs: it keeps the previous reply.
  */
 void attempt_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void attempt_send_uncounted(struct quorum *q, struct attempt *a, struct attempt_slot *s);
@@ -238,8 +289,8 @@ void attempt_timer(struct quorum *q, struct attempt *a);
 void attempt_send_pending_undos(struct quorum *q, unsigned node);
 
 /*
- * Sets the candidate's name in an attempt that restores a lease (restore.c), which learns the name only from
- * the nodes' replies. attempt_new() has reserved the space.
+ * Sets the candidate's name in an attempt that restores a lease (restore.c). Such an attempt starts without
+ * the name, and learns it from the nodes' replies. attempt_new() has reserved space for the name.
  */
 void attempt_set_candidate(const struct quorum *q, struct attempt *a, struct str name);
 
@@ -263,7 +314,7 @@ void attempt_win(struct quorum *q, struct attempt *a, uint64_t token);
 void attempt_release_if_done(struct quorum *q, struct attempt *a);
 void attempt_free(struct quorum *q, struct attempt *a);
 
-/* Returns true if no command of the current round can have reached a node yet. */
+/* Returns true if all commands of the current round are still waiting to be sent. */
 bool attempt_is_unsent(const struct quorum *q, const struct attempt *a);
 
 /* Returns how many of the attempt's commands are in flight. */

@@ -1,15 +1,18 @@
 /*
  * Maintains upper bounds for tokens and terms on a majority of nodes (I20).
  *
- * A node that has lost data must not accept an old token, or vote while a lease that it forgot is still
- * valid. Each node therefore stores a ceiling for all tokens and the longest term, and recovery copies them
- * from the other nodes. An agent uses a token or term only after a majority is verified to store such a
- * bound.
+ * A node that has lost data must not accept an old token. It also must not join the quorum while a lease that
+ * it lost is still valid. Each node therefore stores two bounds: a ceiling for all tokens, and the longest
+ * term. A recovering node copies both from the other nodes.
  *
- * A majority must store the bound at the same moment. Successive confirmations are not enough: node A could
- * confirm, lose its data, and recover from node B before B is raised. After a majority has confirmed, the
- * nodes are therefore read again. A node that still has the bound then has not lost it in between. From that
- * moment, every recovery finds the bound, unless a majority loses data.
+ * An agent uses a token or term only after a bound that covers it has passed two steps:
+ *
+ *  1. Confirmed: each node of a majority has replied that it stores the bound.
+ *  2. Verified: the nodes have been read again, and a majority of them still stores the bound.
+ *
+ * Step 1 alone is not enough. Node A could confirm, lose its data, and recover from node B before B stores
+ * the bound. Step 2 proves that a majority stored the bound at the same moment. From then on, every recovery
+ * finds the bound, unless a majority loses data.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -41,9 +44,9 @@ static void finish_verification(struct quorum *q)
 }
 
 /*
- * Discards the verified bounds for tokens and terms if too many ready nodes store lower values. A majority
- * stored those bounds, and recovery copies them, so this can happen only if a majority has lost data
- * unnoticed.
+ * Resets q->verified_ceiling and q->verified_term_ms if so many nodes report lower bounds that the rest are
+ * not a majority. Recovery normally preserves the bounds, so this happens only after a majority has lost data
+ * without detection.
  */
 static void discard_if_majority_lost(struct quorum *q)
 {
@@ -88,9 +91,8 @@ static int64_t term_to_verify(const struct quorum *q)
 }
 
 /*
- * Starts reading the nodes again, to check that a majority still stores the upper bounds for tokens and terms
- * that it has confirmed. If one of the two bounds is already verified, only the other is checked, because
- * they may be stored on different majorities.
+ * Starts step 2 (see the top of this file), which reads the nodes again. If the token bound or the term bound
+ * is already verified, only the other one is checked. The two bounds can be stored on different majorities.
  */
 static void start_verification(struct quorum *q)
 {
@@ -194,8 +196,8 @@ bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms)
 }
 
 /*
- * Raises the nodes' upper bound for tokens before the clock reaches it. Tokens come from the clock, so a
- * campaign would otherwise have to wait for the raise.
+ * Raises the nodes' token ceiling in advance. Tokens are derived from the clock, so they eventually reach the
+ * ceiling. A campaign would then have to wait until the ceiling is raised.
  */
 void bounds_raise_ahead(struct quorum *q)
 {

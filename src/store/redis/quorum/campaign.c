@@ -1,12 +1,15 @@
 /*
  * Campaigns. A campaign normally takes two rounds:
  *
- *  1. SET reserves the lease on each node where it is free. This uncommitted lease has a short TTL.
- *  2. If a majority was reserved, CLAIM commits it with a token above any that the nodes have accepted.
+ *  1. SET reserves the lease on each node that has none. A reservation has a short TTL and no token.
+ *  2. If SET succeeded on a majority, CLAIM commits the lease by adding a token. The token is higher than
+ *     any that the nodes have accepted.
  *
- * If the candidate already has a lease on some nodes, a RENEW round comes before CLAIM. The campaign keeps
- * that lease's token if a majority has it. If another candidate leads, the campaign loses. If no candidate
- * gets a majority, the campaign undoes its writes and retries after a random delay.
+ * If the candidate already has a lease on some nodes, a RENEW round comes before CLAIM. If a majority has
+ * that lease, the campaign keeps its token.
+ *
+ * If another candidate leads, the campaign loses. If no candidate gets a majority, the campaign undoes its
+ * writes and retries after a random delay.
  */
 #include <assert.h>
 
@@ -40,8 +43,9 @@ static void lose_one(struct quorum *q, struct attempt *a, const struct election_
 }
 
 /*
- * Checks whether the lease holder that `s` reports is another candidate with a majority of nodes. If so,
- * completes the campaign or schedules a retry, and returns true.
+ * Handles the case that node `s` reports another candidate's lease. If a majority of the nodes reports that
+ * candidate, the function completes the campaign or schedules a retry, and returns true. Otherwise it returns
+ * false.
  */
 static bool handle_loss(struct quorum *q, struct attempt *a, const struct attempt_slot *s,
                         const struct quorum_reply *reply)
@@ -86,7 +90,10 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
 
 /* --- Sending --- */
 
-/* Returns the TTL for the first round's SET, which reserves the lease until a token is committed. */
+/*
+ * Returns the TTL for the SET command. SET only reserves the lease, and the CLAIM that follows sets the full
+ * term.
+ */
 static int64_t reservation_ms(const struct quorum *q, const struct attempt *a)
 {
     int64_t max_ms = q->options.operation_timeout_ms;
@@ -115,7 +122,7 @@ static void send_claim(struct quorum *q, struct attempt *a, struct attempt_slot 
 {
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease;
     bool has_other_owner = s->expect.token != 0 && !quorum_owner_equal(s->expect.owner, a->claim.owner);
-    /* true if another attempt has meanwhile given the node a token at least as high as this one's */
+    /* true if another attempt has written an equal or higher token to the node in the meantime */
     bool has_higher_token = s->expect.token >= a->claim.token;
     if (node_state(&q->nodes[s->cmd.node]) != QUORUM_NODE_READY || held_by_other || has_other_owner ||
         has_higher_token || claim_must_wait(q, a, s)) {
@@ -136,9 +143,10 @@ static void send_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
     HOLDS(q, I10, !a->won && !(s->written == WRITE_CONFIRMED && s->had_earlier_lease));
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_UNDO, MONO_NEVER);
     /*
-     * If the SET got no reply, a lease without a token on that node may predate this attempt, and the
-     * candidate may be leading with it (I10). A term of 0 makes UNDO leave such a lease in place. If the
-     * lease is this attempt's after all, its short TTL removes it soon.
+     * UNDO normally also removes the candidate's lease if that lease has no token. This is unsafe if the SET
+     * got no reply: the lease may be older than this attempt, and the candidate may be leading with it (I10).
+     * A term of 0 makes UNDO keep a lease without a token. If this attempt did write the lease, its short TTL
+     * removes it soon.
      */
     cmd->term_ms = s->written == WRITE_POSSIBLE ? 0 : reservation_ms(q, a);
     cmd->n_tried = a->n_tried;
@@ -194,8 +202,8 @@ static void record_set(struct quorum *q, struct attempt *a, struct attempt_slot 
         leader_track_expiry(q, a, s);
         s->has_own_lease = str_eq(reply->name, a->names.candidate);
         /*
-         * This SET wrote nothing. If the existing lease is the candidate's, an earlier try of this attempt
-         * may have written it, so keep any pending undo.
+         * This SET wrote nothing. If the node has a lease of this candidate, an earlier SET of this attempt
+         * may have written it. That write may still need an undo, so restore the previous state of `written`.
          */
         if (set) {
             s->written = s->has_own_lease ? s->written_before : WRITE_NONE;
@@ -273,8 +281,9 @@ static void campaign_record(struct quorum *q, struct attempt *a, struct attempt_
 /* --- Deciding --- */
 
 /*
- * Gives the campaign's win to the same candidate's queued campaigns. They qualify if they arrived before this
- * one sent its commands, and do not request a longer term (I24). Returns true if any qualified.
+ * Completes the queued campaigns of the same candidate with the lease that `a` has won. A queued campaign
+ * qualifies if it arrived before `a` sent its commands, and its term is at most that of `a` (I24). Returns
+ * true if any campaign was completed.
  */
 static bool share_win(struct quorum *q, struct attempt *a, uint64_t token)
 {
@@ -319,8 +328,8 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
     struct election_request *request = a->request;
     bool was_leading = a->may_have_led;
     /*
-     * Report a renewal only if the lease predates this request, so not if an earlier try of this attempt
-     * created the token.
+     * Report a renewal only if the lease existed before this request. A token that this attempt generated in
+     * an earlier round belongs to a new lease.
      */
     request->renewed = !claimed && !attempt_tried(a, token);
     attempt_win(q, a, token);
@@ -328,10 +337,12 @@ static void win(struct quorum *q, struct attempt *a, uint64_t token, bool claime
         q->hooks.event(q->hooks.arg, &event);
     }
     /*
-     * If the response cannot be delivered, the agent resigns using lease.version, which identifies this
-     * grant. That is unsafe if another request shares the lease, or if the candidate may already have been
-     * leading through a third-party agent. In those cases, return a version that matches no lease, so that
-     * the resignation has no effect.
+     * If the response cannot be delivered, the agent resigns the grant that lease.version identifies. That
+     * resignation is unsafe in two cases:
+     *  - Another request shares the lease.
+     *  - The candidate may already have been leading through a third-party agent.
+     *
+     * In both cases, return a version that matches no lease, so that the resignation has no effect.
      */
     if (share_win(q, a, token) || (claimed && was_leading)) {
         request->lease.version = (struct lease_version){.at = 1};
@@ -352,10 +363,11 @@ static void wait_and_retry(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Advances the hybrid clock, which generates tokens, past the token that the client last resigned. The client
- * would reject a lower token, which the nodes could accept after a majority has lost data. A value more than
- * a minute ahead of the wall clock is ignored, so that a client cannot exhaust the token range (T5 in
- * core/DESIGN.md).
+ * Advances the hybrid clock, which generates tokens, past the token that the client last resigned. After a
+ * majority has lost data, the nodes could accept a lower token, but the client would reject it.
+ *
+ * A resigned token more than a minute ahead of the wall clock is ignored, so that a client cannot exhaust the
+ * token range (T5 in core/DESIGN.md).
  */
 static void observe_resigned_token(struct quorum *q, const struct attempt *a)
 {
@@ -392,7 +404,8 @@ static void start_claim(struct quorum *q, struct attempt *a)
         fail(q, a, EA_UNAVAILABLE, REASON_CLOCK);
         return;
     }
-    if (!bounds_cover_token(q, token)) { /* I20: wait until a majority stores an upper bound for this token */
+    /* I20: wait until the token ceiling on a majority of the nodes is at least this token */
+    if (!bounds_cover_token(q, token)) {
         attempt_block(q, a, PHASE_CLAIM);
         return;
     }
@@ -405,8 +418,8 @@ static void start_claim(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Starts the first round of a campaign or of its retry. The campaigns that are queued behind it arrived
- * before this round, so they may reuse its result.
+ * Starts the first round of a campaign or of a retry. The campaigns in a->waiters arrived before this round,
+ * so they are allowed to reuse the round's result.
  */
 static void start_round(struct quorum *q, struct attempt *a, enum phase phase)
 {
@@ -422,9 +435,10 @@ static void start_set(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Returns true if this campaign has reserved no node (n_own is 0), and the outstanding replies could still
- * show another candidate on a majority. The campaign then waits for those replies, so that it can report the
- * leader instead of retrying.
+ * Returns true if the campaign should wait for the outstanding replies, so that it can report the leader
+ * instead of retrying. Two conditions must hold:
+ *  - No node has a lease of this candidate (n_own is 0).
+ *  - With the outstanding replies, another candidate could still reach a majority.
  */
 static bool may_still_find_leader(const struct quorum *q, const struct attempt *a, unsigned n_own)
 {
@@ -468,8 +482,8 @@ static void evaluate_set(struct quorum *q, struct attempt *a, struct attempt_slo
 }
 
 /*
- * Decides whether to claim a new token, wait, retry or fail, after a RENEW round has found no lease of this
- * candidate whose token can be reused.
+ * Called when a RENEW round has found no token that the campaign can reuse. Decides whether to claim a new
+ * token, wait, retry or fail.
  */
 static void evaluate_claimable(struct quorum *q, struct attempt *a)
 {
@@ -482,7 +496,10 @@ static void evaluate_claimable(struct quorum *q, struct attempt *a)
     } else if (n + attempt_pending(q, a) >= q->majority) {
         return;
     } else if (a->started_with_renew) {
-        /* the lease that this agent remembered is gone, so start over with SET */
+        /*
+         * The campaign skipped SET because the candidate was known to lead. That lease is no longer on a
+         * majority, so start over with SET.
+         */
         a->started_with_renew = false;
         start_set(q, a);
     } else if (attempt_pending(q, a) == 0 || proof == PROOF_COMPLETE) {
@@ -513,10 +530,7 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
     evaluate_claimable(q, a);
 }
 
-/*
- * Sends the CLAIM commands that claim_must_wait() held back earlier and now allows. Returns how many are
- * still held back.
- */
+/* Retries the CLAIM commands that claim_must_wait() has delayed. Returns how many of them must still wait. */
 static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 {
     unsigned n_deferred = 0;
@@ -533,9 +547,11 @@ static unsigned send_deferred_claims(struct quorum *q, struct attempt *a)
 }
 
 /*
- * A node that rejects a token as too low reports the value to exceed (its fence). This advances the token
- * clock past those values. Call it only if the rejections prevented a majority: a node that has just
- * recovered reports a value in the future, which would needlessly push tokens ahead of real time (I23).
+ * Advances the token clock past the fences of the nodes that rejected the token as too low. A node's fence is
+ * the value that a new token must exceed.
+ *
+ * Call this function only if the rejections prevented a majority. A node that has just recovered reports a
+ * fence in the future, which would needlessly push tokens ahead of real time (I23).
  */
 static void observe_fences(struct quorum *q, const struct attempt *a)
 {
