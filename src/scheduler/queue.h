@@ -36,11 +36,15 @@ struct scheduler_worker {
 struct scheduler {
     struct scheduler_options options;
     uv_mutex_t lock;
-    /* The two counters below are read without the lock. While they are 0, requests need not take it. */
+    /*
+     * The two counters below can be read without the lock. Functions check them first, to avoid taking the
+     * lock when there is nothing to do.
+     */
     atomic_size_t n_entries; /* Total number of entries in `queues`, `leaders` and `abandoned`. */
     /*
-     * The number of waiters that make scheduler_allow() check each renewal: handovers at this agent, and
-     * leaders that are draining or have `tracks_renewals` set.
+     * The number of waiters that can restrict or track renewals. scheduler_allow() checks every renewal while
+     * this count is above 0. Local handovers, draining leaders and leaders with `tracks_renewals` are
+     * counted.
      */
     atomic_size_t n_guarded;
     struct wait_queues queues;
@@ -52,7 +56,8 @@ struct scheduler {
         uint64_t hash;
         struct mono at;
         /*
-         * A ring buffer of completed handovers, kept in case a target missed the message to claim its lease.
+         * A ring buffer of recently completed handovers. A handover's target normally gets a message to claim
+         * its lease. These records serve a target that missed the message.
          */
     } recent_handovers[RECENT_HANDOVERS_MAX];
     size_t n_handovers;
@@ -71,8 +76,9 @@ struct waiter *queue_next(const struct waiter *waiter);
 /* Returns the candidate's first waiter at or after `from`. Skips waiters that represent a handover. */
 struct waiter *queue_find(struct waiter *from, struct str candidate);
 /*
- * `handover` is a waiter that represents a handover request. Returns the waiter that should take the lease:
- * the target's own if the target waits at this agent, and otherwise `handover`.
+ * Returns the waiter that should take the lease in a handover. `handover` is the waiter that represents the
+ * handover request. If the target candidate waits at this agent, the result is that candidate's waiter.
+ * Otherwise the result is `handover` itself.
  */
 struct waiter *queue_handover_target(struct waiter *handover);
 /* Returns the first local waiter that should replace the leader, by priority or by handover. */
@@ -80,9 +86,11 @@ struct waiter *queue_find_challenger(const struct scheduler *scheduler, const st
 /* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
 /*
- * Returns the time until which the waiter must not campaign, because a preferred candidate at another agent
- * gets the first chance. Returns 0 if there is no such candidate, and MONO_NEVER if there is one but the
- * election has not been seen vacant yet.
+ * Returns the earliest time at which the waiter is allowed to campaign. A preferred candidate at another
+ * agent gets to campaign first. Two results are special:
+ *
+ *  0           no preferred candidate waits at another agent
+ *  MONO_NEVER  a preferred candidate waits, but the election has not been seen vacant yet
  */
 struct mono queue_yields_until(const struct waiter *waiter);
 
@@ -94,7 +102,10 @@ void queue_notify(struct waiter *leader, enum waiter_notice notice);
  */
 void queue_offer(struct scheduler *scheduler, struct waiter *successor, uint64_t token, bool is_handover,
                  struct lease_version version);
-/* Cancels any offer of the lease with this fencing token to a local waiter other than `candidate`. */
+/*
+ * Withdraws the lease with this fencing token from the local waiters to which it was offered. An offer to
+ * `candidate` stays in place.
+ */
 void queue_withdraw_offers(struct scheduler *scheduler, const struct waiter_candidacy *candidacy,
                            uint64_t token, struct str candidate);
 
@@ -106,9 +117,13 @@ void queue_leave(struct waiter *waiter);
 void queue_set_successor(struct waiter *waiter, uint64_t token);
 
 /*
- * A waiter's next store operation. If `offered_token` is nonzero, the waiter takes over that lease. Otherwise
- * it campaigns if `should_campaign` is set, or else reads the leader. queue_next_action() chooses the
- * operation, and resets the waiter's `offered_token` and `saw_vacancy`.
+ * A waiter's next store operation. The first matching case applies:
+ *
+ *  `offered_token` is nonzero  take over the lease with that fencing token
+ *  `should_campaign` is set    campaign
+ *  otherwise                   read the current leader
+ *
+ * queue_next_action() fills in this struct. It also resets `offered_token` and `saw_vacancy` in the waiter.
  */
 struct queue_action {
     bool should_campaign;
@@ -120,39 +135,44 @@ struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agen
 
 struct queue_status {
     bool is_first; /* The waiter is first in its queue, so it must poll the store. */
-    /* A lease was offered to the waiter, or the election became vacant, during its last store operation. */
+    /*
+     * True if the waiter must act again immediately. During its last store operation, either a lease was
+     * offered to it or the election became vacant.
+     */
     bool was_woken;
 };
 struct queue_status queue_get_status(struct waiter *waiter);
 
 /*
- * Call when the waiter has found the election vacant. If local waiters must leave the vacancy to a preferred
- * candidate at another agent, returns until when. Otherwise returns MONO_NEVER.
+ * Call when the waiter has found the election vacant. A preferred candidate at another agent gets a short
+ * time to campaign first. Returns the end of that time, or MONO_NEVER if the waiter has no such candidate to
+ * wait for.
  */
 struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent);
 /*
- * Call when lock_delay keeps the election vacant until `until`. Local waiters then wait a little longer if a
- * preferred candidate waits at another agent, so that it can campaign first.
+ * Call when lock_delay keeps the election vacant until `until`. If a preferred candidate waits at another
+ * agent, local waiters keep waiting briefly after `until`. The preferred candidate can then campaign first.
  */
 void queue_note_lock_delay(struct waiter *waiter, struct mono until);
 /* Carries out a handover without drain: offers the lease to the target immediately. */
 void queue_force_handover(struct waiter *handover, uint64_t token);
 /*
- * Returns true if the election has no options yet and a local waiter specifies some. The options are then
- * copied to this waiter's request, and the caller should campaign to store them, even though another
- * candidate leads.
+ * Checks whether the election has no options yet while some local waiter specifies options. If so, copies
+ * those options to this waiter's request and returns true. The caller should then submit a campaign. The
+ * campaign stores the options even though another candidate leads.
  */
 bool queue_propose_options(struct waiter *waiter);
 
 /*
- * These add a waiter to scheduler.abandoned when its client leaves during a store operation, and remove it
- * when the wait has ended.
+ * queue_abandon() adds a waiter to scheduler.abandoned. Call it when the client disconnects or cancels during
+ * a store operation. queue_remove_abandoned() removes the waiter when its wait has ended.
  */
 void queue_abandon(struct waiter *waiter);
 void queue_remove_abandoned(struct waiter *waiter);
 /*
- * Returns whether a lease that the waiter won after its client left may be resigned. It may not if another
- * call has reported that lease to the same candidate (scheduler_keep_grant()).
+ * Call when the waiter has won the lease `token` after its client disconnected. Returns true if resigning
+ * that lease is safe. Returns false if another call has told the same candidate that it holds the lease (see
+ * scheduler_keep_grant()).
  */
 bool queue_may_resign_grant(struct waiter *waiter, uint64_t token);
 

@@ -4,9 +4,12 @@
 
 #define ENTRIES_MAX 16384
 /*
- * The agent that runs a handover repeats its message every second. After LIVE_MS without one, that agent is
- * assumed to be paused or dead, and the leader may renew again. Until RETENTION_MS, the handover's target
- * still gets the first chance if the election becomes vacant.
+ * The agent that runs a handover repeats the handover's message every second. Both limits count from the last
+ * message.
+ *
+ * After LIVE_MS, that agent is assumed to be paused or dead, and the leader is allowed to renew again. The
+ * handover's target still gets to campaign first if the election becomes vacant. After RETENTION_MS, the
+ * handover is forgotten.
  */
 #define LIVE_MS      2500
 #define RETENTION_MS 60000
@@ -58,8 +61,8 @@ void remote_put(struct remote_table *table, const struct peer_message *message, 
 {
     struct remote_candidate *old = remote_first(table, message->kind, message->election);
     /*
-     * Find the entry to replace: the same candidate's or, for a handover, any entry, because an election has
-     * only one handover at a time.
+     * Find the entry that this message replaces. A waiting candidate replaces its own entry. A handover
+     * replaces any earlier handover, because an election has only one at a time.
      */
     while (old != NULL && !message->by_handover && !str_eq(old->candidate, message->candidate)) {
         old = remote_next(old);

@@ -16,15 +16,15 @@ struct remote_candidate {
     struct list by_time;
     uint64_t token;    /* The leader's fencing token in the candidate's last message. */
     struct mono since; /* When the candidate began to wait. */
-    /* When the candidate last asked the leader to step down, or 0 if it has not. */
+    /* When this candidate's last PEER_STEP_DOWN message arrived, or 0 if it sent only PEER_WAITING. */
     struct mono challenged_at;
     /*
-     * Until this time, local waiters do not campaign, so that this candidate can fill the vacancy. MONO_NEVER
-     * until the election is seen vacant.
+     * Local waiters do not campaign before this time, so that this candidate can campaign first. The value is
+     * MONO_NEVER while the election has not been seen vacant.
      */
     struct mono reserved_until;
     int32_t drain_ms;
-    unsigned polls; /* Unanswered checks that the candidate is still waiting (succession_poll()). */
+    unsigned polls; /* How many succession_poll() messages this candidate has not replied to. */
     bool is_handover;
     struct str candidate;
     char bytes[];
@@ -45,13 +45,13 @@ struct remote_candidate *remote_next(const struct remote_candidate *remote);
 /* Adds or updates the entry for the candidate in a PEER_STEP_DOWN or PEER_WAITING message. */
 void remote_put(struct remote_table *table, const struct peer_message *message, struct mono now);
 /*
- * Removes two sets of the election's entries: the one for `candidate`, and any whose fencing token is less
- * than `token`. Returns whether any entry was removed.
+ * Removes the election's entry for `candidate`. Also removes the election's entries whose fencing token is
+ * less than `token`. Returns true if any entry was removed.
  */
 bool remote_remove(struct remote_table *table, struct str kind, struct str election, struct str candidate,
                    uint64_t token);
 
-/* Removes the handovers whose agent has sent no message about them for a minute. */
+/* Removes each handover whose last message is at least a minute old. */
 void remote_expire(struct remote_table *handovers, struct mono now);
 /*
  * Returns whether the handover is live, meaning that its agent has recently repeated the handover's message.

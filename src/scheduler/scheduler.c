@@ -56,9 +56,9 @@ void scheduler_message(struct scheduler *scheduler, struct str text)
 /* --- Requests that bypass the queue --- */
 
 /*
- * Records that a leader with a Hold stream has also sent a separate renewal or campaign request. Call it
- * before that request reaches the store. The store may merge the request with the stream's own renewal, and
- * the stream could then not detect it from the result.
+ * Records that a leader has sent a renewal or campaign request outside its Hold stream. Call this function
+ * before the request reaches the store. The store can merge the request with the stream's own renewal, so the
+ * store's result does not show that there were two requests.
  */
 static void note_renewal(struct waiter *leader, const struct election_request *request)
 {
@@ -92,8 +92,9 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
         until = leader->drain_deadline;
     } else if (has_local_handover) {
         /*
-         * If the leader has a Hold stream, it is about to get the `drain` event and may renew until the drain
-         * ends. Other requests are rejected.
+         * A handover to another candidate is pending. A leader with a Hold stream is about to get the `drain`
+         * event, so it can renew until the drain ends. Every other caller gets the deadline `now`, which
+         * rejects its request.
          */
         until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
     } else if (has_remote_handover && leader == NULL) {
@@ -104,9 +105,10 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
 }
 
 /*
- * Marks the lease as reported, so that a waiter of the same candidate does not resign it after its client has
- * disconnected. The mark cannot stop a resignation that is already in flight or is made by another agent. The
- * store rejects those, because they specify the lease's version, which every campaign or renewal changes.
+ * Sets reported_token in the candidate's local waiters, which keeps them from resigning the lease.
+ *
+ * A resignation can also be in flight already, or come from another agent. The store rejects such a
+ * resignation because it specifies an outdated lease version. Every campaign or renewal changes the version.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request)
 {
@@ -123,8 +125,8 @@ void scheduler_keep_grant(struct scheduler *scheduler, const struct election_req
         }
     }
     /*
-     * Also set reported_token in the candidate's queued waiters, whose client may have disconnected
-     * unnoticed.
+     * Also set reported_token in the candidate's queued waiters. Their client may have disconnected already,
+     * even though the agent has not detected that yet.
      */
     struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     for (; at != NULL; at = queue_next(at)) {
@@ -179,8 +181,8 @@ void scheduler_add_waiters(struct scheduler *scheduler, struct election_request 
     uv_mutex_lock(&scheduler->lock);
     const struct waiter *at = queue_first(&scheduler->queues, request->kind, request->election);
     /*
-     * The length of a hold-off depends on the candidate's term, which an OP_INFO request does not include. If
-     * the first waiter's hold-off ends later than the one in this result, report the waiter's.
+     * The store's result can understate the hold-off. The length of a hold-off depends on the candidate's
+     * term, and an OP_INFO request has no term. Report the first waiter's hold-off instead if it ends later.
      */
     if (at != NULL && request->lease.leader.n == 0 &&
         mono_before(mono_max(now, request->blocked_until), at->work->hold_off_until)) {

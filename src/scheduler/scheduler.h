@@ -33,34 +33,36 @@ struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned 
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
 
 /*
- * These pass on a leader change from the store, and a message from another agent. Call scheduler_message() on
- * worker 0.
+ * scheduler_event() handles a leader change that the store has reported. scheduler_message() handles a
+ * message from another agent, and must be called on worker 0.
  */
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event);
 void scheduler_message(struct scheduler *scheduler, struct str text);
 
 /*
- * Call before submitting a client's campaign or renewal. Returns the latest lease deadline that the client
- * may be given. That is MONO_NEVER unless the client is being drained or a handover to another candidate is
- * in progress.
+ * Call before submitting a client's campaign or renewal. Returns an upper limit for the lease deadline in the
+ * response. A limit applies while the client is draining, and during a handover to another candidate. At all
+ * other times the result is MONO_NEVER.
  */
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now);
 /*
- * Call before a response tells a candidate that it already holds request->lease. An earlier call of that
- * candidate may have won the lease after its client disconnected, and would normally resign it. This function
- * prevents that resignation.
+ * Keeps the scheduler from resigning request->lease. Call this function before telling a candidate that it
+ * already holds that lease.
+ *
+ * The lease may have been won by an earlier call of the same candidate whose client has disconnected. The
+ * scheduler normally resigns such a lease.
  */
 void scheduler_keep_grant(struct scheduler *scheduler, const struct election_request *request);
 
 /*
- * Returns whether request->candidate waits at this agent or, if that name is empty, whether any candidate
- * does.
+ * Returns true if request->candidate waits for the election at this agent. An empty name matches any
+ * candidate.
  */
 bool scheduler_is_waiting(struct scheduler *scheduler, const struct election_request *request);
 /*
- * Completes the result of an OP_INFO request with the candidates that wait at this agent, and with any
- * hold-off that blocks them.
+ * Adds the candidates that wait at this agent to the result of an OP_INFO request. If a hold-off blocks those
+ * candidates, the hold-off is added too.
  */
 void scheduler_add_waiters(struct scheduler *scheduler, struct election_request *request, struct mono now,
                            struct wall wall);

@@ -20,8 +20,9 @@ static bool is_challenger(const struct remote_candidate *remote, const struct wa
 }
 
 /*
- * Returns the challenger at another agent if it takes precedence over `local`, and otherwise NULL. Handovers
- * come first, then the best priority.
+ * Returns the candidate at another agent that should replace the leader. `local` is the best challenger at
+ * this agent, or NULL. A handover outranks any priority, and `local` wins a tie. Returns NULL if `local` wins
+ * or if no other agent has a challenger.
  */
 static struct remote_candidate *find_remote_challenger(const struct waiter *leader,
                                                        const struct waiter *local)
@@ -223,8 +224,9 @@ struct str succession_find_successor(struct scheduler_worker *worker, const stru
     struct succession_challenger challenger = {.is_handover = false};
     uv_mutex_lock(&scheduler->lock);
     /*
-     * A candidate at another agent counts as still waiting if its last message is up to a term old. Its reply
-     * to a poll is not used until the leader's next renewal, which can be that much later.
+     * Treat a candidate at another agent as still waiting for a whole term after its last message. This code
+     * runs only when the leader renews. A reply to succession_poll() can therefore be up to a term old by the
+     * time it is checked here.
      */
     struct str name = find_challenger(&leader, request->term_ms, &challenger);
     bool is_due = name.n > 0 && !challenger.is_handover && !str_eq(name, request->candidate) &&

@@ -1,6 +1,7 @@
 /*
- * The leader's side of the scheduler. Finds the challenger, which is the candidate that should replace a
- * leader by priority or by handover, and passes the lease to it once the leader has stopped.
+ * The leader's side of the scheduler. A challenger is the candidate that should replace the leader, because
+ * it has a better priority or is the target of a handover. This module finds the challenger. After the leader
+ * has stopped its work, the module passes the lease to the challenger.
  *
  * The caller owns the waiters and requests. Call each function on the worker thread of its first argument.
  */
@@ -10,7 +11,7 @@
 
 struct succession_challenger {
     struct seniority seniority;
-    bool is_handover; /* True if the challenger is a handover's target, so priorities do not apply. */
+    bool is_handover; /* True if a handover chose this challenger. False if its priority did. */
     /*
      * True if the challenger is known to be still waiting. If not, call succession_poll() before asking the
      * leader to step down.
@@ -24,17 +25,23 @@ struct succession_challenger {
 /* Registers an IDLE waiter as the holder of a lease. It receives notices until succession_end(). */
 void succession_lead(struct waiter *waiter, uint64_t token);
 void succession_end(struct waiter *waiter);
-/* Notifies the older streams of this lease, at any agent, that the client has moved to this stream. */
+/*
+ * Call when a client resumes the lease `token` on a new Hold stream. Sends WAITER_MOVED to the client's
+ * earlier streams for that lease, at every agent.
+ */
 void succession_resume(struct waiter *waiter, uint64_t token);
-/* Returns whether the client has sent a renewal or campaign of its own to this agent during this lease. */
+/*
+ * Returns true if the client has sent a renewal or campaign request outside its Hold stream. Only requests to
+ * this agent during the current lease count.
+ */
 bool succession_client_renewed(struct waiter *waiter);
 
 bool succession_find_challenger(struct waiter *waiter, struct succession_challenger *out);
 /* Asks other agents to confirm that their candidates still want to replace this leader. */
 void succession_poll(struct waiter *waiter);
 /*
- * Records that the leader was asked to stop by `deadline`. scheduler_allow() then keeps renewals that the
- * client sends outside its Hold stream from moving the lease deadline past that time.
+ * Records that the leader was asked to stop by `deadline`. The client can still send renewal requests outside
+ * its Hold stream. scheduler_allow() limits the lease deadline of those renewals to `deadline`.
  */
 void succession_drain(struct waiter *waiter, struct mono deadline);
 /*
@@ -43,18 +50,22 @@ void succession_drain(struct waiter *waiter, struct mono deadline);
  */
 void succession_shutdown(struct waiter *waiter);
 /*
- * Offers the waiter's lease to the candidate that should replace it, and returns false if there is none. If
- * `version` is nonzero, the offer fails once a renewal has changed the lease's version. The waiter gets
- * WAITER_LEASE_CHANGED once the lease is taken. Set `is_retry` for the second offer: a handover then takes
- * the lease in the name of its target, which may not be waiting at any agent.
+ * Offers the waiter's lease to the challenger. Returns false if there is no challenger. The waiter gets
+ * WAITER_LEASE_CHANGED when the challenger has taken the lease.
+ *
+ * A nonzero `version` limits the offer to that version of the lease, so a later renewal cancels the offer.
+ *
+ * Set `is_retry` if the first offer was not taken. The target of a handover might not be waiting at any
+ * agent, so on a retry the handover itself takes the lease in the target's name.
  */
 bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version version);
 
 /* --- Leaders that renew by request --- */
 
 /*
- * Call after a successful renewal. Returns the waiting candidate that is due to preempt a leader with
- * request->priority, or an empty string. The name is allocated in request->arena.
+ * Call after a successful renewal. request->priority is the leader's priority. Returns the name of a waiting
+ * candidate that should preempt the leader now, or an empty string if there is none. The name is allocated in
+ * request->arena.
  */
 struct str succession_find_successor(struct scheduler_worker *worker, const struct election_request *request,
                                      const struct election_options *options);

@@ -38,7 +38,10 @@ void wait_queues_fini(struct wait_queues *queues);
 void wait_queue_join(struct wait_queues *queues, struct queue_entry *entry, struct str kind,
                      struct str election, int32_t priority);
 
-/* Removes the entry. Returns the entry that has become first as a result, or NULL if there is none. */
+/*
+ * Removes the entry. If it was first in its queue, returns the new first entry. Returns NULL if it was not
+ * first, or if the queue is now empty.
+ */
 struct queue_entry *wait_queue_leave(struct wait_queues *queues, struct queue_entry *entry);
 
 /* Returns NULL if no candidate waits for this election. */

@@ -8,9 +8,12 @@
 /* Delay before the next attempt if the store is unavailable or does not report when the lease expires. */
 #define RETRY_MS 1000
 /*
- * The bounds on how often the first waiter of a queue reads the leader, in case it misses a store event. The
- * interval is normally POLL_MAX_MS. Events are most easily missed just after subscribing to them, so for the
- * first POLL_MAX_MS after a worker gets its first waiter, the interval grows from POLL_MIN_MS to RETRY_MS.
+ * The first waiter of a queue reads the leader periodically, in case it misses a store event. The interval is
+ * normally POLL_MAX_MS.
+ *
+ * Events are most easily missed just after the worker subscribes to them, which it does for its first waiter.
+ * The interval therefore starts at POLL_MIN_MS and grows to RETRY_MS. The normal interval applies once
+ * POLL_MAX_MS have passed since that first waiter arrived.
  */
 #define POLL_MAX_MS 10000
 #define POLL_MIN_MS 10
@@ -24,8 +27,9 @@
 #define IN_FLIGHT_MAX 64
 
 /*
- * The store's status is checked every HEALTH_MS. After OUTAGE_CHECKS consecutive checks that find it down (3
- * s from first to last), waiters fail so that their clients can fail over to another agent.
+ * Each worker checks the store's status every HEALTH_MS. The worker's waiters fail when OUTAGE_CHECKS
+ * consecutive checks find the store down, which takes 3 seconds. Their clients can then fail over to another
+ * agent.
  */
 #define HEALTH_MS     500
 #define OUTAGE_CHECKS 7
@@ -142,8 +146,8 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * Makes the waiter sleep until queue_wake() is called for it. If it is first in its queue, it wakes at
- * `until` at the latest.
+ * Makes the waiter sleep until queue_wake() is called for it. The first waiter of a queue also starts a timer
+ * for the time `until`.
  */
 static void sleep_until(struct waiter *waiter, struct mono until)
 {
@@ -171,9 +175,11 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns a lease that was won after the client left. A lease that the candidate already held or received by
- * handover is kept, because through another call the candidate may be working under that lease or the one it
- * replaced.
+ * Resigns a lease that the waiter won after its client had disconnected.
+ *
+ * The lease is kept if the candidate already held it, because the candidate may be using it through another
+ * call. A lease from a handover is also kept, because the candidate may still be using the lease that the
+ * handover replaced.
  */
 static void resign_unwanted_grant(struct waiter *waiter)
 {
@@ -212,8 +218,8 @@ static void on_won(struct waiter *waiter)
 {
     struct election_request *request = waiter->request;
     /*
-     * lease.leader points to the store's memory, which is valid only during its callback. Use the request's
-     * copy of the same name.
+     * lease.leader points into the store's memory, which is valid only during request->done. Point it to
+     * request->candidate, which is the same name.
      */
     request->lease.leader = request->candidate;
     request->renewed = request->op == OP_GET || (request->op == OP_CAMPAIGN && request->renewed);
@@ -272,7 +278,10 @@ static void on_leader_seen(struct waiter *waiter)
 static void on_vacancy_seen(struct waiter *waiter)
 {
     if (waiter->is_handover) {
-        /* The callback checks the `from` and `token` conditions of the handover request. */
+        /*
+         * For a handover, the `lost` callback checks whether the request's `from` and `token` conditions
+         * still hold.
+         */
         waiter->callbacks->lost(waiter);
     }
     if (waiter->is_leaving) {
@@ -284,8 +293,9 @@ static void on_vacancy_seen(struct waiter *waiter)
 }
 
 /*
- * Returns whether a waiter that turns out to be the leader already may renew its lease without being first in
- * the queue. It may not during a drain or handover.
+ * Call when the waiter's candidate is already the leader. Returns true if the waiter is allowed to renew that
+ * lease without being first in the queue. Returns false during a drain or handover, on a standby agent, and
+ * for a waiter with `is_exclusive`.
  */
 static bool may_renew(const struct waiter *waiter)
 {
@@ -351,8 +361,8 @@ static void on_result(struct election_request *request)
 /* --- Per-worker tasks --- */
 
 /*
- * Runs the pending wake-ups of this worker's waiters. Notices are taken from a waiter one at a time, because
- * each callback may free the waiter.
+ * Runs the pending wake-ups of this worker's waiters. A `notify` callback can free its waiter, so each pass
+ * of the loop delivers only one notice and then reads the list again.
  */
 static void deliver_wakeups(struct loop *loop, struct loop_message *message)
 {
@@ -410,8 +420,8 @@ static void check_health(struct loop *loop, struct loop_timer *timer)
         report_candidates(worker);
     }
     /*
-     * During a store outage, fail the queued waiters. A waiter with an operation in flight fails when that
-     * operation does. The list is read without the lock, because only this thread changes it.
+     * During a store outage, fail the waiters in the QUEUED state. Waiters with a store operation in flight
+     * fail later, when that operation fails. Only this thread changes the list, so reading it needs no lock.
      */
     for (struct list *at = worker->waiters.next;
          at != &worker->waiters && worker->down_checks >= OUTAGE_CHECKS;) {

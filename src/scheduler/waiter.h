@@ -2,15 +2,16 @@
  * A waiter campaigns until it is elected. It represents a campaign with `wait`, a Hold stream or a handover.
  * The caller owns its memory, and calls all functions on the waiter's worker thread.
  *
- * The waiters of one election form a queue across all workers. Only the first one campaigns, when the store
- * reports the end of a lease or when the lease should have expired.
+ * The waiters of one election form a queue across all workers. Only the first waiter campaigns. It campaigns
+ * when the store reports the end of a lease, and when the current lease is due to expire.
  *
- *     IDLE ──► QUEUED ◄──► REQUESTING ──elected──► SETTLING ──client has left──► RETURNING
- *      ▲ ▲───────┴─────────────┴──────────────────────┴──────────────────────────────┘
- *      └──► LEADING (succession.h)
+ *    IDLE ──► QUEUED ◄──► REQUESTING ──elected──► SETTLING ──client has left──► RETURNING
+ *     ▲ ▲───────┴─────────────┴──────────────────────┴──────────────────────────────┘
+ *     └──► LEADING (succession.h)
  *
- * REQUESTING has a store operation in flight. SETTLING reads pending input to detect a client that has left,
- * and RETURNING resigns the lease that such a client has won.
+ * In REQUESTING, a store operation is in flight. In SETTLING, the waiter has won, and the event loop reads
+ * pending input to find out whether the client has disconnected. If it has, the waiter resigns the lease in
+ * RETURNING.
  */
 #pragma once
 
@@ -32,9 +33,16 @@ enum waiter_state {
 enum waiter_notice {
     WAITER_LEASE_CHANGED, /* The store reported that the lease may have ended. */
     WAITER_MOVED,         /* The client has resumed its lease on another stream. */
-    /* The candidate that should replace this leader has changed, or did not take the offered lease. */
+    /*
+     * The leader must look for its successor again. Either a new challenger is waiting, or a challenger did
+     * not take the lease that was offered to it.
+     */
     WAITER_CHALLENGED,
-    WAITER_RENEWED, /* The client sent its own renewal to this agent. Requires `tracks_renewals`. */
+    /*
+     * The client sent a renewal request outside its Hold stream. Only a waiter with `tracks_renewals` gets
+     * this notice.
+     */
+    WAITER_RENEWED,
 };
 
 struct waiter_candidacy {
@@ -80,29 +88,38 @@ struct waiter_work {
     struct mono report_at;
     unsigned settle_passes;
     bool proposed_options;
-    /* True if the latest store operation takes a lease that a handover assigned to this candidate. */
+    /* True if the latest store operation takes over a lease as part of a handover. */
     bool takes_handover;
 
     /* The scheduler's lock protects the remaining fields. */
     struct list worker_link;      /* Link in scheduler_worker.waiters. */
     struct queue_entry abandoned; /* Entry in scheduler.abandoned. */
     /*
-     * The fencing token of a lease that must not be resigned, because another call has reported it to this
-     * candidate.
+     * The waiter must not resign the lease with this fencing token. Another call has told the same candidate
+     * that it holds that lease.
      */
     uint64_t reported_token;
-    /* The leader's fencing token when other agents were last notified of this waiter, or 0. */
+    /*
+     * This waiter is announced to other agents once per leader. This is the leader's fencing token at the
+     * last announcement, or 0.
+     */
     uint64_t announced_token;
     bool must_announce; /* Notify other agents of this waiter again, even if the leader has not changed. */
-    /* The offered lease's version, which any renewal changes. The offer is valid only for this version. */
+    /*
+     * The lease version for which the offer in waiter.offered_token is valid. Any renewal changes a lease's
+     * version.
+     */
     struct lease_version offered_version;
-    /* When the hold-off that rejected this waiter's requests ends, or 0 if there was none. */
+    /*
+     * The end of the hold-off during which the store rejects this waiter. 0 if no hold-off has affected it.
+     */
     struct mono hold_off_until;
 };
 
 /*
- * A candidate that waits to be elected, or that leads through a Hold stream. The caller allocates it, and may
- * free it while it is IDLE, which includes the callbacks `elected`, `failed` and `left`.
+ * A candidate that waits to be elected, or that leads through a Hold stream. The caller allocates the struct
+ * and can free it in the IDLE state. The waiter is already IDLE when `elected`, `failed` or `left` is called,
+ * so those callbacks can free it.
  */
 struct waiter {
     /* --- Set by the caller after waiter_init() --- */
@@ -118,11 +135,12 @@ struct waiter {
      * waiter keeps waiting.
      */
     bool is_exclusive;
-    /* If true, renewals that the client sends as separate requests set `client_renewed`. */
+    /* If true, the scheduler sets `client_renewed` when the client renews outside its Hold stream. */
     bool tracks_renewals;
     /*
-     * True if this waiter represents a handover to the candidate. It goes to the front of the queue, and gets
-     * the `elected` callback once the candidate leads, however that came about.
+     * True if this waiter represents a handover request whose target is candidacy.candidate. Such a waiter
+     * goes to the front of the queue. It gets the `elected` callback when the target becomes the leader, even
+     * if the target won through its own campaign.
      */
     bool is_handover;
     int32_t drain_ms; /* For a handover, how long the leader may take to stop. */
@@ -135,22 +153,23 @@ struct waiter {
 
     /* The scheduler's lock protects the remaining fields. Each `*_token` is a lease's fencing token, or 0. */
     struct waiter_candidacy candidacy;
-    struct queue_entry entry; /* Entry in scheduler.queues or scheduler.leaders. */
-    struct list wakeups;      /* Link in scheduler_worker.wakeups. */
-    struct mono since;        /* When the candidacy or leadership began. */
-    uint64_t offered_token;   /* The lease that the leader has offered to this waiter to take over. */
-    /* The lease of the leader that this waiter stepped down for. The waiter does not preempt that leader. */
+    /* Links the waiter into scheduler.queues while it waits, and into scheduler.leaders while it leads. */
+    struct queue_entry entry;
+    struct list wakeups;    /* Link in scheduler_worker.wakeups. */
+    struct mono since;      /* When the candidacy or leadership began. */
+    uint64_t offered_token; /* The token of a lease that has been offered to this waiter. */
+    /* The token of the leader that replaced this waiter. The waiter does not preempt that leader. */
     uint64_t successor_token;
     /*
-     * The lease of a leader that this waiter cannot preempt, because the leader's priority is equal or
-     * better.
+     * The token of a leader whose priority is equal to or better than this waiter's. The waiter cannot
+     * preempt that leader.
      */
     uint64_t unchallenged_token;
-    /* True after stepping down, until the next leader's lease is stored in `successor_token`. */
+    /* Set when the waiter steps down. Cleared when the next leader's token is stored in `successor_token`. */
     bool has_stepped_down;
     /* True if the election was reported vacant since the waiter's last store operation began. */
     bool saw_vacancy;
-    bool is_handover_target; /* If set, the waiter may campaign without being first in the queue. */
+    bool is_handover_target; /* If true, the waiter is allowed to campaign from any queue position. */
     /* True if a handover elected this waiter. Candidates that were already waiting then do not preempt it. */
     bool won_by_handover;
 
@@ -160,7 +179,8 @@ struct waiter {
     bool client_renewed;
     uint8_t notices; /* Pending notices, one bit per enum waiter_notice. */
     /*
-     * A random ID that distinguishes this Hold stream from the client's earlier streams for the same lease.
+     * A random ID of this Hold stream. A client that resumes its lease opens a new stream, and the ID tells
+     * the new stream from the old ones.
      */
     int32_t stream_id;
     uint64_t token;
@@ -172,8 +192,8 @@ void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
 /* Joins the queue. `waited_ms` is how long the candidate has already waited in earlier calls. */
 void waiter_begin(struct waiter *waiter, int64_t waited_ms);
 /*
- * Stops waiting, and resigns a lease that is granted meanwhile. The `left` callback follows, possibly before
- * this returns.
+ * Stops waiting. If a campaign is in flight and wins, the waiter resigns that lease. The `left` callback is
+ * called at the end, possibly before this function returns.
  */
 void waiter_leave(struct waiter *waiter);
 /* Returns whether the waiter can campaign now without overtaking another candidate. */

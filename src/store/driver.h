@@ -7,8 +7,9 @@
 #include "store/store.h"
 
 /*
- * Whether other processes can grant and renew the same leases. Hold and handover need stricter safety rules
- * if they can. There is deliberately no default: store_init() asserts that the driver has chosen.
+ * STORE_SHARED means that other processes can grant and renew the same leases. Hold and handover follow
+ * stricter safety rules on such a store. Zero is deliberately invalid, so that store_init() can assert that
+ * the driver has set a value.
  */
 enum store_sharing { STORE_EXCLUSIVE = 1, STORE_SHARED };
 

@@ -87,7 +87,7 @@ enum err database_new(struct database **out, const char *path, size_t bytes, boo
         err = error_set(error, EA_CONFIG, "the path of the database is too long");
         goto out;
     }
-    /* a file here is left over from an interrupted startup, and is never the live database */
+    /* `path` is never the live database. Any file at that path was left by an interrupted startup. */
     (void)unlink(path);
     int code = open_env(db);
     if (code != 0) {
@@ -115,8 +115,8 @@ void database_renamed(struct database *db, const char *path)
 }
 
 /*
- * Reopens the environment if a failure closed it. The file must still exist, because LMDB would otherwise
- * silently create an empty one.
+ * Reopens the LMDB environment if a failure closed it. Fails if the file is missing, because opening a
+ * missing file would make LMDB silently create an empty database.
  */
 static int reopen_env(struct database *db)
 {

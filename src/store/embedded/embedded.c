@@ -258,8 +258,9 @@ static bool is_idle(struct embedded *self)
 }
 
 /*
- * The loops have stopped, but their queues may still hold this store's messages and tasks. Step them until
- * none is left. Requests whose batch was written complete normally, and all others are rejected.
+ * Runs the stopped event loops one iteration at a time, until they have processed all of this store's
+ * messages and tasks. Requests whose batch was written complete normally. The remaining requests are
+ * rejected.
  */
 static void drain_loops(struct embedded *self)
 {

@@ -20,7 +20,10 @@
 #define SCRATCH_LEADER   0
 #define SCRATCH_REASON   1
 #define SCRATCH_METADATA 2
-/* the offset of a string that was not copied, because it is empty or belongs to the request */
+/*
+ * Stored instead of an offset when a string needs no copy. That is the case for an empty string, and for a
+ * string that the request itself owns.
+ */
 #define IN_PLACE UINT64_MAX
 
 struct forward_batch {
@@ -29,7 +32,7 @@ struct forward_batch {
     struct embedded_worker *from;
     struct embedded_worker *to;
     atomic_bool is_free;
-    /* the requests to execute, linked through their `next` fields like `results` */
+    /* `requests` and `results` are lists linked through election_request.next. */
     struct election_request *requests;
     struct election_request *results;
     struct buf strings;

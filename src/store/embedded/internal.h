@@ -69,7 +69,7 @@ struct embedded_worker {
     unsigned index;
     struct loop *loop;
     struct lease_table *table;
-    struct mono now; /* the time of the last decision, kept so that the table's time never goes backward */
+    struct mono now; /* the latest time passed to the lease table, whose time must never go backward */
     uint64_t last_token;
 
     struct kind_counts counts;
@@ -133,8 +133,9 @@ void embedded_load_id(struct embedded *self);
 /* --- embedded.c --- */
 
 /*
- * Calls the request's `done` callback. Must run on the worker that submitted it. The result is replaced with
- * EA_UNAVAILABLE if the request's deadline has passed, or if the lease that it confirms has expired.
+ * Calls the request's `done` callback. Call this function on the worker that submitted the request. The
+ * result is replaced with EA_UNAVAILABLE in two cases: the request's deadline has passed, or the result
+ * confirms a lease that has already expired.
  */
 void embedded_complete(struct embedded *store, struct election_request *request);
 
@@ -144,8 +145,8 @@ bool embedded_confirms_lease(const struct election_request *request);
 void embedded_reject(struct election_request *request, struct str reason);
 
 /*
- * Reports that the worker's writes have started to fail, or with a NULL reason that they work again. Must run
- * on that worker.
+ * Reports a change in the worker's ability to write. Pass the error as `reason` when writes start to fail.
+ * Pass NULL when they work again. Call this function on the worker's thread.
  */
 void embedded_report_write_state(struct embedded_worker *worker, const char *reason);
 

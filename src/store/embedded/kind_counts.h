@@ -1,7 +1,7 @@
 /*
  * The number of active leases of each kind, for metrics and OP_KINDS. One worker updates the counts, and any
- * thread can read them. An update is a single atomic store. Only readers and the addition or removal of a
- * kind take the mutex. The caller owns the struct.
+ * thread can read them. Changing a count is a single atomic store. The mutex is taken only to read the
+ * counts, to add a kind or to remove a kind. The caller owns the struct.
  */
 #pragma once
 

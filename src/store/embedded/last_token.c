@@ -9,8 +9,8 @@
 #define SLOTS 2
 
 /*
- * One record in the lock file. A record is ignored after a reboot or on another host, so it can use native
- * byte order.
+ * One record in the lock file. It uses native byte order. That is safe because a record is used only on the
+ * host that wrote it, and only until the next reboot.
  */
 struct last_token_slot {
     uint64_t token;
@@ -50,7 +50,7 @@ uint64_t last_token_read(struct last_token *last, uint64_t ceiling)
         }
         if (slot->ceiling == ceiling) {
             found = true;
-            last->slot = i; /* a write with a new ceiling must use the other slot, to preserve this record */
+            last->slot = i; /* last_token_write() keeps this slot intact when it writes a new ceiling */
             last->ceiling = ceiling;
             last->token = slot->token;
         }

@@ -1,12 +1,14 @@
 /*
- * Keeps the last fencing token in the lock file, so that tokens continue from there after the process is
- * killed. The fallback is the ceiling, an upper bound on all tokens that is stored in the database header.
- * The ceiling is minutes ahead of the clock, so using it makes tokens jump.
+ * Keeps the last fencing token in the lock file. If the process is killed, the next run continues from that
+ * token. Without it, the next run continues from the ceiling, which is an upper bound on all tokens and is
+ * stored in the database header. The ceiling is minutes ahead of the clock, so tokens then jump forward.
  *
- * The lock file is never synced, so a record in it is trusted only if the host has not rebooted and the
- * record has the same ceiling as the database. After a power failure, a restored backup or a run of an older
- * agent, the ceiling is used instead. The lock file and the database cannot be updated atomically, so the
- * lock file holds two records: one for the old ceiling and one for the new.
+ * The lock file is never synced to disk. A record in it is therefore trusted only under two conditions: the
+ * host has not rebooted, and the record has the same ceiling as the database. A power failure, a restored
+ * backup or a run of an older agent breaks one of these conditions.
+ *
+ * The lock file and the database cannot be updated together atomically. The lock file therefore holds two
+ * records, one with the old ceiling and one with the new.
  *
  * The struct is part of struct startup. After startup, only the writer thread uses it.
  */
@@ -34,16 +36,18 @@ struct last_token {
 void last_token_open(struct last_token *last, int fd, const char boot_id[BOOT_ID_BYTES]);
 
 /*
- * Returns an upper bound on the fencing tokens that the previous run issued. `ceiling` is the bound in the
- * database header. The result is the exact last token if the lock file has a valid record for this ceiling,
- * and otherwise `ceiling` itself.
+ * Returns an upper bound on the fencing tokens that the previous run issued. Pass the ceiling from the
+ * database header. If the lock file has a valid record with that ceiling, the result is the last token in the
+ * file. Otherwise the result is `ceiling`.
  */
 uint64_t last_token_read(struct last_token *last, uint64_t ceiling);
 
 /*
- * Records `token` as the last fencing token. Call it before committing a transaction that issues tokens up to
- * `token`. `ceiling` is the upper bound on tokens that the database header will hold after that commit. Fails
- * with EA_IO if the old record can be neither replaced nor removed, in which case the caller must not commit.
+ * Records `token` as the last fencing token. Call this function before committing a transaction that issues
+ * tokens up to `token`. `ceiling` is the upper bound on tokens that the database header will hold after that
+ * commit.
+ *
+ * Fails with EA_IO if an outdated record remains in the file. The caller must not commit after that error.
  */
 enum err last_token_write(struct last_token *last, uint64_t token, uint64_t ceiling,
                           struct error *error) EA_MUST_CHECK;

@@ -1,7 +1,7 @@
 /*
- * OP_LIST and OP_LIST_CHECKPOINTS with several workers. Each worker returns one page of its own elections,
- * and the pages are merged. That is sufficient, because each of the first `page_size` names overall is among
- * the first `page_size` names of its worker.
+ * Runs OP_LIST and OP_LIST_CHECKPOINTS across several workers. Each worker returns one sorted page of its own
+ * elections, and the pages are merged into one. A single page per worker is enough, because no worker can
+ * contribute more than `page_size` rows to the merged page.
  */
 #include <assert.h>
 
@@ -19,7 +19,10 @@ struct list_part {
 struct list_job {
     struct embedded *store;
     struct election_request *request;
-    /* The parts that have not completed, plus one while list_submit() is still sending them. */
+    /*
+     * A reference count. Each unfinished part holds one reference. list_submit() holds another, so that the
+     * job is not freed while parts are still being sent.
+     */
     unsigned n_pending;
     unsigned n;
     struct list_part parts[];

@@ -65,17 +65,22 @@ static const char *const child_errors[] = {
 /* --- the child --- */
 
 /*
- * LMDB writes its two meta pages alternately, and uses the one with the greater transaction number. If that
- * number is damaged, LMDB silently falls back to the state before the last commit. In an intact file, the two
- * numbers are consecutive and the first page has the even one. The offsets below are for LMDB's data version
- * 1 on 64-bit hosts: a 16-byte MDB_page header followed by MDB_meta (see LMDB's mdb.c).
+ * LMDB writes its two meta pages alternately, and reads the page with the greater transaction number. If that
+ * number is damaged, LMDB silently uses the state before the last commit. meta_pages_are_consistent() detects
+ * such damage. In an intact file, the two numbers are consecutive, and the first page has the even number.
+ *
+ * The offsets below are for LMDB's data version 1 on 64-bit hosts. Each page has a 16-byte MDB_page header,
+ * followed by MDB_meta (see LMDB's mdb.c).
  */
 #define META_VERSION_OFFSET   20
 #define META_PAGE_SIZE_OFFSET 40
 #define META_TXN_OFFSET       144
 #define META_VERSION          1
 
-/* Maps an LMDB error code or errno to an exit status. Returns `damage` unless the code is a system error. */
+/*
+ * Maps an LMDB error code or errno to an exit status. A system error becomes CHILD_SYSTEM + code. Any other
+ * code indicates a damaged file, and becomes `damage`.
+ */
 static int exit_status_for(int code, enum child_exit damage)
 {
     switch (code) {
@@ -155,8 +160,8 @@ static int stream_records(MDB_txn *txn, MDB_dbi dbi, int fd)
 }
 
 /*
- * Returns true if there is enough memory to map the file. If there is, an ENOMEM from LMDB is not a real
- * shortage, but means that a damaged meta page requested an impossible map size.
+ * Returns true if there is enough memory to map the file. This tells apart two causes of ENOMEM from LMDB: a
+ * real lack of memory, and a damaged meta page that requests an impossible map size.
  */
 static bool can_map(int file, size_t bytes)
 {
@@ -278,8 +283,9 @@ static bool is_crash(int number)
 }
 
 /*
- * Combines the child's wait status with `err`, the result of reading its output, into the result of reading
- * the file. A crash is reported in preference to truncated output, because it is the cause of the truncation.
+ * Returns the overall result of reading the file. `status` is the child's wait status. `err` is the result of
+ * reading from the pipe, and an error in it takes precedence. Truncated output is checked last, because a
+ * failure of the child also truncates its output.
  */
 static enum err check_child_exit(int status, enum err err, const struct record_stream *stream,
                                  struct error *error)

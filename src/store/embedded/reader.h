@@ -1,10 +1,10 @@
 /*
  * Reads an existing database file at startup. LMDB does little validation, so a damaged page can make it
- * crash, loop or read out of bounds. A child process therefore reads the file and sends its records through a
- * pipe. The parent validates them (struct record_stream), and limits the time and the number of bytes. The
- * file is never written.
+ * crash, loop or read out of bounds. A child process therefore reads the file and sends the records through a
+ * pipe. The parent validates the records (struct record_stream), and limits the child's run time and output
+ * size. The file is never written.
  *
- * The child is forked, so the main thread must call this before it starts other threads.
+ * reader_run() forks, so the main thread must call it before starting other threads.
  */
 #pragma once
 

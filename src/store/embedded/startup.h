@@ -20,13 +20,14 @@
 #include "store/embedded/table/lease_table.h"
 
 /*
- * How far ahead the token ceiling is set. The ceiling is a durable upper bound on the fencing tokens issued.
- * Tokens follow the wall clock in microseconds, so the ceiling is normally ten minutes ahead of the clock.
- * The writer raises it when half of that margin is used, so grants rarely wait.
+ * The margins of the token ceiling. The ceiling is an upper bound on all fencing tokens issued, and is stored
+ * on disk. Tokens follow the wall clock in microseconds. The ceiling is normally set CEILING_STEP_US (ten
+ * minutes) ahead of the clock. The writer raises the ceiling when half of that margin is left, so a grant
+ * rarely has to wait for a new ceiling.
  *
- * After a power failure, tokens resume at the ceiling, ahead of the clock, and increase by one per grant. The
- * next ceiling is then only a million tokens higher, so that repeated power failures do not push tokens far
- * beyond the clock.
+ * After a power failure, tokens resume at the old ceiling, which is ahead of the clock. They then increase by
+ * one per grant. The new ceiling need only be CEILING_STEP_TOKENS above the last token. This small step keeps
+ * repeated power failures from pushing tokens far beyond the clock.
  */
 #define CEILING_STEP_US     UINT64_C(600000000)
 #define CEILING_STEP_TOKENS UINT64_C(1000000)
@@ -44,8 +45,9 @@ struct startup {
     /* the new database; NULL if the disk was too full to create it, or once the writer thread owns it */
     struct database *db;
     /*
-     * The header of the new database file. If quarantine_ms is set, the header has no boot ID and no `power`
-     * flag, so that the next start also assumes that writes were lost.
+     * The header of the new database file. Its boot ID and `power` flag let the next start conclude that no
+     * writes were lost. Both are left unset if quarantine_ms is nonzero, so that a restart during the
+     * quarantine repeats the quarantine.
      */
     struct database_header header;
     bool sync_power;
@@ -66,9 +68,9 @@ struct startup {
 };
 
 /*
- * Locks the directory, and copies the existing database into a new file. If the disk is too full for that, it
- * still succeeds and leaves out->db NULL. Fails with EA_BUSY if another process holds the lock, or with
- * EA_CONFIG, EA_CORRUPT or EA_IO.
+ * Locks the directory, and copies the existing database into a new file. A disk that is too full for the copy
+ * is not an error: the function succeeds and leaves out->db NULL. Fails with EA_BUSY if another process holds
+ * the lock. Other errors are EA_CONFIG, EA_CORRUPT and EA_IO.
  */
 enum err startup_run(struct startup *out, const struct startup_options *options,
                      struct error *error) EA_MUST_CHECK;

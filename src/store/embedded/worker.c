@@ -50,9 +50,9 @@ static void on_delete_lease(void *arg, struct str kind, struct str election, boo
 }
 
 /*
- * Adds a journal entry to the batch that is being filled. It does not schedule a flush, because it can also
- * run during startup, when restoring leases evicts an election. Such an entry is written with the first
- * batch.
+ * Adds a journal entry to the batch that is being filled, without scheduling a flush. A flush cannot be
+ * scheduled during startup, and this function runs then if replaying the journal evicts an election. An entry
+ * from startup is written with the first batch.
  */
 static void add_journal_entry(struct embedded_worker *worker, const struct journal_entry *entry)
 {
@@ -110,10 +110,12 @@ static void on_count_changed(void *arg, void **slot, struct str kind, uint64_t e
 /* --- time --- */
 
 /*
- * Returns the time at which to decide a request. This is the loop's cached time, but never earlier than the
- * previous decision or `not_before`, the request's start time. Another worker may have read the clock more
- * recently when it received the request. The client counts its lease from that start time, so the store must
- * not count from an earlier one (L2).
+ * Returns the time at which to execute a request. It is the latest of three times: the loop's cached time,
+ * the time of the previous request, and `not_before`.
+ *
+ * `not_before` is the request's start time. It can be later than this loop's cached time if another worker
+ * received the request. The client counts its lease from the start time, so the store must not count from an
+ * earlier time (L2).
  */
 static struct mono worker_time(struct embedded_worker *worker, struct mono not_before)
 {
@@ -165,14 +167,17 @@ static struct write_batch *batch_of(struct embedded_worker *worker, uint64_t seq
     if (worker->in_flight != NULL && worker->in_flight->sequence == sequence) {
         return worker->in_flight;
     }
-    /* The batch is still filling, or it failed and its changes were moved to the filling batch. */
+    /*
+     * The changes with this sequence number are in worker->filling. Either they have not been sent to the
+     * writer yet, or their write failed and they were moved back.
+     */
     return worker->filling;
 }
 
 /*
- * Makes a request wait until the batch with this sequence number is committed. The result's strings point
- * into the lease table, which can change during the wait, so they are redirected to the request's own
- * strings.
+ * Makes a request wait until the batch with this sequence number is committed. The leader name and metadata
+ * in the result point into the lease table, which can change during the wait. They are therefore replaced
+ * with the request's own `candidate` and `metadata`.
  */
 static void worker_wait(struct embedded_worker *worker, struct election_request *request, uint64_t sequence)
 {
@@ -258,10 +263,12 @@ static void batch_failed(struct embedded_worker *worker, struct write_batch *bat
     }
     lease_table_freeze(worker->table, worker->reason);
     /*
-     * Requests that were decided while the failed batch was being written may depend on it, so they fail too
-     * (S1). For example, one may have renewed a lease whose grant has now failed. No client was told of a
-     * grant in either batch, so all those grants are rolled back. The retry writes the changes of both
-     * batches in order, followed by the deletions from the rollback.
+     * The requests in `later` were executed while the failed batch was being written, and may depend on that
+     * batch. For example, one may have renewed a lease whose grant has now failed. Those requests therefore
+     * fail too (S1).
+     *
+     * No client has been told of any grant in the two batches, so all of those grants are rolled back. The
+     * retry writes the failed batch, then `later`, then the deletions from the rollback.
      */
     batch_prepend(later, batch);
     batch->sequence = later->sequence;
@@ -348,8 +355,9 @@ static bool may_confirm_lease(enum election_op op)
 }
 
 /*
- * Returns true if the request may be decided. Rejects it during shutdown, after its deadline (S5), or if it
- * would confirm a lease during the quarantine after a host restart.
+ * Returns true if the request can be executed. Otherwise rejects the request and returns false. A request is
+ * rejected during shutdown, and after its deadline (S5). Campaigns, renewals and handovers are also rejected
+ * during the quarantine, which is the wait for lost leases to expire after a host crash.
  */
 static bool admit(struct embedded_worker *worker, struct election_request *request, struct mono now)
 {
@@ -460,8 +468,8 @@ void embedded_worker_restore(struct embedded_worker *worker, struct mono now,
 }
 
 /*
- * Applies one journal entry at startup. The end of a lock delay is stored as wall clock time, so the time
- * left is capped at the configured delay in case the clock was set back.
+ * The journal stores the end of a lock delay as wall clock time. If the clock was set back, the remaining
+ * delay would be too long, so it is capped at the election's lock_delay.
  */
 void embedded_worker_replay_journal(struct embedded_worker *worker, struct mono now, struct wall wall,
                                     const struct journal_entry *entry)

@@ -178,8 +178,8 @@ struct writer {
     char boot_id[BOOT_ID_BYTES];
     bool sync_power;
     /*
-     * True while leases that were lost in a host crash may still be active. During that time, the header is
-     * written so that the next start also assumes lost writes.
+     * True while leases that were lost in a host crash may still be active. During that time, the header has
+     * no boot ID, no `power` flag and no `clean` flag. A restart therefore waits for the lost leases again.
      */
     bool quarantined;
     bool dirty; /* there are writes for which no sync has been requested */
@@ -263,9 +263,9 @@ static enum err ensure_file(struct writer *writer, struct error *error)
 }
 
 /*
- * Commits a transaction. If it changes the header, it is synced to disk before this returns, even with
- * embedded.sync=process. The header holds upper bounds on fencing tokens (S4) and on terms, which must
- * survive a power failure even if the leases do not.
+ * Commits a transaction. A transaction that changes the header is always synced to disk before this function
+ * returns, even with embedded.sync=process. The header holds the upper bounds on fencing tokens (S4) and on
+ * terms. Those bounds must survive a power failure, even if the leases do not.
  */
 static enum err commit(struct writer *writer, const struct writer_transaction *t, struct error *error)
 {
@@ -295,7 +295,10 @@ static enum err commit(struct writer *writer, const struct writer_transaction *t
     return err;
 }
 
-/* Returns the header as it was last written, even if its token ceiling has not been synced to disk yet. */
+/*
+ * Returns the header that was written last. Unlike writer->header, it includes a token ceiling that is still
+ * waiting for a background sync.
+ */
 static struct database_header current_header(const struct writer *writer)
 {
     struct database_header header = writer->header;
@@ -343,8 +346,9 @@ static void write_batches(struct writer *writer, struct write_batch *batches)
 }
 
 /*
- * Raises the ceiling, the stored upper bound on fencing tokens, before a grant needs it. If a background
- * thread syncs the file, the new ceiling takes effect only after that sync.
+ * Writes a higher ceiling (the upper bound on fencing tokens) ahead of time, so that no grant has to wait for
+ * it. With a background syncer, writer->header keeps the old ceiling until the new one has been synced to
+ * disk.
  */
 static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 {
@@ -369,9 +373,9 @@ static void raise_ceiling(struct writer *writer, uint64_t ceiling)
 }
 
 /*
- * Runs every few seconds. Syncs recent writes, and raises the stored upper bound on fencing tokens before a
- * grant has to wait for that. Syncing is delegated to the background syncer if there is one, so that it does
- * not delay the writes that requests wait for.
+ * Periodic work of the writer thread. Syncs recent writes to disk. Raises the stored upper bound on fencing
+ * tokens well before tokens reach it. If there is a background syncer, it performs the sync, so that this
+ * thread stays free to write batches.
  */
 static void run_maintenance(struct writer *writer)
 {
@@ -394,9 +398,9 @@ static void run_maintenance(struct writer *writer)
 }
 
 /*
- * Returns the current header with the boot ID and the `power` flag (every commit is synced) filled in. From
- * these fields the next start can conclude that no writes were lost. Do not write this header while leases
- * lost in a host crash may still be active.
+ * Returns the current header with the boot ID and the `power` flag filled in. `power` means that every commit
+ * is synced. The next start uses these two fields to conclude that no writes were lost. The result must
+ * therefore not be written while writer->quarantined is true.
  */
 static struct database_header trusted_header(const struct writer *writer)
 {
@@ -457,8 +461,9 @@ static void run(void *arg)
 }
 
 /*
- * Marks the file as cleanly closed. The header is committed twice, because LMDB keeps the last two states of
- * a file. With both equal, damage to one meta page cannot bring back an older state.
+ * Marks the file as cleanly closed. LMDB keeps the last two states of a file, and falls back to the older
+ * state if the newer meta page is damaged. The header is committed twice, so that both states are the same
+ * and a fallback loses nothing.
  */
 static void write_clean_header(struct writer *writer)
 {

@@ -51,8 +51,9 @@ void batch_delete_lease(struct write_batch *batch, struct str kind, struct str e
 void batch_add_journal_entry(struct write_batch *batch, const struct journal_entry *entry);
 
 /*
- * Lets the batch succeed even if its checkpoints cannot be written. This is for retrying a failed batch, when
- * the requests that set those checkpoints have already been rejected.
+ * Lets the batch succeed even if its checkpoints cannot be written. Call this function before retrying a
+ * failed batch. The requests that set those checkpoints have already been rejected, so no client depends on
+ * them.
  */
 void batch_make_checkpoints_optional(struct write_batch *batch);
 
@@ -85,7 +86,7 @@ void writer_stop(struct writer *writer);
 enum err writer_write(struct writer *writer, struct write_batch *batch, struct error *error) EA_MUST_CHECK;
 
 /*
- * Frees a stopped writer. If `complete` is true, all changes have been written, and the file is marked as
- * cleanly closed.
+ * Frees a stopped writer. Pass true for `complete` if all changes have been written. The function then marks
+ * the file as cleanly closed.
  */
 void writer_free(struct writer *writer, bool complete);

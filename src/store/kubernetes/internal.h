@@ -59,10 +59,14 @@ struct standby_lease {
     struct kube_lease lease; /* The last known copy. Its version is empty if the Lease does not exist. */
     struct standby_state_request *request; /* The request in progress, or NULL. */
     struct mono deadline;
-    bool listed;     /* True if the watch's latest list included this Lease. */
+    bool listed;     /* True if this Lease has been seen since the watch last began to list all Leases. */
     bool needs_read; /* True if the copy may be stale and must be read before the next write. */
     bool busy;
-    bool creating; /* True if `call` creates the Lease only because the store ID is derived from its UID. */
+    /*
+     * True while `call` creates the Lease without any state. The Lease must exist even then, because the
+     * store ID is derived from its UID.
+     */
+    bool creating;
     struct mono next_create_at; /* The earliest time for another attempt to create the Lease. */
     struct kube_lease_call call;
 };
@@ -114,8 +118,8 @@ void write_annotation(struct kubernetes *store, struct kube_lease_call *call, co
                       const char *name, const char *annotation, struct str value);
 
 /*
- * Records a new version of MESSAGES_LEASE and delivers its message. skip_message suppresses the delivery of a
- * message that may be old.
+ * Caches a new version of MESSAGES_LEASE, and delivers the message in it. Set skip_message if the message may
+ * have been sent long ago. The Lease is then only cached.
  */
 void messages_on_lease(struct kubernetes *store, const struct kube_lease *lease, bool skip_message);
 

@@ -18,7 +18,7 @@
 /* The annotation with the leader's fencing token and metadata, such as "217003041 TEXT". */
 #define LEASE_METADATA_ANNOTATION   "election-agent/metadata"
 #define LEASE_CHECKPOINT_ANNOTATION "election-agent/checkpoint"
-#define LEASE_TOKEN_MAX             INT32_MAX /* leaseTransitions is an int32. */
+#define LEASE_TOKEN_MAX             INT32_MAX /* The token is stored in leaseTransitions, an int32. */
 
 extern const struct cas_format lease_format;
 

@@ -5,11 +5,17 @@
 #include <string.h>
 
 #define SEPARATOR STR("---")
-/* The prefix of hashed names. No encoded name contains a run of exactly four dashes. */
+/*
+ * The prefix of hashed names. It cannot collide with an unhashed name, because those never contain a run of
+ * exactly four dashes.
+ */
 #define DIGEST STR("sha256----")
 
 #define DIGEST_BYTES 32
-/* The longest encoding: every byte escaped, plus the separator and a leading "0". */
+/*
+ * The size of the longest unhashed name. An escaped byte takes 4 bytes. The other 8 bytes leave space for the
+ * separator and for the "0" that write_readable() may prepend.
+ */
 #define FORM_BYTES_MAX ((size_t)4 * (KIND_BYTES_MAX + NAME_BYTES_MAX) + 8)
 
 static const char hex[] = "0123456789abcdef";
@@ -68,9 +74,11 @@ static size_t write_readable(struct str kind, struct str election, char *out)
     struct str rest = str_from(body, n);
     size_t head = 0;
     /*
-     * A Lease name cannot begin with '-', so such a name gets the prefix "0", which decoding removes. A name
-     * that already begins with "0--" gets that prefix too, and its own "0" is escaped so that decoding keeps
-     * it.
+     * A Lease name cannot begin with '-'. A name that begins with an escape ("--") therefore gets the prefix
+     * "0". Decoding removes the "0" from any name that begins with "0--".
+     *
+     * A name that really begins with "0--" would lose its "0" that way. Its "0" is therefore escaped first,
+     * so "0--4f" becomes "0--30--4f".
      */
     if (str_starts(rest, STR("0--"))) {
         out[head++] = '0';
@@ -128,8 +136,8 @@ static int digit(char c)
 }
 
 /*
- * The inverse of escape(). It also accepts noncanonical input, which lease_name_read() rejects by encoding
- * the result again.
+ * The inverse of escape(). It also accepts input that escape() would never produce. lease_name_read() detects
+ * such input by encoding the result again and comparing the two names.
  */
 static bool unescape(struct str s, char *out, size_t cap, size_t *n)
 {

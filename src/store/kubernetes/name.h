@@ -33,8 +33,8 @@
 bool lease_name_write(struct str kind, struct str election, char out[LEASE_NAME_BYTES_MAX + 1]);
 
 /*
- * Decodes the election from a Lease's name and annotations, which may be empty. Returns false if no election
- * maps to this name.
+ * Decodes the kind and election from a Lease's name. The two annotations are used only for a hashed name, and
+ * can be empty for other names. Returns false if no election maps to this name.
  */
 bool lease_name_read(struct str name, struct str kind_annotation, struct str election_annotation,
                      struct election_id *out) __attribute__((warn_unused_result));

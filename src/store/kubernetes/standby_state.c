@@ -40,7 +40,10 @@ static void read_text(const struct standby_lease *standby_state, const char *nam
     }
 }
 
-/* Builds the new annotation: the existing lines of other names, then the request's line. */
+/*
+ * Builds the new annotation. Copies the lines of all other agent names, and appends a new line for the name
+ * in the request.
+ */
 static void add_lines(const struct standby_lease *standby_state, struct buf *out)
 {
     struct str rest = kube_lease_annotation(&standby_state->lease, STATE_ANNOTATION);
@@ -113,8 +116,8 @@ static void on_response(struct kube_lease_call *call)
     bool was_read = call->request.method == KUBE_GET;
     standby_state->busy = false;
     /*
-     * A completed write must not clear needs_read, which standby_state_on_list() may have set in the
-     * meantime.
+     * Only a completed read clears needs_read. standby_state_on_list() can set the flag while a write is in
+     * flight, and the read is still needed after that write.
      */
     standby_state->needs_read = standby_state->needs_read && !was_read;
     /* A failed create is ignored. If another agent created the Lease first, the watch reports it. */

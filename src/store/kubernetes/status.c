@@ -1,12 +1,13 @@
 /*
  * Derives the store's status from the watch, a permission check and a reachability probe.
  *
- * The permission check creates a Lease as a dry run, which stores nothing and needs the same permission as a
- * grant. Without it, a missing namespace would go unnoticed until the first grant, because listing its Leases
- * succeeds. The store is not ready until the check passes.
+ * The permission check creates a Lease as a dry run. A dry run stores nothing, but needs the same permission
+ * as a real grant. The check also detects a missing namespace. The watch cannot, because listing the Leases
+ * of a missing namespace succeeds. The store is not ready until the check passes.
  *
- * The check runs again after any failed call. An open watch keeps working when the token expires, when a
- * permission is revoked, and for up to a minute while its API server shuts down and rejects other requests.
+ * The check runs again after any failed call, because a working watch does not prove that other requests
+ * work. An open watch survives an expired bearer token and a revoked permission. It also keeps working for up
+ * to a minute while its API server shuts down.
  */
 #include <stdio.h>
 #include <string.h>
@@ -102,9 +103,7 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     send_check(CONTAINER_OF(timer, struct kubernetes, check.retry_timer));
 }
 
-/*
- * Returns true if the result of the dry run gives no reason to expect that creating a real Lease would fail.
- */
+/* Returns true if the result of the dry run counts as permission to create Leases. */
 static bool dry_run_passed(enum err err)
 {
     return err == EA_OK || err == EA_HELD /* a Lease with this name exists */ ||
@@ -127,8 +126,9 @@ static void on_check_response(struct kube_lease_call *call)
         return;
     }
     /*
-     * Report each new error that needs an operator, and any new error of a repeated check. Other errors at
-     * startup mean that the API server is unreachable, which the watch already reports.
+     * Report an error only if it differs from the previous one. During the first check at startup, also skip
+     * errors that need no operator action. Those mean that the API server is unreachable, which the watch
+     * already reports.
      */
     if ((needs_operator(call->err) || check->is_recheck) && strcmp(check->failure, call->error.text) != 0) {
         memcpy(check->failure, call->error.text, sizeof check->failure);

@@ -46,9 +46,11 @@ static const char put_missing_sql[] =
     " ORDER BY key, op DESC ON CONFLICT DO NOTHING" RETURNING;
 
 /*
- * Begins a writing transaction by taking this process's advisory lock. If a commit hangs on a missing
- * synchronous standby, the process times out and retries on a new connection. Each retry then times out on
- * the lock, instead of leaving one more server process stuck in a commit.
+ * Begins a writing transaction by taking an advisory lock that is specific to this process.
+ *
+ * A commit hangs while a required synchronous standby is missing. This process then times out and retries on
+ * a new connection. The hung commit still holds the lock, so the retry times out while waiting for the lock.
+ * Without the lock, every retry would leave another server process stuck in a commit.
  */
 static const char begin_write_sql[] =
     "SELECT pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"
@@ -109,7 +111,10 @@ void pg_op_cancel(struct postgres *pg, struct pg_op *op)
 
 void pg_queue_complete_unsent(struct postgres *pg, const char *reason)
 {
-    /* The count is fixed in advance, because a `done` callback may queue a retry. */
+    /*
+     * Complete only as many operations as are queued now. A `done` callback can queue a retry, so the queue
+     * might never become empty.
+     */
     for (size_t n = pg->n_queued; n > 0 && pg->n_queued > 0; n--) {
         struct pg_op *op = unqueue(pg, list_is_empty(&pg->queue) ? pg->urgent.next : pg->queue.next);
         op->reason = reason == NULL && op->write != PG_NO_WRITE ? READ_ONLY_TEXT : reason;

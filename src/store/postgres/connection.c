@@ -73,8 +73,8 @@ void pg_close(struct pg_connection *c)
 }
 
 /*
- * If the server has already reported an error for the message in flight, that error is passed on instead of
- * `failure`.
+ * If the server has already reported an error for the message in flight, on_failure receives that error
+ * instead of `failure`.
  */
 void pg_fail(struct pg_connection *c, const struct pg_failure *failure)
 {
@@ -311,8 +311,9 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
 }
 
 /*
- * Resolves the host name itself, because libpq would block on DNS and would never move past an address that
- * does not respond.
+ * This function resolves the host name, and passes one numeric address at a time to libpq. libpq's own lookup
+ * would block the event loop. libpq would also wait forever on an address that does not respond, instead of
+ * trying the next one.
  */
 void pg_connect(struct pg_connection *c, const struct pg_host *host)
 {

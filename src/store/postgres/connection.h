@@ -13,11 +13,14 @@
 #define PG_ADDRESS_BYTES 64
 
 struct pg_connection {
-    /* Set by the owner. The callbacks may send, connect or close. */
+    /*
+     * The caller sets the fields from here to on_notify. The callbacks are allowed to call pg_send(),
+     * pg_connect() and pg_close(), except where noted.
+     */
     struct loop *loop;
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
-    int64_t response_ms; /* how long a message may go without sending or receiving data */
+    int64_t response_ms; /* a message times out after this long without any data sent or received */
     /*
      * Called when the connection is established, or when a whole message has succeeded. The results are freed
      * afterward.
@@ -26,8 +29,8 @@ struct pg_connection {
     /* Called after a failure has closed the connection, possibly before pg_connect() or pg_send() returns. */
     void (*on_failure)(struct pg_connection *connection, const struct pg_failure *failure);
     /*
-     * Optional. Called when a message is about to time out. If the callback raises response_ms, the wait
-     * continues.
+     * Optional. Called when response_ms has elapsed, just before the message would fail with a timeout. The
+     * callback can prevent the timeout by raising response_ms.
      */
     void (*on_slow)(struct pg_connection *connection);
     /* Optional. Called for each NOTIFY from another session. Must not send or close. */
@@ -37,7 +40,7 @@ struct pg_connection {
     char addresses[PG_ADDRESSES_MAX][PG_ADDRESS_BYTES]; /* the resolved addresses of `host` */
     size_t n_addresses;
     size_t address;  /* index of the address in use, or of the last one tried */
-    PGconn *conn;    /* NULL unless the login has completed */
+    PGconn *conn;    /* set once the login has completed, and NULL otherwise */
     bool busy;       /* a message is in flight */
     int64_t took_ms; /* duration of the last login or message that succeeded */
 

@@ -17,7 +17,7 @@
  * three round trips: its own and two that are queued ahead of it.
  */
 #define TERM_PER_TRIP 9
-/* The minimum term, as a multiple of the longest database outage that a leader must survive. */
+/* A leader survives a database outage if its term is at least this many times as long as the outage. */
 #define TERM_PER_OUTAGE 2
 #define RESTART_MS      2000  /* the duration of a quick restart of PostgreSQL */
 #define LOGIN_RETRY_MS  15000 /* PgBouncer's default server_login_retry */
@@ -55,9 +55,11 @@ static const char catalog_sql[] =
     "  FROM pg_publication_tables WHERE schemaname = $S AND tablename = '$P_records'";
 
 /*
- * Checks the size of the records table, the checkpoint count and the epoch. The bloat threshold is generous,
- * because a healthy table already takes about three times the size of its rows, plus the row versions written
- * between two vacuums.
+ * Checks the size of the records table, the number of checkpoints and the epoch.
+ *
+ * The table is reported as bloated only at 20 times the size of its rows, plus 16 MB. Even a healthy table
+ * takes about three times the size of its rows. It also holds the old row versions that have accumulated
+ * since the last vacuum.
  */
 static const char tables_sql[] =
     PG_OWN_ROLE "SET LOCAL statement_timeout = 9000;"
@@ -82,13 +84,17 @@ struct pg_examination {
     postgres_finding *report;
     void *user;
 
-    /* The state of the connection attempt or query in progress. */
+    /* The next three fields belong to the connection attempt or query in progress. */
     void (*handle_results)(struct pg_examination *x, PGresult *const *results, size_t n);
     bool done;
     struct pg_failure failure; /* the text is empty after a success */
 
     struct pg_server server;
-    char primary[sizeof((struct pg_server *)NULL)->started]; /* the start time of the first primary found */
+    /*
+     * The start time of the first primary that was found. It identifies that server if another host leads to
+     * it too.
+     */
+    char primary[sizeof((struct pg_server *)NULL)->started];
     const char *primary_label;
     int64_t term_ms;        /* the shortest term in use */
     int64_t login_retry_ms; /* PgBouncer's server_login_retry, or -1 if it is unknown */
@@ -198,8 +204,9 @@ static int64_t ceil_seconds(int64_t ms)
 }
 
 /*
- * Checks PgBouncer's server_login_retry against the term. To read that setting, this reconnects to
- * PgBouncer's admin console, which admits the roles in stats_users.
+ * Reports whether the term is long enough for PgBouncer's server_login_retry setting. The function reconnects
+ * to PgBouncer's admin console to read the setting. That works only if the role is listed in PgBouncer's
+ * stats_users.
  */
 static void examine_pooler(struct pg_examination *x)
 {
@@ -310,8 +317,8 @@ static void examine_server(struct pg_examination *x)
 }
 
 /*
- * Examines every address of the host. Returns false, and reports the host as unusable, only if none of them
- * works.
+ * Examines every address of the host. Returns true if at least one address works. Otherwise reports the host
+ * as unusable and returns false.
  */
 static bool examine_host(struct pg_examination *x, const struct pg_host *host)
 {

@@ -12,8 +12,9 @@
 #define ADD_SLOTS   "raise the connection limit or use a pooler"
 
 /*
- * Maps errors to their cause and fix. The first matching entry applies. `text` is a substring of the message,
- * for the errors of libpq and poolers, which have no meaningful SQLSTATE.
+ * Maps errors to their cause and fix. The first matching entry applies. Errors from the server are matched by
+ * `sqlstate`. Errors from libpq and poolers have no meaningful SQLSTATE, so they are matched by searching the
+ * message for `text`.
  */
 static const struct {
     const char *sqlstate; /* a complete code, or the two characters of its class */
@@ -21,7 +22,7 @@ static const struct {
     enum pg_cause cause;
     const char *fix;
 } causes[] = {
-    {"42P01", NULL, PG_TRANSIENT, NULL}, /* the next connection locates or creates the tables */
+    {"42P01", NULL, PG_TRANSIENT, NULL}, /* missing table; reconnecting finds or creates the tables */
     {"42703", NULL, PG_PERMANENT, "another application uses these table names, so choose another key prefix"},
     {"3F000", NULL, PG_PERMANENT,
      "create the schema, or select another one with the key prefix SCHEMA.PREFIX"},
@@ -93,8 +94,8 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     for (size_t i = 0; i < ARRAY_LENGTH(causes); i++) {
         const char *text = causes[i].text;
         /*
-         * Match by text if there is no SQLSTATE. Also do so for class 28 (authorization), whose causes differ
-         * only in their text.
+         * Match by text if there is no SQLSTATE. Errors of SQLSTATE class 28 (authorization) are also matched
+         * by text, because several different causes share one code.
          */
         bool by_text = text != NULL &&
                        (!has_state || (str_starts(sqlstate, STR("28")) && causes[i].cause == PG_PERMANENT));

@@ -1,13 +1,15 @@
 /*
- * The schema of the tables is the first of these:
+ * The store chooses the schema for its tables by the first rule that applies:
  *
- *   1. the schema in the key prefix;
- *   2. the one in which this process has found them before, if they are still there;
- *   3. the first one on the search path that has them;
- *   4. any other one in which the role owns them or was granted access, unless the URL sets the search path;
- *   5. the first one on the search path, where they are to be created.
+ *  1. The schema that the key prefix specifies.
+ *  2. The schema in which this process found the tables before, if they are still there.
+ *  3. The first schema on the search path that contains the tables.
+ *  4. Any other schema that contains the tables, if the role owns them or was granted access to them.
+ *     This rule is skipped if the URL sets the search path.
+ *  5. The first schema on the search path. The tables will be created there.
  *
- * The search path is the session's default, never its current value, which another client of a pooler may have set.
+ * The session's search path is reset to its default first, because another client of a pooler may have
+ * changed it.
  */
 #include "store/postgres/inspect.h"
 
@@ -83,8 +85,9 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
 }
 
 /*
- * Chooses among the schemas that have a records table, one per row of `tables`. Sets *chosen to the row, or
- * to -1 if none qualifies. Returns false if the choice is ambiguous.
+ * Chooses a schema by rules 1 to 4 above. `tables` has one row for each schema that contains a records table.
+ * Sets *chosen to the index of the chosen row, or to -1 if no row qualifies. Returns false if several rows
+ * qualify under rule 4.
  */
 static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool path_is_explicit,
                           int *chosen, struct pg_failure *failure)
@@ -151,8 +154,9 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
         server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
         /*
-         * No table will be added to a logical replication publication: the records table exists already, and
-         * the epoch table is unlogged, so it is never published.
+         * server->publication matters only if creating the tables would add one to that publication. That
+         * cannot happen here. The records table already exists, and the epoch table is unlogged, so it is
+         * never published.
          */
         server->publication[0] = '\0';
     }

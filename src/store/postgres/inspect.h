@@ -20,8 +20,8 @@ struct pg_server {
     bool has_index;
     bool owns_tables;
     /*
-     * the name of a logical replication publication that would include the tables once they are created;
-     * empty if there is none
+     * Some logical replication publications automatically include new tables. If one would include this
+     * store's tables, this is its name. Otherwise the string is empty.
      */
     char publication[PG_SCHEMA_BYTES];
 };
@@ -35,9 +35,12 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
 bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection, PGresult *const *results,
                      size_t n, struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
 /*
- * Returns false and sets `failure` if the server is read-only or seems to lack its synchronous standby. The
- * latter is tolerated if there is no other server to try (`has_alternative` is false), because the first
- * write shows whether commits work.
+ * Returns true if the server is usable as the primary. Otherwise sets `failure` and returns false. A
+ * read-only server is always rejected.
+ *
+ * A server that seems to lack its synchronous standby is rejected only if `has_alternative` is true, meaning
+ * that there is another server to try. If there is none, the server is accepted, and the first write shows
+ * whether commits work.
  */
 bool pg_server_is_primary(const struct pg_server *server, bool has_alternative,
                           struct pg_failure *failure) EA_MUST_CHECK;

@@ -49,8 +49,11 @@ struct pg_op {
     bool notify;
     struct cas_record record; /* the decoded `value`, if the row is an election */
     /*
-     * Selects the rows to read after the write: those whose keys begin with the first `read_bytes` bytes of
-     * `key`. If it equals key.n, only the exact key is read. If it is 0, nothing is read.
+     * Selects the rows to read after the write:
+     *
+     *  0                no rows
+     *  key.n            the row with exactly this key
+     *  less than key.n  the rows whose keys begin with the first `read_bytes` bytes of `key`
      */
     size_t read_bytes;
     void (*done)(struct postgres *pg, struct pg_op *op); /* optional */
@@ -80,7 +83,7 @@ struct postgres {
     struct pg_target target;
     int64_t holdoff_ms;
     struct buf scope;          /* the key of the only election to poll; empty to poll all elections */
-    struct buf scope_messages; /* the key prefix of the peer messages of the election in `scope` */
+    struct buf scope_messages; /* the key prefix for peer messages about that one election */
     char process_id[20];       /* a random decimal number that identifies this process */
     unsigned n_published;
 
@@ -92,12 +95,12 @@ struct postgres {
     struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
     bool upgrade_tried;
-    bool polled;   /* a poll has succeeded on this connection since commits were last lost (in this epoch) */
+    bool polled;   /* a poll has succeeded on this connection in the current epoch */
     bool verified; /* a write and a poll have succeeded on this connection */
     bool poll_due;
     /*
-     * The server's transaction snapshot at the last poll. The next poll fetches the rows written since then,
-     * or all elections if this is NULL.
+     * The server's transaction snapshot at the last poll. The next poll fetches the rows written since that
+     * snapshot. If this field is NULL, the next poll fetches all elections.
      */
     char *snapshot;
     struct mono sweep_at;
@@ -105,12 +108,20 @@ struct postgres {
     struct pg_failure failure; /* why the store is unavailable; the text is empty while it is available */
     struct pg_failure
         round_failure; /* the combined failures of the hosts tried since the last backoff, if any */
-    struct pg_failure host_failure; /* the most specific failure among the current host's addresses */
+    /*
+     * The failure to report for the current host. If the host has several addresses, the error from an
+     * address that accepted the connection is preferred.
+     */
+    struct pg_failure host_failure;
     size_t host;
     size_t hosts_tried;
     bool was_ever_up;
     struct mono failed_at;
-    struct mono slow_at; /* when the time limits last changed or a response was last slow */
+    /*
+     * The time limits are halved SETTLE_MS after this time. A slow response or a change of the limits resets
+     * it.
+     */
+    struct mono slow_at;
     int64_t backoff_ms;
 
     struct list urgent;
@@ -154,7 +165,7 @@ static inline int64_t pg_age_us(const PGresult *rows, int row, int column)
     return str_to_i64(pg_field(rows, row, column), &us) && us > 0 ? us : 0;
 }
 
-/* postgres.c: decodes a row with the PG_ROW columns. Release `out` with cas_record_fini(). */
+/* Decodes a row that has the PG_ROW columns. Release `out` with cas_record_fini(). Defined in postgres.c. */
 void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struct cas_record *out);
 
 /* session.c */
@@ -189,13 +200,13 @@ void pg_batch_complete(struct postgres *pg, PGresult *const *results, size_t n);
 /* Ends the writes in flight with an unknown outcome, and queues the reads again. */
 void pg_batch_abort(struct postgres *pg, const char *reason);
 /*
- * Completes the queued operations without sending them. They fail with `reason`. If it is NULL, which is for
- * a read-only store without tables, reads succeed and find nothing.
+ * Completes the queued operations without sending them to the server. Each one fails with `reason`. A
+ * read-only store whose tables do not exist passes a NULL `reason`. Reads then succeed and return no rows.
  */
 void pg_queue_complete_unsent(struct postgres *pg, const char *reason);
 /*
- * Appends a test write, which proves that the server can commit and replicate. It can run before the current
- * epoch is known.
+ * Appends a test write to the message being built. If that write commits, the server can commit and
+ * replicate. The write does not depend on the current epoch, so it can be sent before the epoch is known.
  */
 void pg_probe_build(struct postgres *pg);
 
@@ -203,7 +214,7 @@ void pg_probe_build(struct postgres *pg);
 void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text);
 void pg_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
 void pg_standby_state(struct store *store, struct standby_state_request *standby_state);
-/* peers.c: hooks of struct cas_backend */
+/* The hooks of struct cas_backend that peers.c implements. */
 void pg_share_candidate(struct cas_store *cas, const struct cas_candidate *candidate);
 void pg_load_candidates(struct cas_store *cas, struct str kind, struct str election);
 /* peers.c: queues a read of the store ID, and creates the ID if it is missing and the store is writable. */

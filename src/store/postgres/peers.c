@@ -1,12 +1,15 @@
 /*
- * The rows of the records table that are not elections. They are overwritten without a version check, and
- * safety does not depend on them.
+ * Handles the rows of the records table that are not elections. These rows are overwritten without a version
+ * check. Safety does not depend on them. Their keys are:
  *
- *  message/KIND/NAME/ID        a peer message; stored as a row because NOTIFY does not pass through a pooler
- *  alive/KIND/NAME/CANDIDATE   a heartbeat: the candidate's priority, or empty after it has left
- *  alive//KIND/NAME/CANDIDATE  a waiting candidate's priority and term; under alive/ so that earlier versions clean it up too
- *  STANDBY_STATE_PREFIX NAME   the state that store_sync_standby_state() shares
- *  store/id                    the store ID, which is only ever inserted
+ *  message/KIND/NAME/ID        a message to other processes
+ *  alive/KIND/NAME/CANDIDATE   a heartbeat with the candidate's priority; empty after the candidate has left
+ *  alive//KIND/NAME/CANDIDATE  a waiting candidate's priority and term
+ *  STANDBY_STATE_PREFIX NAME   the standby state of agents (store_sync_standby_state())
+ *  store/id                    the store ID, which is inserted once and never overwritten
+ *
+ * Messages are stored as rows because NOTIFY does not pass through a pooler. Waiting candidates use the
+ * prefix "alive/" so that earlier releases, which delete old rows with that prefix, clean them up too.
  */
 #include "store/postgres/internal.h"
 
@@ -222,7 +225,10 @@ void pg_load_candidates(struct cas_store *cas, struct str kind, struct str elect
         struct pg_op *op = pg_op_queue(pg, PG_NO_WRITE, false);
         pg_key_prefix(spaces[i], kind, election, &op->key);
         op->read_bytes = op->key.n;
-        /* A key longer than read_bytes makes this a prefix read. The extra character is arbitrary. */
+        /*
+         * Read all rows with this key prefix. A batch treats the key as a prefix only if the key is longer
+         * than read_bytes, so append an arbitrary character.
+         */
         buf_add_str(&op->key, STR("*"));
         op->done = on_candidates;
         op->user = mem_dup(&id, sizeof id);

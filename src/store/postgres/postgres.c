@@ -116,8 +116,9 @@ static enum err open_store(struct store **out, const struct store_options *optio
     const struct postgres_options *pg_options = options->driver_options;
     struct postgres *pg = mem_zalloc(sizeof *pg);
     /*
-     * A store for a single election (libelection) resolves the URL only when it connects. An invalid
-     * parameter is then reported through the store's status, in the same way as a rejected login.
+     * A store for a single election (libelection) postpones pg_target_resolve() until it connects. An invalid
+     * URL parameter then does not fail this function. It appears in the store's status instead, like a
+     * rejected login.
      */
     enum err err = pg_target_init(&pg->target, pg_options, pg_options->election.n == 0, error);
     if (err == EA_OK) {

@@ -1,13 +1,19 @@
 /*
- * The choice of a server after a failure, and the time limits.
+ * Chooses a server after a connection failure, and adjusts the time limits.
  *
- * A round tries every address of every host once, without a pause, until one commits a write. libpq's target_session_attrs is not
- * enough for that: a former primary passes its check, and a promoted server behind PgBouncer can fail it.
+ * Servers are tried in rounds. A round tries each address of each host once, without pausing. It ends early
+ * when a server commits a test write.
+ *
+ * libpq's target_session_attrs cannot replace the test write. That option accepts a former primary, and can
+ * reject a newly promoted server behind PgBouncer.
  */
 #include "base/log.h"
 #include "store/postgres/internal.h"
 
-/* How long the connection must go without a failure for the next failure to be retried immediately. */
+/*
+ * When a working connection breaks, the store reconnects to the same host immediately. That requires the
+ * previous failure to be at least this long ago.
+ */
 #define STABLE_MS         2000
 #define BACKOFF_MIN_MS    50
 #define BACKOFF_MAX_MS    1000
@@ -49,9 +55,11 @@ void pg_record_response_time(struct postgres *pg)
 }
 
 /*
- * Behind a pooler, doubles the response time limit instead of timing out, because a new connection would only
- * wait at the end of the pooler's queue. If there is another server to try, the limit is doubled only once,
- * because that server may have become the primary.
+ * Called when a message is about to time out. Behind a pooler, this function doubles the time limit and keeps
+ * waiting. Reconnecting would only move this process to the end of the pooler's queue.
+ *
+ * If there is another server to try, the limit is doubled only once. That server may have become the primary,
+ * so the next timeout should switch to it.
  */
 static void on_slow(struct pg_connection *connection)
 {
@@ -89,9 +97,9 @@ static void mark_unavailable(struct postgres *pg, const struct pg_failure *failu
 }
 
 /*
- * Merges one host's failure into the combined failure of all hosts tried. The result is PG_PERMANENT only if
- * none of the hosts failed for a reason that waiting could fix. Standbys do not affect the cause unless all
- * hosts are standbys.
+ * Merges one host's failure into `round`, the combined failure of all hosts tried. A temporary cause takes
+ * precedence over PG_PERMANENT, because a retry on that host can succeed. Any other cause takes precedence
+ * over PG_STANDBY.
  */
 static void add_to_round(struct pg_failure *round, const struct pg_failure *failure)
 {
@@ -160,8 +168,8 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
         mark_unavailable(pg, failure);
     }
     /*
-     * Prefer the error of an address that accepted the connection. A refusal from another, such as ::1 for
-     * localhost, is less informative.
+     * Prefer the error from an address that accepted the connection. "Connection refused" from another
+     * address of the host, such as ::1 for localhost, is less informative.
      */
     if (pg->host_failure.text[0] == '\0' || pg->connection.reached) {
         pg->host_failure = *failure;

@@ -1,10 +1,14 @@
 /*
- * The sequence of messages on the connection:
+ * The sequence of messages on the connection. Steps in brackets run only when needed.
  *
- *   connect -> inspect -> [create tables] -> probe -> [upgrade] -> poll -> [new epoch -> poll] -> batches and polls
+ *  connect -> inspect -> [create tables] -> probe -> [upgrade] -> poll -> [new epoch -> poll]
+ *          -> batches and polls
  *
- * The probe is a write. It precedes the first poll, so nothing is learned from a server that cannot commit, such as a former
- * primary. Every poll and batch ends by reading the epoch row. Any error closes the connection and starts the sequence again.
+ * The probe is a test write. It comes before the first poll, so that the store never loads records from a
+ * server that cannot commit, such as a former primary.
+ *
+ * Every poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
+ * error closes the connection and starts the sequence again.
  */
 #include <inttypes.h>
 
@@ -18,9 +22,10 @@
 
 /* clang-format off */
 /*
- * Settings are local to each transaction, because poolers lose session settings. The planner's statistics
- * cannot keep up with these tables, so sequential scans are disabled and prepared statements keep one generic
- * plan.
+ * Each transaction applies its own settings, because poolers lose session settings.
+ *
+ * The tables change too fast for the planner's statistics, which leads to bad plans. Sequential scans are
+ * therefore disabled, and each prepared statement keeps one generic plan.
  */
 #define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;" \
                  "SET LOCAL plan_cache_mode = force_generic_plan;"
@@ -120,9 +125,9 @@ static void send_ddl(struct postgres *pg, enum pg_message message)
     if (message == PG_CREATE_TABLES) {
         pg_add(pg, pg_sql_schema, STR(""));
         /*
-         * If this process already knows an epoch (a period without lost commits), the tables existed before
-         * and were lost. Delete the new epoch row, which marks a new store, so that the next poll starts a
-         * hold-off.
+         * pg_sql_schema inserts an epoch row that declares the store new, so that no hold-off is needed. That
+         * is wrong if this process has seen an epoch before, because then the tables existed and were lost.
+         * Delete the row in that case. The next poll finds it missing and starts a hold-off.
          */
         pg_add(pg, pg->sql.epoch[0] != '\0' ? "DELETE FROM $E;" : "", STR(""));
     }
@@ -143,8 +148,9 @@ static void send_probe(struct postgres *pg)
 }
 
 /*
- * Starts a new epoch (a period without lost commits) if the epoch row is missing, is invalid or has the ID
- * `rejected`.
+ * Starts a new epoch (a period without lost commits) by writing the epoch row. The write takes effect only if
+ * the current row is missing, is invalid, or has the ID in `rejected`. A valid row that another process has
+ * just written is therefore kept.
  */
 static void send_new_epoch(struct postgres *pg, struct str rejected)
 {
@@ -311,8 +317,9 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     struct pg_failure failure;
     bool read_only = pg->cas.options.read_only;
     /*
-     * Just after a database restart, connection slots can be scarce. A single-election client without a lease
-     * then gives up its slot, so that leaders can reconnect before their leases expire.
+     * Connection slots can be scarce just after a database restart, and leaders must reconnect before their
+     * leases expire. During such a shortage, a process frees its slot if it serves only one election
+     * (libelection) and holds no lease.
      */
     bool may_yield_slot = pg->scope.n > 0 && pg->was_ever_up && !cas_holds_lease(&pg->cas);
     if (!pg_inspect_read(&pg->sql, &pg->connection, results, n, server, &failure) ||
@@ -340,14 +347,15 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
 }
 
 /*
- * True if the database's epoch row is older than the epoch that this process knows, or wrongly marks a new
- * store. Such a row must be replaced.
+ * Returns true if the database's epoch row must be replaced, because it hides a loss of data. Call this
+ * function for a row whose ID differs from the epoch that this process knows.
  */
 static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
 {
     /*
-     * An epoch row without an age marks a new store, so its writer mistook lost tables for one. A row that is
-     * older than the known epoch comes from a restored file copy of the database.
+     * A row without an age declares the store new. This process has seen an earlier epoch, so in fact the
+     * tables were lost and another process recreated them. A row that is older than the known epoch means
+     * that the database was restored from a file copy.
      */
     return pg->sql.epoch[0] != '\0' &&
            (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
@@ -401,8 +409,8 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         break;
     case PG_PROBE:
         /*
-         * Add the version index if the tables come from a release without it. Building it blocks renewals, so
-         * it is tried only once, and never by a store that serves a single election.
+         * Tables from an earlier release lack the version index. Building the index blocks renewals, so each
+         * process makes only one attempt. A store that serves a single election makes none.
          */
         if (!server->has_index && server->owns_tables && pg->scope.n == 0 && !pg->upgrade_tried) {
             pg->upgrade_tried = true;
@@ -486,8 +494,8 @@ void pg_session_close(struct postgres *pg)
     pg_close(&pg->connection);
     pg_batch_abort(pg, CAS_CLOSING_TEXT);
     /*
-     * Schedule send_next(). It runs after cas_close() has canceled the reads and writes of elections, and
-     * fails the operations that are still queued.
+     * Schedule send_next(), which fails the operations that are still queued. It runs inside cas_close(),
+     * after the reads and writes of elections have been canceled.
      */
     pg_session_wake(pg);
     mem_free(pg->snapshot);

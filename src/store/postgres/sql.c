@@ -128,8 +128,8 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
         i++;
     }
     /*
-     * First use on this connection. The template can be recorded before PREPARE succeeds, because any error
-     * closes the connection and resets the list.
+     * This connection has not prepared the template yet. It is safe to add the template to sql->prepared
+     * before PREPARE has succeeded, because any error closes the connection and clears that list.
      */
     if (i == sql->n_prepared) {
         assert(i < PG_PREPARED_MAX);

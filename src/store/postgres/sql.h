@@ -1,6 +1,6 @@
 /*
- * Builds SQL messages from templates. The owner of a connection keeps one `struct pg_sql`, uses it on the
- * connection's thread and frees `text`.
+ * Builds SQL messages from templates. The caller keeps one `struct pg_sql` per connection, and uses it only
+ * on the connection's thread. The caller must free the `text` buffer.
  */
 #pragma once
 
@@ -34,12 +34,16 @@ enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error
 const char *pg_sql_base(const struct pg_sql *sql);
 
 /*
- * Appends a template with these placeholders. `conn` is needed for the literals only.
+ * Appends `template` to sql->text, and replaces these placeholders. `conn` is needed only to escape string
+ * literals.
  *
- *   $R, $E   the records and epoch tables       $r, $e   the same as literals
- *   $P       the prefix without its schema      $S       the schema as a literal
- *   $C       the channel                        $I       the epoch ID as a literal
- *   $1       `value` as a literal
+ *  $R, $E  the names of the records table and the epoch table, as identifiers
+ *  $r, $e  the same two names, as string literals
+ *  $P      the key prefix without its schema
+ *  $S      the schema, as a string literal
+ *  $C      the name of the NOTIFY channel
+ *  $I      the epoch ID, as a string literal
+ *  $1      `value`, as a string literal
  */
 void pg_sql_add(struct pg_sql *sql, PGconn *conn, const char *template, struct str value);
 
@@ -54,8 +58,8 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
 void pg_sql_begin_session(struct pg_sql *sql, bool can_prepare);
 
 /*
- * SQL that creates the tables. In a new store it also inserts an epoch row, to record that no commits were
- * lost and no hold-off is needed.
+ * SQL that creates the tables. If the records table is empty, it also inserts an epoch row that declares the
+ * store new. A new store has lost no commits, so it needs no hold-off.
  */
 extern const char pg_sql_schema[];
 /*
@@ -64,13 +68,18 @@ extern const char pg_sql_schema[];
  */
 extern const char pg_sql_upgrade[];
 
-/* Begins every transaction, because another client of a pooler may have left its SET ROLE on the session. */
+/*
+ * The first statement of a transaction. It resets the role, because a pooler can reuse a session in which
+ * another client has run SET ROLE.
+ */
 #define PG_OWN_ROLE "SET LOCAL role TO DEFAULT;"
 
 /*
- * True unless the epoch row `e` was restored from a dump. Its `xact` column holds the ID of the transaction
- * that wrote it, and a restore keeps that value but gives the row a new `xmin`. After a crash or promotion
- * there is no row, because the table is unlogged.
+ * An SQL condition that is false if the epoch row `e` was restored from a dump. The `xact` column holds the
+ * ID of the transaction that wrote the row, so it normally equals `xmin`. A restore keeps `xact` but assigns
+ * a new `xmin`.
+ *
+ * A crash or promotion needs no such check. The epoch table is unlogged, so it is empty afterward.
  */
 #define PG_EPOCH_IS_VALID "e.xmin = e.xact::xid"
 #define PG_AGE_US(column) "(extract(epoch FROM clock_timestamp() - " column ") * 1000000)::int8"

@@ -147,9 +147,9 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
 }
 
 /*
- * libpq merges PG* variables and service files, and validates the result, only when it starts a connection.
- * This function therefore starts one with an invalid target_session_attrs. libpq checks that parameter last,
- * and fails before it opens a socket.
+ * libpq applies PG* variables and service files only when it starts a connection. It validates the parameters
+ * at the same time. This function therefore starts a connection that is certain to fail, by passing an
+ * invalid target_session_attrs. libpq checks that parameter after all others, and before it opens a socket.
  */
 enum err pg_target_resolve(struct pg_target *target, struct error *error)
 {

@@ -12,18 +12,18 @@
  */
 /* clang-format off */
 static const char *const ignored[] = {
-    /* Prisma, Supabase */
+    /* parameters of Prisma and Supabase */
     "connection_limit", "max_connection_lifetime", "max_idle_connection_lifetime", "pgbouncer", "pool_timeout",
     "socket_timeout", "statement_cache_size", "supa",
-    /* Rails */
+    /* parameters of Rails */
     "adapter", "advisory_locks", "checkout_timeout", "collation", "ctype", "encoding", "idle_timeout",
     "insert_returning", "max_connections", "min_connections", "min_messages", "pool", "prepared_statements",
     "reaping_frequency", "reconnect", "statement_limit", "template", "timeout",
-    /* JDBC */
+    /* parameters of the JDBC driver */
     "assumeMinServerVersion", "autosave", "binaryTransfer", "charSet", "defaultRowFetchSize", "hostRecheckSeconds",
     "loadBalanceHosts", "loggerLevel", "loginTimeout", "preferQueryMode", "preparedStatementCacheQueries",
     "prepareThreshold", "reWriteBatchedInserts", "socketTimeout", "stringtype", "targetServerType", "tcpKeepAlive",
-    /* SQLAlchemy with asyncpg */
+    /* parameters of SQLAlchemy with asyncpg */
     "prepared_statement_cache_size",
 };
 
@@ -36,11 +36,20 @@ static const char *const synonyms[][2] = {
 struct translation {
     enum postgres_form form;
     struct pg_url *url;
-    struct buf query;    /* "&NAME=VALUE" for each of libpq's parameters, percent-encoded */
-    struct buf sslmode;  /* the mode that other drivers' parameters imply; an explicit sslmode overrides it */
-    bool strict;         /* Prisma's sslaccept=strict, which overrides sslmode */
-    bool after_password; /* the current parameter may be the tail of an unescaped password */
-    bool in_password;    /* the whole query is probably part of an unescaped password */
+    struct buf query; /* "&NAME=VALUE" for each of libpq's parameters, percent-encoded */
+    /*
+     * The sslmode that translate_tls() derived from a parameter such as ssl=true. An sslmode parameter in the
+     * URL overrides it.
+     */
+    struct buf sslmode;
+    bool strict; /* Prisma's sslaccept=strict, which overrides sslmode */
+    /*
+     * True after a password parameter. An unescaped & splits a password, so later parameters may be parts of
+     * it.
+     */
+    bool after_password;
+    /* True if the '?' that starts the URL's query string seems to be inside an unescaped password. */
+    bool in_password;
 };
 
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword)
@@ -54,8 +63,9 @@ const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword
 }
 
 /*
- * True if a parameter name may appear in an error message. Text after a password may be the rest of that
- * password, so it is shown only if it looks like a parameter name.
+ * Returns true if it is safe to quote `name` in an error message. `after_password` means that a password came
+ * earlier in the connection string, so `name` could be a part of that password. In that case, the name is
+ * safe only if it looks like a real parameter name.
  */
 static bool can_print(struct str name, bool after_password)
 {
@@ -99,7 +109,8 @@ static bool is_ignored(struct str name)
             return true;
         }
     }
-    return str_starts(name, STR("variables[")) || str_starts(name, STR("variables%5B")); /* Rails */
+    /* Rails passes session settings as variables[NAME]. These are ignored too. */
+    return str_starts(name, STR("variables[")) || str_starts(name, STR("variables%5B"));
 }
 
 /*

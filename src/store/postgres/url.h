@@ -15,8 +15,8 @@ struct pg_url {
 };
 
 /*
- * Parses `text`. libpq must be loaded. Error messages never contain the password. Release `url` with
- * pg_url_fini(), even after an error.
+ * Parses the connection string `text` into `url`. Call libpq_load() first. Error messages never contain the
+ * password. Release `url` with pg_url_fini(), even after an error.
  */
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
 void pg_url_fini(struct pg_url *url);

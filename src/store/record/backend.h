@@ -39,7 +39,7 @@ enum cas_outcome {
     CAS_DONE,
     CAS_CONFLICT, /* nothing was written, because the record's version has changed */
     CAS_FAILED,   /* the read failed, or the write was definitely not applied */
-    CAS_UNKNOWN,  /* the write may have been applied, or may still be applied later */
+    CAS_UNKNOWN,  /* the outcome of the write is unknown, and it can still take effect later */
 };
 
 struct cas_result {
@@ -73,9 +73,9 @@ struct cas_backend {
 
     void (*key)(struct str kind, struct str election, struct buf *out);
     /*
-     * Start a read or a compare-and-swap write of a record. The back end reports the result with
-     * cas_call_done(), and must not do so before the hook has returned. It must copy all arguments other than
-     * `call`.
+     * These hooks start a read or a compare-and-swap write of a record. The back end reports the result by
+     * calling cas_call_done() later, never from inside the hook. Only `call` stays valid after the hook
+     * returns, so the back end must copy any other argument that it needs.
      */
     void (*read)(struct cas_store *store, struct cas_call *call);
     void (*write)(struct cas_store *store, struct cas_call *call, const struct cas_record *record);
@@ -96,9 +96,9 @@ struct cas_backend {
      */
     void (*on_rollback)(struct cas_store *store);
     /*
-     * Optional. Reports a waiting candidate to other processes, whose back ends pass it to
-     * cas_candidate_update(). Delivery is best effort. Another process may not receive it until its
-     * load_candidates hook runs.
+     * Optional. Reports a waiting candidate to other processes. Their back ends pass the candidate to
+     * cas_candidate_update(). Delivery is best effort. A back end is allowed to delay delivery until the
+     * receiving process calls its load_candidates hook.
      */
     void (*share_candidate)(struct cas_store *store, const struct cas_candidate *candidate);
     /*
@@ -132,8 +132,9 @@ struct cas_store {
     int64_t slow_ms;
 
     /* --- Private to the engine --- */
-    struct mono term_stale_at; /* when a longer term may replace term_ms, the shortest recent term */
-    struct mono leased_until;  /* the latest expiry of any lease that this process has granted or renewed */
+    /* when term_ms becomes outdated; the next requested term then replaces it, even if it is longer */
+    struct mono term_stale_at;
+    struct mono leased_until; /* every lease that this process has granted or renewed expires by this time */
     uint64_t seed;
     struct map entries; /* all cached elections, by the hash of their key */
     struct buf key;
@@ -143,9 +144,13 @@ struct cas_store {
     size_t n_stored;   /* the number of entries whose record exists in the back end */
     uint64_t order;
     uint64_t generation;
-    /* rate limit: the earliest time to tell other processes about another candidate that lost a campaign */
+    /*
+     * Candidates that lose a campaign are reported to other processes at a limited rate. This is the earliest
+     * time for the next report.
+     */
     struct mono next_share_at;
-    _Atomic int64_t holdoff_until_us;      /* when the last hold-off that has blocked a request ends */
+    /* Hold-offs can block requests. This is the latest time until which any request was blocked. */
+    _Atomic int64_t holdoff_until_us;
     char last_failure[STORE_REASON_BYTES]; /* the last failure that was logged, kept to suppress repeats */
 
     uv_mutex_t lock; /* guards the fields below */
@@ -199,16 +204,17 @@ void cas_cache_load_begin(struct cas_store *store);
 void cas_cache_load_end(struct cas_store *store);
 
 /*
- * Reports the current contents of a record. If `id` is NULL, the record is ignored unless its key is already
- * cached.
+ * Passes the current contents of a record to the cache. Pass a NULL `id` if the record's election is unknown.
+ * The record is then used only if the cache already has an entry for `key`.
  */
 void cas_cache_update(struct cas_store *store, const char *key, const struct election_id *id,
                       const struct cas_record *record);
 void cas_cache_record_deleted(struct cas_store *store, const char *key, const char *uid);
 
 /*
- * Reports that the database may have lost writes, for example in a failover, and cancels all calls. The back
- * end must start reloading all records before the event loop runs again.
+ * The back end calls this function when the database may have lost writes, for example in a failover. The
+ * engine cancels all reads and writes in progress. The back end must then start reloading all records before
+ * the event loop runs again.
  */
 void cas_cache_begin_epoch(struct cas_store *store, struct cas_epoch epoch);
 

@@ -1,7 +1,10 @@
 /*
- * Manages struct table_extras, the optional part of an election's entry, which holds its history. The
- * `elected` event of the current lease can be derived from the lease, so it is not stored until another event
- * follows it. An election that only ever has one candidate therefore needs no extras.
+ * Manages struct table_extras, the optional part of an election's entry. The election's history is stored
+ * there.
+ *
+ * The `elected` event of the current lease can be derived from the entry. That event is added to the history
+ * only when a later event occurs. An election's first lease therefore allocates no history while no other
+ * candidate campaigns.
  */
 #include "store/embedded/table/internal.h"
 
@@ -38,7 +41,10 @@ static const struct election_history *history_of(const struct table_entry *lease
     return lease->extras != NULL ? &lease->extras->history : &empty;
 }
 
-/* Derives the `elected` event of the current lease. The previous leader is the one in the last stored event. */
+/*
+ * Builds the `elected` event of the current lease from the entry. The name of the previous leader comes from
+ * the last event in the history.
+ */
 static struct election_event implicit_grant_event(const struct table_entry *lease)
 {
     return (struct election_event){

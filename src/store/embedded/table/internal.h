@@ -28,8 +28,8 @@
 #include "store/embedded/table/lease_table.h"
 
 /*
- * The greatest depth of a kind's tree. The tree is balanced by seeded hashes, so even with a billion leases
- * the probability of reaching this depth is below 1e-30.
+ * The depth limit of a kind's tree, which sizes the stack in index_walk(). Seeded hashes keep the tree
+ * balanced. Even with a billion leases, the probability of reaching this depth is below 1e-30.
  */
 #define TREE_DEPTH_MAX 256
 
@@ -37,9 +37,11 @@ struct table_kind {
     struct map_node node;     /* in table->kinds */
     struct table_entry *root; /* the tree of active leases, ordered by election name */
     uint64_t n_active;
-    /* The number of active and vacant elections. The kind is freed when this reaches 0. */
+    /*
+     * The number of elections of this kind, whether active or vacant. The struct is freed when it reaches 0.
+     */
     uint64_t n_elections;
-    void *slot; /* a pointer that the table's owner keeps for this kind; passed to the count_changed hook */
+    void *slot; /* for use by the count_changed hook; the table never dereferences it */
     uint8_t name_bytes;
     char name[];
 };
@@ -62,7 +64,7 @@ struct table_entry {
     struct table_kind *kind;
     struct table_extras *extras; /* NULL until it is first needed */
     uint64_t token; /* the fencing token of the current lease, or of the last one if the election is vacant */
-    /* the number of the write batch with this lease's last change; maintained by the table's owner */
+    /* the sequence number of the write batch that holds this lease's last change; set by worker.c */
     uint64_t write_sequence;
     struct mono expires;
     struct mono renewed; /* when the lease was last granted or renewed */
@@ -109,13 +111,13 @@ struct lease_table {
     size_t vacant_bytes_max; /* the limit on vacant_bytes, or SIZE_MAX if there is none */
     struct table_entry *vacant_newest;
     struct table_entry *vacant_oldest;
-    /* the error message for requests that need a write while the store cannot write, otherwise NULL */
+    /* NULL while the store can write. Otherwise, the error message for requests that need a write. */
     const char *frozen_reason;
     struct checkpoints checkpoints;
     struct lease_table_hooks hooks;
 };
 
-/* The time of a decision, on both clocks. */
+/* The time at which a request is executed, on the monotonic clock and on the wall clock. */
 struct decision_time {
     struct mono mono;
     struct wall wall;
@@ -223,8 +225,8 @@ size_t extras_bytes(const struct table_extras *extras); /* Returns the memory us
 void extras_store_grant(struct table_entry *lease);
 
 /*
- * Removes a candidate from the election's history and returns its priority, or PRIORITY_DEFAULT if it is
- * unknown.
+ * Removes a candidate from the election's history and returns its priority. Returns PRIORITY_DEFAULT if the
+ * history does not contain the candidate.
  */
 int32_t extras_take_candidate(struct table_entry *lease, struct str name, struct mono now);
 

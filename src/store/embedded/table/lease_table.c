@@ -251,8 +251,8 @@ static uint64_t next_token(const struct table_decision *d)
 }
 
 /*
- * Starts a lease for the request's candidate. If the election has an entry (d->lease), it must be neither
- * active nor on the vacant list.
+ * Starts a lease for the request's candidate. If d->lease is not NULL, the caller must already have
+ * deactivated that entry or removed it from the vacant list.
  */
 static struct table_entry *begin_lease(struct table_decision *d, uint64_t token, struct mono expires,
                                        int32_t persisted_term_ms)
@@ -301,8 +301,8 @@ static void clear_lock_delay(struct lease_table *table, struct table_entry *leas
 }
 
 /*
- * Grants a new lease and emits `elected`. If the election has an entry (d->lease), it must be neither active
- * nor on the vacant list.
+ * Grants a new lease and emits `elected`. If d->lease is not NULL, the caller must already have deactivated
+ * that entry or removed it from the vacant list.
  */
 static void grant(struct table_decision *d, uint64_t token, int32_t priority)
 {
@@ -425,9 +425,9 @@ static void decide_campaign(struct table_decision *d)
         return;
     }
     /*
-     * The candidate still holds the lease, but has sent a resignation that may not have arrived yet. Grant it
-     * a new lease with a new token, so that the late resignation cannot end the lease that this campaign
-     * returns (T4).
+     * The candidate has sent a resignation for its current lease (request->past), but the lease is still
+     * active. That resignation can still arrive. Grant a new lease with a new token, which the late
+     * resignation cannot end (T4).
      */
     uint64_t token = next_token(d);
     if (token == 0) {
@@ -567,7 +567,11 @@ static struct table_entry *add_leaderless(struct lease_table *table, struct str 
     if (table->hlc.last == 0) {
         table->hlc.last = 1;
     }
-    lease->token = table->hlc.last; /* at least as great as any earlier token of this election */
+    /*
+     * The election may have existed before it was evicted. The table's last token is at least as great as any
+     * token that the election had then.
+     */
+    lease->token = table->hlc.last;
     return lease;
 }
 
@@ -594,8 +598,8 @@ static void decide_set_options(struct table_decision *d)
         index_add_vacant(d->table, d->lease);
     }
     /*
-     * Leave outcome->write_sequence NULL. Otherwise the caller would record this write as a change of the
-     * lease, and renewals would wait for the disk.
+     * Clearing d->lease makes outcome->write_sequence NULL. The caller then does not treat this write as a
+     * change of the lease, so renewals do not wait for the write to reach the disk.
      */
     d->lease = NULL;
 }
@@ -606,7 +610,9 @@ static void decide_set_checkpoint(struct table_decision *d)
         d->request->err = attachments_set_checkpoint(d->table, d->request, d->now.wall);
         d->outcome->changed = d->request->err == EA_OK;
     }
-    /* Leave outcome->write_sequence NULL, so that renewals do not wait for this write to reach the disk. */
+    /*
+     * Clear d->lease for the same reason as in decide_set_options(): renewals must not wait for this write.
+     */
     d->lease = NULL;
 }
 
@@ -724,8 +730,8 @@ void lease_table_restore_options(struct lease_table *table, const struct stored_
         extras_get(lease)->options = stored->options;
     } else if (lease == NULL) {
         /*
-         * Restore the last leader's name only if a lock delay was running. Options are not rewritten when the
-         * leader changes, so at other times the stored name may be outdated.
+         * The stored name of the last leader is written when a lock delay starts, but not at every leader
+         * change. Restore the name only together with a lock delay, because otherwise it may be outdated.
          */
         bool is_delayed = stored->locked_until.us != 0;
         lease = add_leaderless(table, stored->kind, stored->election, is_delayed ? stored->leader : STR(""));

@@ -77,9 +77,9 @@ struct lease_table_hooks {
     void (*put_attachment)(void *arg, const struct stored_attachment *attachment);
     void (*event)(void *arg, const struct election_event *event);
     /*
-     * Called when the number of active leases of a kind changes. The hook can keep one pointer per kind in
-     * *slot, which starts as NULL. When `active` is 0, the hook must clear *slot, because the kind may be
-     * freed next.
+     * Called when the number of active leases of a kind changes. `slot` is storage for one pointer per kind,
+     * for the hook's own use. It starts as NULL. When `active` is 0, the hook must reset it to NULL, because
+     * the table may free the kind next.
      */
     void (*count_changed)(void *arg, void **slot, struct str kind, uint64_t active);
     void *arg;
@@ -110,12 +110,13 @@ void lease_table_free(struct lease_table *table);
 
 /* Tells the caller which writes must be durable before it sends the response. */
 struct lease_table_outcome {
-    /* True if the request changed persistent state, which must be written before the response is sent. */
+    /* True if the request changed persistent state. The caller must write that change before it responds. */
     bool changed;
     /*
-     * Points to a per-lease field in which the caller records the sequence number of the lease's last write.
-     * The field is 0 for a new lease. The pointer is NULL if there is no lease, and is valid until the next
-     * call on the table.
+     * Points to a number that the table keeps with the lease on the caller's behalf. The caller stores the
+     * sequence number of the lease's last write there. The number starts at 0 for a new lease.
+     *
+     * The pointer is NULL if the election has no active lease. It is valid until the next call on the table.
      */
     uint64_t *write_sequence;
 };
@@ -130,10 +131,13 @@ void lease_table_decide(struct lease_table *table, struct mono now, struct wall 
                         struct election_request *request, struct lease_table_outcome *outcome);
 
 /*
- * Freezes the table while the store cannot write. Requests that need a write then fail with EA_UNAVAILABLE
- * and `reason`, and change nothing. Reads, lost campaigns, expiries and renewals within the persisted term
- * continue. A NULL reason unfreezes the table. The text is not copied, and must outlive the results that
- * refer to it.
+ * Freezes the table. Call this function when the store cannot write. Pass a NULL `reason` to unfreeze it.
+ *
+ * In a frozen table, a request that needs a write fails with EA_UNAVAILABLE and `reason`, and changes
+ * nothing. Reads, losing campaigns and expiries still work. So do renewals whose term is at most the
+ * persisted term.
+ *
+ * `reason` is not copied, so it must outlive the results that point to it.
  */
 void lease_table_freeze(struct lease_table *table, const char *reason);
 
