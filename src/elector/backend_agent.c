@@ -54,8 +54,8 @@ static void on_event(struct agent_watch *watch, const struct election_event *eve
 }
 
 /*
- * Called when the stream of leader events fails. That can happen in the middle of completing a request, so
- * advance() is deferred to the timer.
+ * Called when the stream of leader events fails. The agent client can call this function while it is
+ * completing a request, so advance() runs later, from the timer.
  */
 static void on_disconnected(struct agent_watch *watch)
 {
@@ -132,8 +132,8 @@ static void send_request(struct agent_backend *self, enum candidacy_action actio
 }
 
 /*
- * Runs after every event. Cancels a request that is no longer wanted, sends the next one, reports changes and
- * sets the timer.
+ * Cancels an obsolete request, sends the next request, reports leader changes and sets the timer. Runs after
+ * every input to the state machine, such as a response or a health change.
  */
 static void advance(void *backend)
 {

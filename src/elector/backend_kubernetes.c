@@ -45,7 +45,10 @@ struct kubernetes_backend {
     struct error logged_error; /* The last logged error, to suppress repeats. */
     /* The last logged error from reading the holder's pod, to suppress repeats. */
     struct error logged_pod_error;
-    /* The value of election.rollbacks (etcd restores) when the watch last had to list the Lease again. */
+    /*
+     * The last seen value of election.rollbacks. An increase means that etcd was restored from a backup, so
+     * the watch must list the Lease again.
+     */
     uint64_t handled_rollbacks;
 };
 
@@ -186,8 +189,8 @@ static void on_pod_response(struct kube_pod_call *call)
     }
     if (outcome == LEASE_ELECTION_DONE || !required) {
         /*
-         * With --strategy=owner, this pod holds the Lease if its UID is the Lease's owner. Use the UID from
-         * the response, because after a restart the state machine does not know the pod's UID yet.
+         * With --strategy=owner, this pod holds the Lease if the Lease's owner is this pod's UID. Take the
+         * UID from the response: after a restart, election.pod is still empty here.
          */
         bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
         application_observe(&self->application, call, holds);
@@ -307,7 +310,10 @@ static void send_next_request(struct kubernetes_backend *self)
     }
 }
 
-/* Runs after every event. Reports changes, sends the next request and sets the timer. */
+/*
+ * Reports leader changes, sends the next request and sets the timer. Runs after every input to the state
+ * machine, such as a response or a watch event.
+ */
 static void advance(void *backend)
 {
     struct kubernetes_backend *self = backend;
@@ -438,8 +444,8 @@ static enum err open_backend(void **out, const struct backend_options *host, str
         return err;
     }
     /*
-     * With --strategy=renew, the Lease can be in another namespace than the pod, so look for the pod in its
-     * service account's namespace.
+     * With --strategy=renew, the pod and the Lease can be in different namespaces. The service account's
+     * namespace is then used to find the pod.
      */
     bool use_pod_namespace =
         o->strategy == LEASE_ELECTION_RENEW && o->kubeconfig[0] == '\0' && kube_namespace(self->kube) != NULL;

@@ -6,9 +6,10 @@
 
 #define VACANCY_DELAY_US INT64_C(1000000)
 /*
- * How long the last known leader is still reported after the stream of leader events fails. Each lost
- * campaign confirms the leader and restarts this period. The period must therefore exceed CANDIDACY_WAIT_US,
- * the longest wait of a campaign.
+ * How long the sidecar keeps reporting the last known leader after the stream of leader events fails.
+ *
+ * The response to a lost campaign also contains the current leader, so it restarts this period. Such a
+ * response can take CANDIDACY_WAIT_US, so this period must be longer than that.
  */
 #define STALE_AFTER_US INT64_C(15000000)
 #define RETRY_FIRST_US INT64_C(100000)
@@ -47,9 +48,11 @@ static struct str strip_suffix(struct str name)
 }
 
 /*
- * Returns the leader's name to report to the application while this pod does not lead, normally without the
- * random suffix. The application would take its own pod's name to mean that it leads, so another process with
- * the same pod name keeps its suffix.
+ * Returns the leader name that the application sees while this pod does not lead. The random suffix is
+ * normally removed.
+ *
+ * The suffix is kept if the leader is another process with the same pod name. Otherwise the application would
+ * see its own pod's name and conclude that it leads.
  */
 static struct str reported_name(const struct candidacy *c)
 {
@@ -57,8 +60,9 @@ static struct str reported_name(const struct candidacy *c)
     struct str pod = strip_suffix(name);
     if (str_eq(name, str_of(c->name)) || str_eq(name, str_of(c->pod))) {
         /*
-         * Report no leader, because this pod does not lead. Either the agent reports a lease of this
-         * candidate that is not valid locally, or another client campaigns under this pod's exact name.
+         * This pod does not lead, so its name must not be reported. There are two ways to get here. The agent
+         * may still report a lease that this candidate no longer uses. Or another client may have been
+         * elected under this pod's exact name.
          */
         return STR("");
     }
@@ -127,8 +131,9 @@ static void set_observed_leader(struct candidacy *c, struct str leader, uint64_t
 }
 
 /*
- * Makes the next renewal due immediately. Called when an event suggests that this candidate's lease has
- * ended. The event may be stale, and the renewal's result shows whether the lease still exists.
+ * Makes the next renewal due immediately. Called when the agent's stream of leader events suggests that this
+ * candidate's lease has ended. That stream can lag, so a renewal is used to check whether the lease still
+ * exists.
  */
 static void renew_now(struct candidacy *c, struct mono now)
 {
@@ -323,7 +328,10 @@ static void complete_campaign(struct candidacy *c, const struct candidacy_result
             c->disconnected_since = now;
         }
         c->failures = 0;
-        /* Campaign at most once per second, in case the agent responds without waiting. */
+        /*
+         * Start the next campaign at least 1 s after this one was sent. This prevents a busy loop if the
+         * agent responds without waiting for a vacancy.
+         */
         c->retry_at = mono_add_us(c->sent, 1000000);
         break;
     case CANDIDACY_FAILED:
@@ -389,7 +397,8 @@ void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint6
         .valid_until = {INT64_MIN},
         .retry_at = {INT64_MIN},
         .vacant_from = {INT64_MIN},
-        .disconnected_since = {INT64_MIN / 2}, /* The event stream is not connected yet. */
+        /* A time far in the past, because the event stream has never been connected. */
+        .disconnected_since = {INT64_MIN / 2},
     };
     (void)snprintf(c->pod, sizeof c->pod, "%s", pod);
     sm_init(&c->state, candidacy_states, CANDIDACY_STATES, CANDIDACY_CAMPAIGNING);

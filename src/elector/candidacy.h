@@ -1,18 +1,24 @@
 /*
  * The state machine for campaigning at an election agent. It chooses the next request and tracks the leader.
- * Pure logic: backend_agent.c owns the struct, performs the I/O and calls it on the loop's thread.
+ * It performs no I/O. backend_agent.c owns the struct, sends the requests, and calls these functions on the
+ * loop's thread.
  *
- *   CAMPAIGNING  Next is HOLDING when elected, or RESIGNING if a campaign's outcome is unknown.
- *   HOLDING      Renews. Next is CAMPAIGNING if the lease is lost, or RESIGNING if unhealthy or stopped.
- *   RESIGNING    Next is CAMPAIGNING, once the lease is released or must have expired.
- *   STOPPED      Follows CAMPAIGNING after candidacy_stop().
+ * State transitions:
  *
- * Each lease uses a new candidate name: the pod's name, a dot and 16 random hex digits. A resigned lease, or
- * a grant whose response was lost, therefore cannot be confused with a later one, even across restarts. The
- * HTTP API omits the suffix, so that an application can compare the leader with its pod's name.
+ *   CAMPAIGNING -> HOLDING      The candidate was elected. It now renews the lease.
+ *   CAMPAIGNING -> RESIGNING    A campaign's outcome is unknown, so a lease may exist.
+ *   CAMPAIGNING -> STOPPED      candidacy_stop() was called.
+ *   HOLDING     -> CAMPAIGNING  The lease was lost.
+ *   HOLDING     -> RESIGNING    The application is unhealthy, or candidacy_stop() was called.
+ *   RESIGNING   -> CAMPAIGNING  The lease was released, or a full term has passed.
  *
- * The lease deadline is counted from when the request was sent. A grant that follows a long wait may
- * therefore look expired on arrival. It is then renewed before the pod leads.
+ * Each lease uses a new candidate name: the pod's name, a dot and 16 random hex digits. An earlier lease
+ * therefore cannot be confused with a later one, even after a lost response or a restart. The HTTP API omits
+ * the suffix, so that an application can compare the leader's name with its pod's name.
+ *
+ * The lease deadline is counted from when the request was sent. If a campaign waited for a long time, the
+ * deadline can already be past when the response arrives. The candidate then renews the lease before the pod
+ * leads.
  */
 #pragma once
 
@@ -109,7 +115,7 @@ void candidacy_init(struct candidacy *c, const char *pod, int64_t term_us, uint6
 
 void candidacy_set_health(struct candidacy *c, bool healthy, struct mono now);
 void candidacy_stop(struct candidacy *c, struct mono now);
-/* Records the current leader, which is the first message of each event stream. */
+/* Records the current leader. The agent sends this information as the first message of each event stream. */
 void candidacy_observe_state(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
 /* These functions record the later events of the stream: a lease began, or a lease ended. */
 void candidacy_observe_elected(struct candidacy *c, struct str leader, uint64_t token, struct mono now);
@@ -128,7 +134,8 @@ enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now
 void candidacy_complete(struct candidacy *c, const struct candidacy_result *result, struct mono now);
 /*
  * Returns true if the pending request is obsolete because the pod is unhealthy or stopping. The caller must
- * then cancel the request and call candidacy_complete(), with CANDIDACY_UNKNOWN if it may have been applied.
+ * then cancel the request and call candidacy_complete(). The outcome must be CANDIDACY_UNKNOWN if the agent
+ * may have applied the request.
  */
 bool candidacy_should_cancel(const struct candidacy *c);
 
@@ -141,7 +148,7 @@ static inline int64_t candidacy_campaign_wait_us(const struct candidacy *c)
     return c->term_us < CANDIDACY_WAIT_US ? c->term_us : CANDIDACY_WAIT_US;
 }
 
-/* Returns when to call candidacy_next_action() again if no event occurs first. */
+/* Returns the latest time at which the caller must call candidacy_next_action() again. */
 struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now);
 
 static inline bool candidacy_is_finished(const struct candidacy *c)

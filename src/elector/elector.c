@@ -19,7 +19,8 @@ struct elector {
     struct loop *loop;
     const struct backend_ops *ops;
     void *backend;
-    struct loop_timer publish_timer; /* Publishes a change that get_view() noticed during an HTTP request. */
+    /* Notifies the /sse subscribers after get_view() has detected a leader change. */
+    struct loop_timer publish_timer;
     struct loop_pause_watcher late;
     struct http_api *api;
     struct health_monitor *health; /* NULL without --health-url and --health-file. */
@@ -28,7 +29,7 @@ struct elector {
     struct loop_timer release_timer;
     bool stopping;
     bool closing;
-    uint64_t seen_changes; /* The backend's count of leader changes when `changed` was last set. */
+    uint64_t seen_changes; /* The value of backend_view.changes that get_view() last saw. */
     /* The backend's count of leader changes when /sse subscribers were last notified. */
     uint64_t published_changes;
     struct wall changed;
@@ -121,8 +122,8 @@ static void close_all(void *user)
 /* --- events --- */
 
 /*
- * Called when the loop detects that the process was paused, before it reads any input. Updates the election's
- * state, so that a lease that expired during the pause is not reported as valid.
+ * Called after a pause of the process, before the loop reads any input. A lease may have expired during the
+ * pause. This function updates the election's state, so that such a lease is not reported as valid.
  */
 static void on_late(struct loop *loop, struct loop_pause_watcher *self, int64_t late_us)
 {

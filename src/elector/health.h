@@ -1,7 +1,11 @@
 /*
- * Checks the application's health every second: its URL must return 2xx, and its file must have been modified
- * recently. The application starts as unhealthy. One success makes it healthy, and three consecutive failures
- * make it unhealthy. The caller owns the check, and uses it on the loop's thread.
+ * Checks the application's health every second. A check succeeds if the configured URL returns 2xx and the
+ * configured file was modified recently.
+ *
+ * The application starts as unhealthy. One successful check makes it healthy. Three consecutive failed checks
+ * make it unhealthy.
+ *
+ * The caller owns the struct health_monitor and uses it on the loop's thread.
  */
 #pragma once
 

@@ -7,11 +7,11 @@
  * all poll at once.
  */
 #define POLL_US INT64_C(10000000)
-/* How long after the end of its grace period a terminating pod is assumed to be on a lost node. */
+/* If a pod is still terminating this long after its grace period ended, its node is assumed to be down. */
 #define NODE_LOST_US INT64_C(30000000)
 /*
- * How long to wait for Kubernetes to garbage-collect the Lease of a deleted pod, which normally takes under a
- * second.
+ * How long to wait for Kubernetes to garbage-collect the Lease of a deleted pod. Garbage collection normally
+ * takes under a second.
  */
 #define GONE_US INT64_C(30000000)
 

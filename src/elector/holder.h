@@ -1,12 +1,14 @@
 /*
- * Decides when a Lease without a duration becomes available, from the state of its holder's pod:
+ * Decides when another pod can acquire a Lease that has no duration. The decision depends on the state of the
+ * pod that holds the Lease:
  *
- *   running              The holder leads.
- *   failed or succeeded  Available immediately. Kubernetes may keep such a pod and its Lease indefinitely.
- *   terminating          Available 30 s after the grace period, when the node is assumed to be lost.
- *   deleted              Available after 30 s, if the garbage collector has not removed the Lease.
+ *   Holder's pod         The Lease can be acquired
+ *   running              Never.
+ *   failed or succeeded  Immediately. Kubernetes may keep such a pod and its Lease indefinitely.
+ *   terminating          30 s after the pod's grace period. Its node is then assumed to be down.
+ *   deleted              After 30 s. Kubernetes normally garbage-collects the Lease before that.
  *
- * Pure logic. The struct is part of struct lease_election and is used on the loop's thread.
+ * This module performs no I/O. The struct is part of struct lease_election and is used on the loop's thread.
  */
 #pragma once
 

@@ -229,8 +229,8 @@ static const struct {
     {GROUP_METRICS, "/metrics", serve_metrics},
     {GROUP_LEADER, "/leader", serve_is_leader},
     /*
-     * /leader is also served on the probe address, because load balancers cannot reach --http if it is a
-     * loopback address.
+     * Serve /leader on the probe address too. The --http address can be a loopback address, which load
+     * balancers cannot reach.
      */
     {GROUP_PROBES, "/leader", serve_is_leader},
 };
@@ -381,7 +381,10 @@ void http_api_close(struct http_api *api, void (*closed)(void *user))
         ex->on_writable = NULL;
         exchange_finish(ex, NULL, 0);
     }
-    /* Count this function too, so that `api` is not freed before its final on_drained() call. */
+    /*
+     * on_drained() frees `api` when this count reaches 0. Start at 1, so that `api` stays allocated until the
+     * on_drained() call at the end of this function.
+     */
     api->undrained = 1;
     for (int i = 0; i < GROUPS; i++) {
         if (api->servers[i].server != NULL) {

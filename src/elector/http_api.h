@@ -14,7 +14,7 @@ struct http_api;
 /* A snapshot of the election. */
 struct http_api_view {
     const char *leader;  /* Empty if there is no leader. */
-    bool known;          /* True once `leader` has been nonempty. */
+    bool known;          /* True if a leader has been reported at any time since startup. */
     bool leader_unknown; /* True if the current leader cannot be determined. */
     bool leads;
     bool ineligible; /* True if the health check or a container is failing. */

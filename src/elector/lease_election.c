@@ -78,7 +78,10 @@ static bool lease_has_our_name(const struct lease_election *c)
     return lease_exists(c) && strcmp(c->lease.holder, c->settings.candidate) == 0;
 }
 
-/* Returns true if this pod owns the Lease or, with --strategy=renew, if this process acquired it. */
+/*
+ * Returns true if this pod holds the Lease. With --strategy=owner, the Lease's owner must be this pod's UID.
+ * With --strategy=renew, the current process must have acquired the Lease.
+ */
 static bool lease_is_ours(const struct lease_election *c)
 {
     if (!lease_has_our_name(c)) {
@@ -129,9 +132,10 @@ static bool lease_is_free(const struct lease_election *c, struct mono now)
 }
 
 /*
- * Returns true if the Lease's holder can be reported as the leader. At startup, a Lease without a duration
- * may belong to a pod that terminated long ago, so its holder is reported only after that pod has been
- * checked.
+ * Returns true if the Lease's holder can be reported as the leader.
+ *
+ * A Lease without a duration never expires. At startup, its holder may therefore be a pod that terminated
+ * long ago. Such a holder is reported only after the sidecar has tried to read the holder's pod.
  */
 static bool holder_is_reportable(const struct lease_election *c)
 {
@@ -207,8 +211,9 @@ static bool has_same_holder(const struct lease_snapshot *a, const struct lease_s
 }
 
 /*
- * Returns true if the change from `before` to `now` restarts the Lease's duration. A change that keeps
- * renewTime, the duration and the holder, such as a new annotation, does not.
+ * Returns true if the change from `before` to `now` counts as a renewal, which postpones the Lease's expiry.
+ * An unrelated change, such as a new annotation, does not count. If the Lease has no renewTime, every change
+ * counts.
  */
 static bool is_renewed(const struct lease_snapshot *now, const struct lease_snapshot *before)
 {
@@ -225,7 +230,7 @@ static bool accept_if_current(struct lease_election *c, const struct lease_snaps
     c->confirmed_at = now;
     if (lease_exists(c) && strcmp(lease->uid, c->lease.uid) == 0 &&
         strcmp(lease->version, c->lease.version) == 0) {
-        return true; /* This version is already known, so it must not restart the Lease's duration. */
+        return true; /* This version was seen before. Seeing it again must not postpone the Lease's expiry. */
     }
     if (!has_same_holder(lease, &c->lease)) {
         holder_init(&c->holder);
@@ -249,8 +254,8 @@ bool lease_election_observe(struct lease_election *c, const struct lease_snapsho
 }
 
 /*
- * Called when the known Lease disappears. Its holder may not have noticed and may still lead, so this pod
- * must not acquire a new Lease until the old one would have expired.
+ * Called when the Lease was deleted or rolled back. Its holder might be unaware of that and still lead. This
+ * pod therefore must not acquire a new Lease until the old Lease would have expired.
  */
 static void delay_until_holder_expires(struct lease_election *c)
 {
@@ -260,9 +265,10 @@ static void delay_until_holder_expires(struct lease_election *c)
 }
 
 /*
- * Records the Lease that a read returned, or returns false if it is stale. If the read was sent after the
- * known version was last confirmed, even an older version is accepted, because etcd must have been restored
- * from a backup.
+ * Records the Lease that a read returned. Returns false if the result is stale and was ignored.
+ *
+ * An older version than the known one is stale if the read was sent before c->confirmed_at. If the read was
+ * sent later, etcd must have been restored from a backup, and the older version is accepted.
  */
 static bool accept_read(struct lease_election *c, const struct lease_snapshot *lease, struct mono sent,
                         struct mono now)
@@ -310,8 +316,8 @@ void lease_election_set_health(struct lease_election *c, bool healthy, struct mo
     c->unhealthy = !healthy;
     if (c->unhealthy) {
         /*
-         * Invalidate the lease deadline, so that the pod does not resume leading on the old lease if it
-         * recovers quickly.
+         * Invalidate the lease deadline. Even if the application recovers quickly, the pod must acquire the
+         * Lease again before it leads.
          */
         c->valid_until = (struct mono){INT64_MIN};
     }
@@ -347,9 +353,13 @@ static struct lease_write make_write(const struct lease_election *c, const char 
 }
 
 /*
- * Returns true if this pod must release the Lease now. With --strategy=renew, it releases when unhealthy or
- * stopping, and may give up because the Lease expires anyway. With --strategy=owner, it releases only when
- * unhealthy, and retries until it succeeds.
+ * Returns true if this pod must release the Lease now.
+ *
+ * With --strategy=renew, the pod releases the Lease when it is unhealthy or stopping. It gives up after
+ * RELEASE_TRIES failures, because the Lease expires anyway.
+ *
+ * With --strategy=owner, the pod releases the Lease only when it is unhealthy. It retries until the release
+ * succeeds.
  */
 static bool release_is_due(const struct lease_election *c)
 {
@@ -367,9 +377,9 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
         return LEASE_ELECTION_GET_POD;
     }
     /*
-     * If this pod owns the Lease but does not lead, as after a release with an unknown outcome, it may
-     * acquire the Lease again. That write changes the resourceVersion, so the delayed release can no longer
-     * be applied.
+     * This pod can own the Lease without leading, for example after it sent a release and got no response. It
+     * then acquires the Lease again. That write changes the resourceVersion, so the API server rejects the
+     * release if it arrives late.
      */
     bool available =
         exists ? lease_is_free(c, now) || lease_is_ours(c) : sm_now(&c->state) == LEASE_ELECTION_FREE;
@@ -471,7 +481,10 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
     *write = (struct lease_write){.holder = ""};
     enum lease_election_action action = choose_action(c, write, now, wall);
     if (!mono_before(now, c->retry_at)) {
-        /* Read this pod again before each later campaign, because the application may have failed by then. */
+        /*
+         * A check of this pod is valid for only one campaign, because the application can fail at any time.
+         * The next campaign must read the pod again.
+         */
         c->pod_checked = false;
     }
     if (action != LEASE_ELECTION_NOTHING) {
@@ -488,8 +501,8 @@ enum lease_election_action lease_election_next_action(struct lease_election *c, 
         }
         if (write->holder[0] == '\0') {
             /*
-             * This write releases the Lease. Stop leading now, because it may take effect even if no response
-             * arrives.
+             * This write releases the Lease. Stop leading now, because the API server may apply the write
+             * even if no response arrives.
              */
             c->valid_until = (struct mono){INT64_MIN};
         }
@@ -629,7 +642,7 @@ void lease_election_complete_pod(struct lease_election *c, enum lease_election_o
     bool ours =
         outcome == LEASE_ELECTION_DONE && uid != NULL && (c->pod[0] == '\0' || strcmp(c->pod, uid) == 0);
     if (is_renew(c) && (outcome != LEASE_ELECTION_DONE || uid != NULL)) {
-        /* --strategy=renew works without a pod, or without the permission to read it. */
+        /* With --strategy=renew, campaign even if the pod does not exist or could not be read. */
         c->pod_checked = true;
     } else if (ours) {
         c->failures = 0;
@@ -656,8 +669,8 @@ void lease_election_complete_holder(struct lease_election *c, enum lease_electio
     /* Ignore the result if the Lease has changed holders since the request. */
     if (needs_holder_poll(c) && strcmp(c->polled_holder, c->lease.holder) == 0) {
         /*
-         * If the holder has this pod's name, the Lease is left over from an earlier pod of that name, because
-         * this process does not hold it. Treat that holder as terminated.
+         * This process does not hold the Lease. So if the holder has this pod's name, the holder is an
+         * earlier pod of the same name. Treat that pod as terminated.
          */
         seen.terminated = seen.terminated || lease_has_our_name(c);
         if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
@@ -676,7 +689,7 @@ void lease_election_back_off(struct lease_election *c, int64_t us, struct mono n
     c->retry_at = mono_max(c->retry_at, mono_add_us(now, us + rng_range(&c->rng, 0, us / 8)));
 }
 
-/* Sets *wake to `at` if that is earlier. Ignores a time in the past, which has already been handled. */
+/* Lowers *wake to `at`. Does nothing if `at` has passed, because past deadlines were already handled. */
 static void wake_at(struct mono *wake, struct mono at, struct mono now)
 {
     if (mono_before(now, at)) {

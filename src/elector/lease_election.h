@@ -1,22 +1,27 @@
 /*
  * The state machine for an election on one Kubernetes Lease. It tracks the Lease and the leader, and chooses
- * the next request to the API server. At most one request is pending. Pure logic: backend_kubernetes.c owns
- * the struct, performs the I/O and calls it on the loop's thread.
+ * the next request to the API server. At most one request is pending. It performs no I/O.
+ * backend_kubernetes.c owns the struct, sends the requests, and calls these functions on the loop's thread.
  *
- * With --strategy=owner, the pod that owns the Lease leads. It leads until Kubernetes deletes the Lease
- * together with the pod, the pod terminates (holder.h), or the application becomes unhealthy. There are no
- * renewals, so neither clocks nor API server outages matter.
+ * With --strategy=owner, the leader is the pod in the Lease's ownerReferences. Leadership ends when
+ * Kubernetes deletes the Lease together with the pod, when the pod terminates (holder.h), or when the
+ * application becomes unhealthy. There are no renewals, so neither clocks nor API server outages matter.
  *
- * With --strategy=renew, the Lease expires one duration after its last renewal. The holder counts from when
- * it sent the write, minus a margin for clock drift. Other candidates count from when they saw the write, so
- * the holder always stops first. Every write is conditional on the resourceVersion. leaseTransitions
- * increases with each acquisition and is the fencing token.
+ * With --strategy=renew, the Lease expires one lease duration after its last renewal. The holder measures the
+ * duration from when it sent the renewal, and subtracts a margin for clock drift. Other candidates measure it
+ * from when they saw the renewal. The holder therefore stops leading before another candidate starts. Every
+ * write is conditional on the resourceVersion. leaseTransitions increases with each acquisition and is the
+ * fencing token.
  *
- * Both strategies acquire a Lease that has no holder, has expired, or has no duration and a terminated
- * holder.
+ * With either strategy, a candidate can acquire an existing Lease in three cases:
  *
- * A Lease with this pod's name can come from an earlier pod of that name or, with renew, from before a
- * restart. Such a Lease grants no leadership, and no leader is reported.
+ *   - The Lease has no holder.
+ *   - The Lease has expired.
+ *   - The Lease has no duration, and its holder's pod has terminated.
+ *
+ * A matching holder name is not enough to lead. The Lease may have been written by an earlier pod of the same
+ * name. With --strategy=renew, it may also have been written before this process restarted. In both cases,
+ * the sidecar reports no leader.
  */
 #pragma once
 
@@ -36,7 +41,7 @@ enum lease_election_strategy { LEASE_ELECTION_OWNER, LEASE_ELECTION_RENEW };
 /* The fields of a Lease that the election uses. */
 struct lease_snapshot {
     char uid[LEASE_ELECTION_UID_BYTES];
-    /* The resourceVersion. Older and newer can be told apart only if both versions are numeric. */
+    /* The resourceVersion. Two versions can be ordered only if both are numbers. */
     char version[LEASE_ELECTION_UID_BYTES];
     char holder[LEASE_ELECTION_NAME_BYTES]; /* Empty if the Lease has no holder. */
     char owner[LEASE_ELECTION_UID_BYTES];   /* The UID of the pod that owns the Lease, or empty. */
@@ -48,13 +53,13 @@ struct lease_snapshot {
 };
 
 /*
- * The states:
+ * The states of the election, as seen by this pod:
  *
  *   STARTING  The Lease has not been read yet.
  *   FREE      The Lease does not exist.
- *   HELD      The Lease exists, but does not make this pod the leader.
- *   LEADING   The Lease is this pod's and is valid.
- *   STOPPED   The sidecar is shutting down. This can follow any state.
+ *   HELD      The Lease exists, and this pod is not the leader. The Lease may be vacant or expired.
+ *   LEADING   This pod holds the Lease and is the leader.
+ *   STOPPED   The sidecar is shutting down. Any state can change to this one.
  */
 enum lease_election_state {
     LEASE_ELECTION_STARTING,
@@ -113,13 +118,17 @@ struct lease_election {
     struct mono observed;
     struct mono confirmed_at; /* When a read or the watch last confirmed `lease`. */
     struct holder holder;     /* The state of the holder's pod, for a Lease without a duration. */
-    uint64_t rollbacks;       /* How often a read returned an older version, as after an etcd restore. */
+    /* The number of etcd restores detected. A restore makes a read return an older version of the Lease. */
+    uint64_t rollbacks;
     /* The UID of the last deleted Lease. Late events for it are ignored. */
     char deleted_uid[LEASE_ELECTION_UID_BYTES];
-    int64_t transitions_max; /* The highest leaseTransitions seen. A new Lease counts on from there. */
     /*
-     * The earliest time to acquire a Lease after one was deleted, because the deleted Lease's holder may lead
-     * until then.
+     * The highest leaseTransitions seen. The count continues from this value even if the Lease is recreated.
+     */
+    int64_t transitions_max;
+    /*
+     * This pod must not acquire a Lease before this time. It is set when a Lease is deleted, because that
+     * Lease's holder might keep leading until the Lease would have expired.
      */
     struct mono free_at;
 
@@ -127,8 +136,8 @@ struct lease_election {
     char pod[LEASE_ELECTION_UID_BYTES];
 
     /*
-     * The Lease's UID, leaseTransitions and acquireTime when this process last acquired it. If they are
-     * unchanged, no other process has acquired the Lease since.
+     * The next three fields record the Lease's UID, leaseTransitions and acquireTime at the last acquisition
+     * by this process. If the Lease still has these values, no other process has acquired it since.
      */
     char acquired_uid[LEASE_ELECTION_UID_BYTES];
     int64_t acquired_transitions;
@@ -136,8 +145,9 @@ struct lease_election {
     struct mono valid_until; /* For --strategy=renew: the lease deadline. */
     struct mono renew_at;
     /*
-     * For --strategy=owner: the resourceVersion in a request to release the Lease, if that request's outcome
-     * is unknown. It may still be applied, so this pod must not lead while the Lease has this version.
+     * For --strategy=owner: the resourceVersion of the last release whose outcome is unknown. The API server
+     * can still apply that release while the Lease has this version, so this pod must not lead during that
+     * time.
      */
     char releasing_version[LEASE_ELECTION_UID_BYTES];
 
@@ -148,9 +158,10 @@ struct lease_election {
     struct mono unconfirmed_sent;
     struct mono retry_at;
     unsigned failures;  /* Consecutive failures, for the backoff. */
-    unsigned conflicts; /* Consecutive write conflicts, for the backoff. */
+    unsigned conflicts; /* The number of consecutive write conflicts. Determines the retry delay. */
     enum lease_election_action pending;
-    bool pod_checked;       /* True if this pod has just been read and may campaign. */
+    /* True if the check of this pod (LEASE_ELECTION_GET_POD) has passed for the next campaign. */
+    bool pod_checked;
     bool has_acquired;      /* True if acquired_uid, acquired_transitions and acquire_time are valid. */
     bool write_unconfirmed; /* True if the outcome of `write`, sent at unconfirmed_sent, is unknown. */
     bool read_needed;
@@ -161,10 +172,10 @@ struct lease_election {
     /* --- the state reported to the application --- */
     char leader[LEASE_ELECTION_NAME_BYTES]; /* Empty if no leader is known. */
     bool known;                             /* True once `leader` has been nonempty. */
-    uint64_t changes;                       /* How often `leader` has changed. */
+    uint64_t changes;                       /* The number of times that `leader` has changed. */
     struct mono vacant_since; /* The start of a vacancy that is not reported yet, or MONO_NEVER. */
-    uint64_t won;             /* How often this pod has become the leader. */
-    uint64_t lost;            /* How often this pod has stopped leading. */
+    uint64_t won;             /* The number of times this pod became the leader. */
+    uint64_t lost;            /* The number of times this pod stopped leading. */
 };
 
 /* Copies `settings`. The first action is a read of the Lease. Nothing needs to be freed. */
@@ -173,16 +184,16 @@ void lease_election_init(struct lease_election *election, const struct lease_ele
 /* --- events --- */
 
 /*
- * Records a Lease from the watch. Returns false, and ignores the Lease, if it is older than the known one or
- * was deleted.
+ * Records a version of the Lease that the watch delivered, and returns true. Returns false and records
+ * nothing if a newer version is already known, or if that Lease is known to be deleted.
  */
 bool lease_election_observe(struct lease_election *election, const struct lease_snapshot *lease,
                             struct mono now);
 /* Records that the Lease with this UID was deleted. */
 void lease_election_observe_deleted(struct lease_election *election, const char *uid, struct mono now);
 /*
- * Schedules a read of the Lease. Call it when the watch's list contradicts the known Lease. The list may be
- * stale, whereas a read is authoritative.
+ * Schedules a read of the Lease. Call this function when the watch lists the Lease and the result is missing
+ * or older than election->lease. A list can come from a stale cache, but a read is always current.
  */
 void lease_election_request_read(struct lease_election *election, struct mono now);
 /*
@@ -208,7 +219,7 @@ void lease_election_complete(struct lease_election *election, enum lease_electio
                              const struct lease_snapshot *lease, struct mono now);
 /*
  * Completes LEASE_ELECTION_GET_POD. On success, `uid` is the pod's UID, or NULL if the pod is terminating.
- * With --strategy=renew, a pod that cannot be read still campaigns.
+ * With --strategy=renew, the sidecar campaigns even if the read failed.
  */
 void lease_election_complete_pod(struct lease_election *election, enum lease_election_outcome outcome,
                                  const char *uid, struct mono now);
@@ -223,8 +234,8 @@ void lease_election_complete_holder(struct lease_election *election, enum lease_
 void lease_election_back_off(struct lease_election *election, int64_t us, struct mono now);
 
 /*
- * Returns when to call lease_election_next_action() again if no event occurs first. The result is after
- * `now`.
+ * Returns the latest time at which the caller must call lease_election_next_action() again. The result is
+ * after `now`.
  */
 struct mono lease_election_next_wakeup(const struct lease_election *election, struct mono now);
 
@@ -233,7 +244,10 @@ static inline bool lease_election_leads(const struct lease_election *election)
     return sm_now(&election->state) == LEASE_ELECTION_LEADING;
 }
 
-/* Returns true if this candidate holds the Lease, even if it does not lead at the moment. */
+/*
+ * Returns true if this candidate is the Lease's holder. A holder does not always lead: for example, it can be
+ * unhealthy.
+ */
 bool lease_election_holds(const struct lease_election *election);
 
 /* Returns true if the election has stopped and has nothing left to release or wait for. */

@@ -310,7 +310,7 @@ static enum err unknown_flag(struct error *error, struct str name)
                : error_set(error, EA_CONFIG, "--%s: unknown flag; see --help", shown);
 }
 
-/* Stores the value of each flag in `given`, at the index of its row. */
+/* Parses the command line. The value of the flag rows[i] is stored in given[i]. */
 static enum err read_flags(const char **given, int argc, char *const *argv, enum options_action *action,
                            struct error *error)
 {
@@ -422,9 +422,7 @@ static enum err check_credentials(const struct options *options, struct error *e
     return EA_OK;
 }
 
-/*
- * Validates the options for --backend=agent at startup, so that a mistake is not first reported by the agent.
- */
+/* Validates the options for --backend=agent, so that mistakes are reported at startup. */
 static enum err check_agent(struct options *options, struct error *error)
 {
     if (options->agent[0] == '\0') {
@@ -476,9 +474,9 @@ static enum err check_combination(struct options *options, struct error *error)
 /*
  * Returns the default value of a flag.
  *
- * Some platforms inject a different election sidecar with --http=localhost:PORT, and expect its metrics and
- * probes on ports 29090 and 28080, away from the application's. To be a drop-in replacement, use those ports
- * if --http is on localhost.
+ * If the --http host is "localhost", metrics default to port 29090 and probes to port 28080. Some platforms
+ * inject another election sidecar with --http=localhost:PORT and expect those ports, which avoid the
+ * application's ports. These defaults let elector replace that sidecar.
  */
 static const char *default_of(const struct options *options, const struct flag_row *row)
 {

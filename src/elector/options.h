@@ -41,8 +41,8 @@ struct options {
 #include "elector/options.def"
 #undef O
     /*
-     * True if the user set the metrics address. If not, a port conflict only disables metrics, because the
-     * application may be using the default port.
+     * True if the user set the metrics address. A port conflict is then fatal. With the default address, the
+     * sidecar runs without metrics instead, because the application may be using that port.
      */
     bool metrics_address_given;
     char warnings[OPTIONS_WARNINGS_BYTES]; /* one warning per line, for the caller to log */
@@ -51,9 +51,11 @@ struct options {
 enum options_action { OPTIONS_RUN, OPTIONS_HELP, OPTIONS_VERSION };
 
 /*
- * Reads the flags, then the variables in `env` (a NULL-terminated array of "NAME=value"), then the defaults,
- * and validates the combination. An empty value counts as not set. Returns EA_CONFIG with the name, the value
- * and the expected form. `options` is filled in only if *action is OPTIONS_RUN.
+ * Reads and validates the options. A flag overrides an environment variable, and a variable overrides the
+ * default. An empty value counts as not set. `env` is a NULL-terminated array of "NAME=value".
+ *
+ * Returns EA_CONFIG for an invalid option. The error contains the option's name, its value and the expected
+ * form. `options` is filled in only if *action is OPTIONS_RUN.
  */
 enum err options_read(struct options *options, int argc, char *const *argv, char *const *env,
                       enum options_action *action, struct error *error) EA_MUST_CHECK;

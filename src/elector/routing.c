@@ -31,7 +31,7 @@ struct routing {
     json_t *selector;
     struct error logged_error; /* The last logged error, to suppress repeats. */
     bool busy;                 /* True while `request` is in progress. */
-    bool routed;               /* True if the Service selected this pod when the leader last checked it. */
+    bool routed;               /* True if the Service's selector matched this pod at the last check. */
 };
 
 static json_t *at(const json_t *object, const char *part, const char *key)
@@ -83,7 +83,10 @@ static void send_request(struct routing *r, const char *what, const char *resour
                                        .path = str_of(path),
                                        .body = str_of(body),
                                        .deadline = mono_add_us(loop_now(r->loop), CALL_TIMEOUT_US),
-                                       /* on_timer() retries instead, if the pod still leads. */
+                                       /*
+                                        * Retries are left to on_timer(), which first checks that a write is
+                                        * still wanted.
+                                        */
                                        .no_retry = true,
                                        .done = done,
                                        .user = r};
@@ -134,9 +137,9 @@ static void label_pod(struct routing *r)
 /* --- the Service's selector --- */
 
 /*
- * Returns the merge patch that makes the selector match only this pod, by setting LABEL to the pod's UID.
- * Other keys stay unless they would exclude this pod, so that deployment tools still find the selector that
- * they applied.
+ * Returns a merge patch that makes the Service's selector match only this pod. The patch sets LABEL to the
+ * pod's UID, and removes the keys that do not match this pod's labels. All other keys are kept, so that
+ * deployment tools still find the keys that they applied.
  */
 static json_t *selector_changes(const struct routing *r)
 {

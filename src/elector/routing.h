@@ -1,11 +1,13 @@
 /*
- * Points a Service at the leader's pod (--service). The caller owns the struct routing, and uses it on the
+ * Routes a Service to the leader's pod (--service). The caller owns the struct routing and uses it on the
  * loop's thread.
  *
- * Each sidecar labels its own pod once with the pod's UID. The leader watches the Service and keeps its own
- * label in the Service's selector. The selector matches only one pod, so a former leader has nothing to clean
- * up. Each write is conditional on the Service's resourceVersion, so a delayed write from a former leader
- * cannot overwrite the new leader's selector.
+ * At startup, each sidecar adds a label to its pod, with the pod's UID as the value. The leader sets the
+ * Service's selector to that label. It watches the Service and restores the selector after any change.
+ *
+ * A new leader overwrites the selector, so a former leader has nothing to clean up. Each write is conditional
+ * on the Service's resourceVersion, so a delayed write from a former leader cannot overwrite the new leader's
+ * selector.
  */
 #pragma once
 
@@ -30,8 +32,8 @@ struct routing_options {
 struct routing *routing_new(const struct routing_options *options);
 
 /*
- * Starts or stops keeping the Service's selector pointed at this pod. Call it whenever leadership may have
- * changed.
+ * If `leads` is true, points the Service's selector at this pod and keeps it there. If `leads` is false,
+ * stops updating the Service. Call this function whenever leadership may have changed.
  */
 void routing_follow(struct routing *routing, bool leads);
 

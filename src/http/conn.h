@@ -3,8 +3,8 @@
  * the loop's thread.
  *
  * server.c handles the stream, detects the HTTP version, and manages connection age and draining. h1/ and h2/
- * implement the protocols. Each embeds struct http_conn in its own connection struct, which it allocates, and
- * frees in `closed`.
+ * implement the protocols. Each protocol has its own connection struct, which embeds struct http_conn. The
+ * protocol allocates that struct and frees it in ops->closed.
  */
 #pragma once
 
@@ -20,15 +20,15 @@ struct http_conn_ops {
     void (*data)(struct http_conn *conn, const uint8_t *bytes, size_t n);
     /* The peer has closed its sending side. */
     void (*end)(struct http_conn *conn);
-    /* Called at the end of the loop iteration, after stream_flush_later(). */
+    /* Called at the end of the loop iteration if stream_flush_later() has requested it. */
     void (*flush)(struct http_conn *conn);
     /* The output backlog has fallen enough to write more. */
     void (*writable)(struct http_conn *conn);
     /* conn->timer has fired. */
     void (*timeout)(struct http_conn *conn);
     /*
-     * Starts a graceful close: the connection should call on_drain for its current requests and let them
-     * finish. It can be called twice, once when the connection reaches its maximum age and once when the
+     * Starts a graceful close. The implementation must call on_drain for its current requests and let them
+     * finish. server.c can call `drain` twice: when the connection reaches its maximum age, and when the
      * server shuts down.
      */
     void (*drain)(struct http_conn *conn);
@@ -50,8 +50,8 @@ struct http_conn {
     struct list server_link;
     struct loop_timer timer; /* For the protocol's own timeouts. Calls ops->timeout. */
     /*
-     * Limits the connection's lifetime. server.c uses it for the maximum age, for the grace period that
-     * follows, and to close a connection that exceeds a connection limit.
+     * server.c uses this timer for three timeouts: the connection's maximum age, the grace period after that
+     * age, and the end of probation (see on_probation).
      */
     struct loop_timer age_timer;
     uint64_t peer; /* A hash of the client's IP address. */
@@ -62,8 +62,9 @@ struct http_conn {
     uint8_t version;        /* 1 for HTTP/1.1, 2 for HTTP/2. */
     bool draining;          /* Set by server.c before it first calls ops->drain. */
     /*
-     * True if the connection exceeded a connection limit when it was accepted. It is closed after a few
-     * seconds unless the request handler resets caller.exceeded_limit to NULL.
+     * True if the connection exceeded a limit on the number of connections when it was accepted. server.c
+     * aborts such a connection after a few seconds. The request handler can prevent that by setting
+     * caller.exceeded_limit to NULL.
      */
     bool on_probation;
 };
@@ -85,10 +86,11 @@ void http2_shared_free(struct http2_shared *shared);
 struct http2_shared *http_server_http2(struct http_server *server);
 
 /*
- * How long to wait for a TCP reset when testing whether a client is still there. After a pause of the process
- * (loop_was_stalled()), a request that changes state may come from a client that has given up. If the client
- * has closed its sending side, the server sends it a few bytes. A client that is gone responds with a reset,
- * and its request is not executed.
+ * How long to wait for a TCP reset when testing whether a client is still connected.
+ *
+ * After a pause of the process (loop_was_stalled()), a state-changing request may come from a client that has
+ * already timed out. If that client has closed its sending side, the server sends it a few bytes. A TCP reset
+ * in reply shows that the client has disconnected, and the request is not executed.
  */
 #define HTTP_PROBE_US 200000
 
@@ -128,10 +130,11 @@ void http_server_held(struct http_server *server, int change);
 bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n);
 
 /*
- * Reports to the handler, through on_gone, that the client of an unfinished exchange has disconnected. Unless
- * the exchange is held, it is freed, so the caller must clear its own pointers to it first.
+ * Notifies the handler, through on_gone, that the client of an unfinished exchange has disconnected. This
+ * call frees the exchange if no exchange_hold() reference exists. The caller must therefore clear its own
+ * pointers to the exchange first.
  */
 void http_exchange_gone(struct exchange *ex);
 
-/* Calls the exchange's on_drain, unless it is already finished or gone. */
+/* Calls the exchange's on_drain. Does nothing if the response is complete or the client has disconnected. */
 void http_exchange_drain(struct exchange *ex);

@@ -49,7 +49,9 @@ enum http_header http_header_find(struct str name)
     return HTTP_HEADER_COUNT;
 }
 
-/* Returns true if no more output can be sent, because the response is complete or the client is gone. */
+/*
+ * Returns true if the response is complete or the client has disconnected. No more output can be sent then.
+ */
 static bool is_done(const struct exchange *ex)
 {
     return ex->finished || ex->gone;

@@ -3,9 +3,11 @@
  * event streams use them without depending on the HTTP version.
  *
  * The server allocates each exchange. Memory that belongs to the request, such as its body and the decoded
- * message, comes from the exchange's arena. The exchange is freed when the response is finished or the client
- * is gone. A handler that waits for a store delays this by taking a reference with exchange_hold(). It can
- * then respond safely even if the client is gone.
+ * message, comes from the exchange's arena. The server frees the exchange when the response is complete or
+ * the client disconnects.
+ *
+ * A handler that responds asynchronously, for example after a store operation, takes a reference with
+ * exchange_hold(). The exchange then stays allocated, so responding is safe even after a disconnect.
  *
  * Use an exchange only on its loop's thread.
  */
@@ -61,10 +63,12 @@ struct http_field {
 };
 
 /*
- * The operations that HTTP/1.1 and HTTP/2 each implement. exchange.c updates ex->started and ex->finished
- * before calling one, and writes no output after the response is complete or the client is gone. `finish` may
- * be called without `start`, in which case ex->started is false. An operation may free the exchange unless
- * exchange_hold() keeps it alive.
+ * The operations that HTTP/1.1 and HTTP/2 each implement. These rules apply:
+ *
+ *   - exchange.c updates ex->started and ex->finished before it calls an operation.
+ *   - exchange.c writes no output after the response is complete or the client has disconnected.
+ *   - `finish` can be called without `start`. ex->started is then false.
+ *   - An operation can free the exchange if no exchange_hold() reference exists.
  */
 struct exchange_ops {
     void (*start)(struct exchange *ex, int status, const struct http_field *fields, size_t n);
@@ -72,14 +76,17 @@ struct exchange_ops {
                     struct str body);
     size_t (*write)(struct exchange *ex, struct str bytes);
     void (*finish)(struct exchange *ex, const struct http_field *trailers, size_t n);
-    void (*consumed)(struct exchange *ex, size_t n); /* Needed only if request bodies can be streamed. */
+    /* Implements exchange_consumed(). Only HTTP/2 sets it, because only HTTP/2 streams request bodies. */
+    void (*consumed)(struct exchange *ex, size_t n);
     void (*set_ack_timeout)(struct exchange *ex, int64_t ms); /* Optional. */
     /* Optional. Frees the request's memory for exchange_discard_request(). */
     void (*discard_request)(struct exchange *ex);
     /*
-     * Called when exchange_release() drops the last reference to an exchange whose response is complete or
-     * whose client is gone. Frees the exchange, unless the connection still needs it to read the rest of the
-     * request. If exchange_hold() was never called, the connection frees the exchange without this call.
+     * Frees the exchange. exchange_release() calls it after dropping the last reference, if the response is
+     * complete or the client has disconnected.
+     *
+     * If the connection is still reading the request, the connection frees the exchange later. The connection
+     * also frees an exchange for which exchange_hold() was never called.
      */
     void (*released)(struct exchange *ex);
 };
@@ -89,10 +96,13 @@ struct exchange_ops {
  * in, and may update it when a request is authenticated.
  */
 struct http_caller {
-    uint64_t key; /* A hash of the client's IP address, or of its identity once that is known. */
     /*
-     * The name of the connection limit that this connection exceeds, or NULL. If set, the connection closes
-     * after its first response.
+     * A hash of the client's IP address. Authentication can replace it with a hash of the client's identity.
+     */
+    uint64_t key;
+    /*
+     * If this connection exceeds a limit on the number of connections, the name of that limit. The connection
+     * then closes after its first response. NULL if no limit is exceeded.
      */
     const char *exceeded_limit;
     uint8_t accounting; /* The connection limits that apply. Opaque outside src/api. */
@@ -105,9 +115,9 @@ struct exchange {
     struct arena arena;
 
     /*
-     * The request. Its strings point into the arena or, until the handler returns, into the loop's read
-     * buffer (see `stable`). They can move between on_head and on_request, so do not save pointers in
-     * on_head.
+     * The following fields describe the request. Their strings point into the arena or into the loop's read
+     * buffer. The read buffer is valid only until the handler returns (see `stable`). The server can move the
+     * strings between on_head and on_request, so on_head must not save pointers to them.
      */
     enum http_method method;
     uint8_t version;  /* 1 for HTTP/1.1, 2 for HTTP/2. */
@@ -127,7 +137,8 @@ struct exchange {
 
     /* The connection's client. Valid only in on_head and on_request. */
     struct http_caller *conn_caller;
-    const struct stream *stream; /* Valid until the exchange is finished or gone. */
+    /* The connection's stream. Valid until the response is complete or the client disconnects. */
+    const struct stream *stream;
 
     /* --- set by the handler, in on_head or on_request --- */
     void *user;
@@ -164,7 +175,7 @@ struct exchange {
     bool finished; /* The response is complete. */
     /* The client can no longer receive the response. */
     bool gone;
-    /* True if `gone` was set because the client closed the request, and not by a timeout or an error. */
+    /* True if the client itself canceled the request. False if a timeout or an error ended the request. */
     bool closed_by_client;
 };
 
@@ -197,9 +208,9 @@ void exchange_respond(struct exchange *ex, int status, const struct http_field *
 /* Starts a streamed response. Continue with exchange_write() and end with exchange_finish(). */
 void exchange_start(struct exchange *ex, int status, const struct http_field *fields, size_t n);
 /*
- * The amount of unsent output above which a producer of unbounded output must stop until on_writable is
- * called. Nothing else limits that amount. exchange_write() always copies all bytes, and returns the amount
- * unsent.
+ * exchange_write() copies all bytes into the output buffer, and returns the number of bytes that are still
+ * unsent. The buffer has no size limit. If the result exceeds EXCHANGE_HIGH_BYTES, a handler that streams
+ * unbounded output must stop writing until on_writable is called.
  */
 #define EXCHANGE_HIGH_BYTES ((size_t)64 * 1024)
 size_t exchange_write(struct exchange *ex, struct str bytes);
@@ -219,16 +230,18 @@ void exchange_set_ack_timeout(struct exchange *ex, int64_t ms);
 void exchange_consumed(struct exchange *ex, size_t n);
 
 /*
- * These functions take and release a reference, called a hold. It keeps the exchange and its arena allocated
- * after the response is finished or the client is gone.
+ * These functions take and release a reference to the exchange, called a hold. While a hold exists, the
+ * exchange and its arena stay allocated, even after the response is complete or the client has disconnected.
  */
 void exchange_hold(struct exchange *ex);
 void exchange_release(struct exchange *ex);
 
 /*
- * Frees the request's memory, so that a long-lived response uses little. This invalidates the request's
- * strings and all arena allocations except `caller`. Afterward, the arena grows only by the exact sizes
- * requested. Must be called before the response starts.
+ * Frees the request's memory, to reduce the memory use of a long-lived response. Must be called before the
+ * response starts.
+ *
+ * The request's strings and all arena allocations become invalid. Only ex->caller is preserved. Afterward,
+ * the arena allocates no spare capacity when it grows.
  */
 void exchange_discard_request(struct exchange *ex);
 

@@ -1,6 +1,7 @@
 /*
  * The protocol errors for which the server rejects a request, with their statuses and messages. Most apply
- * only to HTTP/1.1. Stateless; any thread. Results go into the caller's buffer or arena.
+ * only to HTTP/1.1. The functions keep no state, so any thread can call them. They write their results to the
+ * caller's buffer or arena.
  */
 #pragma once
 
@@ -48,8 +49,8 @@ int http_fault_status(enum http_fault fault);
 const char *http_fault_code(int status);
 
 /*
- * The buffer size for http_fault_text(), which writes the error message and returns its length. The message
- * includes any exceeded limit. It is ASCII and needs no JSON escaping.
+ * http_fault_text() writes the error message to `out` and returns its length. If the fault is an exceeded
+ * limit, the message includes the limit's value. The message is ASCII and needs no JSON escaping.
  */
 #define HTTP_FAULT_TEXT_BYTES 160
 size_t http_fault_text(enum http_fault fault, const struct http_limits *limits,

@@ -13,14 +13,14 @@ struct route_pattern {
     struct route_pattern *next;
     size_t n;
     struct route_segment segments[ROUTE_SEGMENTS_MAX];
-    bool has[HTTP_METHOD_OTHER]; /* Whether the pattern has a route for each method. */
+    bool has[HTTP_METHOD_OTHER]; /* has[m] is true if route[m] is set for HTTP method m. */
     int route[HTTP_METHOD_OTHER];
     char allow[64];
 };
 
 /*
- * Holds one list of patterns for each number of segments. Each list sorts literals before parameters in the
- * same position, so the first match is the most specific.
+ * patterns[n] is the list of patterns that have n segments. Each list is sorted with compare(), so the first
+ * pattern that matches a path is the most specific one.
  */
 struct router {
     struct route_pattern *patterns[ROUTE_SEGMENTS_MAX + 1];
@@ -43,8 +43,8 @@ void router_free(struct router *router)
 }
 
 /*
- * Orders patterns of equal length, with literals before parameters. Returns 0 if they differ only in their
- * parameter names.
+ * Compares two patterns that have the same number of segments. A literal segment sorts before a parameter.
+ * Parameter names are ignored.
  */
 static int compare(const struct route_pattern *a, const struct route_pattern *b)
 {

@@ -40,12 +40,18 @@ void router_free(struct router *router);
 void router_add(struct router *router, enum http_method method, const char *pattern, int route);
 
 /*
- * Finds the route for a request. Returns EA_UNKNOWN_METHOD if no pattern matches (404), EA_BAD_METHOD if the
- * pattern does not support the method (405), and EA_INVALID for a malformed percent escape.
+ * Finds the route for a request. The errors are:
  *
- * HEAD matches GET routes. A parameter never matches an empty segment, so a trailing slash makes a different
- * path. Segments are decoded after splitting: "%2F" stays inside a parameter, and "%65" matches a literal
- * "e". The arena is used only for segments that need decoding.
+ *   EA_UNKNOWN_METHOD  No pattern matches the path (404).
+ *   EA_BAD_METHOD      The matching pattern has no route for the HTTP method (405).
+ *   EA_INVALID         The path has a malformed percent escape.
+ *
+ * A HEAD request matches a GET route. A parameter never matches an empty segment. A trailing slash makes a
+ * different path.
+ *
+ * The path is split into segments before it is percent-decoded, so "%2F" does not separate segments. Literals
+ * are compared after decoding, so "%65" matches "e". Only segments that need decoding are copied to the
+ * arena.
  */
 enum err router_match(const struct router *router, enum http_method method, struct str path,
                       struct arena *arena, struct route_match *match, struct error *error) EA_MUST_CHECK;

@@ -24,8 +24,8 @@ static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define PREFACE_BYTES (sizeof preface - 1)
 
 /*
- * The number of consecutive checks without progress after which a connection's output counts as stalled, and
- * the connection is aborted. The checks run every write_stall_us / STALL_CHECKS.
+ * A connection is aborted if its unsent output does not shrink in this many consecutive checks. The interval
+ * between checks is write_stall_us / STALL_CHECKS.
  */
 #define STALL_CHECKS 4
 
@@ -33,9 +33,9 @@ static const char preface[] = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
 #define GRACE_MIN_US SECOND_US
 
 /*
- * The time limits for a connection that exceeds a connection limit ("on probation"). It must send its first
- * byte within PROBATION_FIRST_BYTE_US. It is aborted after PROBATION_US, unless the request handler has
- * admitted it by then.
+ * The timeouts for a connection that exceeds a limit on the number of connections ("on probation"). The
+ * client must send its first byte within PROBATION_FIRST_BYTE_US. After PROBATION_US, the connection is
+ * aborted if caller.exceeded_limit is still set.
  */
 #define PROBATION_FIRST_BYTE_US (SECOND_US * 3 / 10)
 #define PROBATION_US            (5 * SECOND_US)
@@ -64,8 +64,8 @@ const struct http_limits http_limits_default = {
 };
 
 /*
- * A connection whose HTTP version is not known yet. Its input so far equals the first `matched` bytes of the
- * HTTP/2 preface, so it need not be buffered.
+ * A connection whose HTTP version is not known yet. No input buffer is needed, because the input so far
+ * equals the first `matched` bytes of the HTTP/2 preface.
  */
 struct sniff {
     struct http_server *server;
@@ -136,7 +136,7 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     (void)loop;
     struct http_conn *conn = CONTAINER_OF(timer, struct http_conn, age_timer);
     if (conn->on_probation && conn->caller.exceeded_limit == NULL) {
-        /* The connection no longer exceeds a connection limit, so it may live to the normal maximum age. */
+        /* The request handler has cleared exceeded_limit, so the normal maximum age now applies. */
         conn->on_probation = false;
         age_start(conn);
     } else if (conn->on_probation) {
@@ -148,7 +148,10 @@ static void age_fire(struct loop *loop, struct loop_timer *timer)
     } else if (conn->ops->overdue(conn, conn->drained_at)) {
         stream_abort(conn->stream);
     } else {
-        /* Only long-lived or recently started requests remain, so start another grace period. */
+        /*
+         * Each remaining request is long-lived or has not had a full grace period yet. Start another grace
+         * period.
+         */
         grace_start(conn);
     }
 }
@@ -180,8 +183,10 @@ static void stall_start(struct http_server *server)
 
 /*
  * Aborts connections whose unsent output has stopped shrinking, which means that the client is not reading.
- * Handlers stop writing at EXCHANGE_HIGH_BYTES, so new output cannot hide a slow client's progress for long.
  * One periodic scan is cheaper than restarting a timer for every response.
+ *
+ * A client that reads slowly is not aborted. Handlers stop writing at EXCHANGE_HIGH_BYTES, so the unsent
+ * output of such a client soon shrinks.
  */
 static void stall_check(struct loop *loop, struct loop_task *task)
 {
@@ -203,8 +208,8 @@ static void stall_check(struct loop *loop, struct loop_task *task)
 }
 
 /*
- * Schedules stall_check() for after this iteration's output has been written. If it ran earlier, it would
- * always find unsent output on a busy connection, even a healthy one.
+ * Defers stall_check() until this loop iteration has written its output. Before that write, even a healthy
+ * connection has unsent output if it is busy.
  */
 static void stall_fire(struct loop *loop, struct loop_timer *timer)
 {
@@ -317,8 +322,8 @@ static void sniff_free(struct sniff *sniff)
 }
 
 /*
- * Creates the connection for the detected version, and replays the `read_before` preface bytes that earlier
- * reads consumed.
+ * Creates the connection for the detected HTTP version. Earlier reads consumed the first `read_before` bytes
+ * of the HTTP/2 preface, so those bytes are passed to the new connection.
  */
 static struct http_conn *sniff_finish(struct sniff *sniff, uint8_t version, size_t read_before)
 {
@@ -435,8 +440,9 @@ void http_server_accept_caller(struct http_server *server, struct stream *stream
     list_insert(&server->sniffs, &sniff->server_link);
     add_to_counter(&server->counts.undecided, 1);
     /*
-     * Browsers and load balancers connect before they have a request, so allow the full idle timeout for the
-     * first byte, unless the connection exceeds a limit. TLS has its own handshake timeout.
+     * Set the timeout for the first byte. Browsers and load balancers connect before they have a request, so
+     * it is normally the full idle timeout. A connection that exceeds a connection limit gets a short
+     * timeout. TLS has its own handshake timeout.
      */
     sniff_set_timeout(sniff,
                       caller->exceeded_limit != NULL ? PROBATION_FIRST_BYTE_US : server->limits.h1_idle_us);
@@ -457,7 +463,10 @@ static void drained_run(struct loop *loop, struct loop_task *task)
 {
     struct http_server *server = CONTAINER_OF(task, struct http_server, drained_task);
     if (server->stall_check.queued) {
-        /* Run after the queued stall check, which still needs the server. */
+        /*
+         * The `drained` callback may free the server, but the queued stall_check() still needs it. Queue this
+         * task again, so that it runs after stall_check().
+         */
         loop_at_end(loop, LOOP_STAGE_FREE, task);
         return;
     }

@@ -34,8 +34,8 @@ struct http_limits {
     /* The age, ± 10%, at which a connection starts to close gracefully (grpc.max_connection_age). */
     int64_t age_us;
     /*
-     * How long requests may continue on a connection that has reached `age_us` before it is aborted. At least
-     * 1 s is allowed.
+     * The grace period for requests on a connection that has reached `age_us`. If a request stays unfinished
+     * for a whole grace period, the connection is aborted. Values below 1 s are treated as 1 s.
      */
     int64_t age_grace_us;
     int64_t ping_idle_us; /* How long an HTTP/2 connection may be silent before the server sends a PING. */
@@ -49,7 +49,7 @@ struct http_limits {
      * ENHANCE_YOUR_CALM.
      */
     int64_t ping_min_us;
-    /* How long a client may accept none of its pending output before the connection is aborted. */
+    /* The connection is aborted if output is pending and the client reads none of it for this long. */
     int64_t write_stall_us;
     uint32_t streams; /* The maximum number of concurrent HTTP/2 streams per connection. */
 };

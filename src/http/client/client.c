@@ -43,8 +43,8 @@ struct http_transfer {
     struct loop *loop;
     struct http_client *client;
     /*
-     * The request, or NULL once it has finished. After that, `client` may be a dangling pointer unless this
-     * transfer is in the client's idle list.
+     * The request, or NULL once it has finished. A finished transfer can outlive its client. It may use
+     * `client` only while it is in the client's idle list.
      */
     struct http_request *request;
     struct connect *connect;
@@ -60,8 +60,8 @@ struct http_transfer {
     unsigned tried;
     bool is_event_stream;
     /*
-     * True if the request was sent on a reused connection and no response bytes have arrived yet. The server
-     * may have closed that connection in the meantime.
+     * True while the request waits for its first response byte on a reused connection. If the connection
+     * closes during that time, the request is sent again.
      */
     bool reused;
 };

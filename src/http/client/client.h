@@ -1,12 +1,15 @@
 /*
  * An HTTP/1.1 client for JSON requests and server-sent events, with failover between equivalent servers.
  *
- * The client uses one server until a request to it fails or times out, and then moves to the next. If a
- * connection cannot be established, the request tries the other servers until its deadline. A request that
- * was sent is normally not retried, because the server may have executed it.
+ * The client sends all requests to one server. After a request fails or times out, later requests go to the
+ * next server. If a connection cannot be established, the same request tries the other servers until its
+ * deadline.
  *
- * Idempotent requests share keep-alive connections, and are resent on a new connection if a reused one turns
- * out to be closed. All other requests, including event streams, get their own connection.
+ * Idempotent requests share keep-alive connections. All other requests, including event streams, get their
+ * own connection.
+ *
+ * A request that was sent is not retried, because the server may have executed it. There is one exception: an
+ * idempotent request is sent again if its keep-alive connection closes before any response arrives.
  *
  * The caller owns the client and its requests. Use them only on the loop's thread.
  */
@@ -43,8 +46,8 @@ struct http_client_options {
 };
 
 /*
- * Returns EA_CONFIG unless the bearer token is printable ASCII without spaces. The error does not contain the
- * token.
+ * Checks that a bearer token consists of printable ASCII without spaces. Returns EA_CONFIG if the token is
+ * invalid. The error message does not contain the token.
  */
 enum err http_check_token(struct str token, struct error *error) EA_MUST_CHECK;
 
@@ -101,7 +104,8 @@ struct http_request {
     struct error error;
     int status;
     struct str body; /* The response body. For an event stream, it is set only with an error status. */
-    bool sent;       /* The server may have received the request, even if `err` is set. */
+    /* True if the request was sent. The server might then have executed it, even if `err` is set. */
+    bool sent;
     unsigned server; /* The index of the last server tried. */
 
     struct http_transfer *transfer; /* Private. Not NULL while the request is in progress. */

@@ -17,9 +17,11 @@ struct http_endpoint {
 };
 
 /*
- * Parses a comma-separated list of host:port, http://host:port, https://host:port or unix:/path. `port` is
- * the default for a host without a scheme; if it is 0, a port is required. Returns EA_CONFIG for an invalid
- * entry, which the error quotes without any password.
+ * Parses a comma-separated list of host:port, http://host:port, https://host:port or unix:/path.
+ *
+ * `port` is the default port for entries without a scheme. If `port` is 0, such entries must specify a port.
+ *
+ * Returns EA_CONFIG for an invalid entry. The error message quotes the entry but omits any password in it.
  */
 enum err http_endpoints_parse(struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX], unsigned *n,
                               struct str list, uint16_t port, struct error *error) EA_MUST_CHECK;

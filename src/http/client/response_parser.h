@@ -44,8 +44,8 @@ void http_response_parser_init(struct http_response_parser *parser,
 enum err http_response_parser_read(struct http_response_parser *parser, struct str bytes) EA_MUST_CHECK;
 
 /*
- * An alternative to http_response_parser_read() for callers that need only the status code. The response
- * counts as complete as soon as that has arrived, even if the rest is malformed.
+ * An alternative to http_response_parser_read() for callers that need only the status code. Sets `complete`
+ * as soon as the status code has arrived. The rest of the response is not validated.
  */
 enum err http_response_parser_read_status(struct http_response_parser *parser,
                                           struct str bytes) EA_MUST_CHECK;

@@ -19,8 +19,8 @@ struct sse_reader {
     struct buf name;
     struct buf data;
     struct buf id;        /* The most recent event ID. It carries over to events that have none. */
-    bool after_cr;        /* The last line ended with CR, so a following LF is part of that line ending. */
-    bool past_first_line; /* True after the first line, which alone may start with a byte order mark. */
+    bool after_cr;        /* True if the last line ended with CR. If the next byte is LF, it is skipped. */
+    bool past_first_line; /* True after the first line. Only the first line can have a byte order mark. */
 };
 
 void sse_reader_fini(struct sse_reader *reader);

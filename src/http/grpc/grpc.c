@@ -17,8 +17,8 @@ struct grpc_state {
     /* The size of `message` on the wire, to be returned to HTTP/2 flow control after on_call. */
     uint32_t unconsumed;
     /*
-     * The bytes that decompression added to streamed messages still awaiting grpc_consumed(). They were never
-     * on the wire, so they must not be returned to HTTP/2 flow control.
+     * The number of bytes that decompression has added to streamed messages. grpc_consumed() subtracts these
+     * bytes from what the service acknowledges, because HTTP/2 flow control counts only bytes on the wire.
      */
     uint32_t inflated_excess;
     char *inflated; /* The current message after decompression, on the heap, or NULL. */
@@ -263,7 +263,7 @@ static bool decompress(struct grpc_state *state, struct str *message, bool compr
     }
 }
 
-/* Ends the call and returns false if `read` is a framing error. */
+/* Returns true if `read` is not a framing error. On a framing error, ends the call and returns false. */
 static bool check_read_result(struct grpc_call *call, enum grpc_read read)
 {
     switch (read) {
@@ -288,7 +288,10 @@ static void unary_call(struct grpc_state *state)
         return;
     }
     call->client_closed = true;
-    /* The message has arrived, so only the call's own deadline applies from now on. */
+    /*
+     * The request message has arrived, so replace the timeout for receiving it with the grpc-timeout
+     * deadline.
+     */
     grpc_call_set_timer(state, call->deadline);
     begin_callback(state);
     call->method->on_call(call, message);
@@ -460,7 +463,7 @@ static bool accepts_trailers(struct str te)
     return false;
 }
 
-/* Responds with an HTTP error and returns true unless the request is a POST over HTTP/2. */
+/* gRPC requires a POST over HTTP/2. For any other request, sends an HTTP error and returns true. */
 static bool reject_bad_transport(struct exchange *ex)
 {
     const struct http_field fields[] = {
@@ -517,8 +520,8 @@ static bool read_head(struct grpc_state *state, const struct grpc_server *server
 }
 
 /*
- * Frees the request's memory, which a long-running stream no longer needs. That resets the arena, which holds
- * `state`, so use the returned copy afterward.
+ * Frees the request's memory, which a long-running stream no longer needs. `state` is part of that memory and
+ * becomes invalid. Returns a copy of `state`, which the caller must use from now on.
  */
 static struct grpc_state *discard_request(struct grpc_state *state)
 {

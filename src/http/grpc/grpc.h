@@ -55,19 +55,22 @@ struct grpc_call {
     void *user;           /* For use by the service. */
     struct mono deadline; /* From the grpc-timeout header, or MONO_NEVER. */
     bool client_closed;   /* The client has half-closed the call and sends no more messages. */
-    bool ended;           /* A status was sent, or the client is gone. */
+    bool ended;           /* True once the status was sent or the client has disconnected. */
 
     /*
-     * Callbacks that the service can set in on_call. on_message receives each complete message of a client
-     * stream, which is valid only during the callback.
+     * The service can set the following callbacks in on_call.
+     *
+     * on_message receives each complete message of a client stream. The message is valid only during the
+     * callback.
      */
     void (*on_message)(struct grpc_call *call, struct str message);
     void (*on_client_end)(struct grpc_call *call);
     void (*on_writable)(struct grpc_call *call);
     /*
-     * Called when the connection starts to close gracefully. If this is NULL, a streaming call ends with
-     * UNAVAILABLE so that the client reopens it, and on_cancel is called. Calls whose exchange is marked
-     * long-lived continue instead.
+     * Called when the connection starts to close gracefully.
+     *
+     * If on_drain is NULL, unary calls and calls with ex->long_lived continue. Other streaming calls end with
+     * UNAVAILABLE, so that the client reopens them, and on_cancel is called.
      */
     void (*on_drain)(struct grpc_call *call);
     /*
@@ -97,10 +100,10 @@ bool grpc_server_has(const struct grpc_server *server, struct str path);
 bool grpc_is_request(const struct exchange *ex);
 
 /*
- * Starts a gRPC call. Call it from http_handler.on_head and return its result. It takes over ex->user and the
- * exchange's callbacks.
+ * Starts a gRPC call. http_handler.on_head must call this function and return its result. The function
+ * overwrites ex->user and the exchange's callbacks.
  *
- * Returns HTTP_DONE if it has already responded, for example to an unknown method or a malformed header.
+ * Returns HTTP_DONE if a response was already sent, for example to an unknown method or a malformed header.
  * Otherwise returns HTTP_STREAM, because gRPC limits the size of each message instead of the whole body.
  * on_request is therefore never called for gRPC.
  */

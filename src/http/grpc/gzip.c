@@ -4,7 +4,10 @@
 
 #include "base/mem.h"
 
-/* For inflateInit2(): 15 selects the largest window, and adding 16 accepts only the gzip format. */
+/*
+ * The windowBits argument of inflateInit2(). 15 is the largest window. The added 16 makes zlib accept only
+ * the gzip format.
+ */
 #define GZIP_WINDOW_BITS (15 + 16)
 #define OUT_BYTES_FIRST  ((size_t)1024)
 
@@ -45,8 +48,8 @@ static enum err inflate_all(z_stream *z, size_t limit, char **out, size_t *n)
             return z->avail_in == 0 ? EA_OK : EA_CORRUPT;
         }
         /*
-         * Z_BUF_ERROR is harmless if the output buffer is full. Otherwise it means that the input is
-         * truncated.
+         * Z_BUF_ERROR with a full output buffer is harmless, because the next iteration enlarges the buffer.
+         * Z_BUF_ERROR with free output space means that the input is truncated.
          */
         if (rv != Z_OK && !(rv == Z_BUF_ERROR && z->avail_out == 0)) {
             return EA_CORRUPT;

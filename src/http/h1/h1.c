@@ -22,9 +22,11 @@
 #include "base/mem.h"
 
 /*
- * How long a client that has closed its sending side may wait for its response. The wait is limited because
- * such a client is indistinguishable from one that has disconnected. The time suffices for a store operation,
- * but a client that waits for leadership must keep its side open.
+ * After a client closes its sending side, the server aborts the connection if the response takes longer than
+ * this. The limit exists because such a client looks the same as a disconnected one.
+ *
+ * The time is enough for a store operation. A client that waits for leadership must keep its sending side
+ * open.
  */
 #define HALF_CLOSED_US INT64_C(1000000)
 
@@ -95,8 +97,8 @@ static void request_end(struct h1_conn *h1)
     h1_arm_timer(h1);
     if (h1->paused || h1->pending != NULL) {
         /*
-         * Resume reading at the end of the iteration. This function can run in a store's callback, and the
-         * next request should not start there.
+         * Resume reading at the end of the loop iteration, not now. This function can run inside a store's
+         * callback, and the next request must not start inside that callback.
          */
         stream_flush_later(h1->conn.stream);
     }
@@ -181,9 +183,9 @@ static void input_ended(struct h1_conn *h1)
  * connection. Executing the request could then grant a lease that nobody uses, or resign a lease that the
  * client acquired later.
  *
- * Until we send something, a client that is gone looks like one that has only closed its sending side. So
- * send the first bytes of the response, which are always the same. A client that is gone responds with a TCP
- * reset. Execute the request only if no reset arrives within HTTP_PROBE_US.
+ * A disconnected client looks the same as a client that has only closed its sending side. To tell them apart,
+ * the server sends the first bytes of the response, which are always the same. A disconnected client replies
+ * with a TCP reset. The request is executed only if no reset arrives within HTTP_PROBE_US.
  */
 bool h1_start_probe(struct h1_conn *h1)
 {
@@ -276,8 +278,8 @@ static void h1_timeout(struct http_conn *conn)
     switch (h1_state(h1)) {
     case H1_IDLE:
         /*
-         * Close the connection only if it is really idle. Unparsed requests mean that the client is slow to
-         * read its responses, which has a separate timeout in ../server.c.
+         * If pipelined requests are pending, the connection is not idle: the client is reading its responses
+         * slowly. ../server.c has a separate timeout for that case.
          */
         if (h1->pending == NULL) {
             h1_close(h1);
@@ -304,9 +306,10 @@ static void h1_timeout(struct http_conn *conn)
 }
 
 /*
- * Starts a graceful close. During shutdown, an idle connection closes after a short wait. One that has only
- * reached its maximum age stays open until after its next response, because closing it while idle could race
- * with a new request.
+ * Starts a graceful close. During shutdown, an idle connection closes after a short wait.
+ *
+ * An idle connection that has reached its maximum age stays open, and closes after its next response. Closing
+ * it while idle could drop a request that the client is just sending.
  */
 static void h1_drain(struct http_conn *conn)
 {

@@ -7,7 +7,7 @@
  *   parser.c  parses and validates requests, without I/O
  *
  * A connection frees itself when its stream closes. It owns one exchange at a time, allocated from the
- * server's slab. An exchange that a handler holds can outlive its connection.
+ * server's slab. If a handler has called exchange_hold(), the exchange can outlive its connection.
  */
 #pragma once
 
@@ -60,7 +60,7 @@ struct h1_exchange {
     uint8_t minor;           /* 0 for HTTP/1.0, 1 for HTTP/1.1. */
     bool discard;            /* The handler does not need the rest of the body. */
     bool awaits_continue;    /* The client waits for "100 Continue" before it sends the body. */
-    /* True while the request is delayed to test whether the client is still there (h1_start_probe()). */
+    /* True while h1_start_probe() delays the request to test whether the client is still connected. */
     bool probing;
     bool prefix_sent; /* h1_start_probe() has already sent H1_RESPONSE_PREFIX. */
     alignas(16) char memory[H1_ARENA_BYTES];
@@ -103,21 +103,23 @@ void h1_abort(struct h1_conn *h1);
 void h1_complete_if_finished(struct h1_conn *h1);
 
 /*
- * Separates the current exchange from the connection, and frees it unless the handler still has a reference.
- * If the response was not finished, calls on_gone.
+ * Separates the current exchange from the connection. Calls the exchange's on_gone callback if the response
+ * is unfinished. Frees the exchange if no exchange_hold() reference exists.
  */
 void h1_detach_exchange(struct h1_conn *h1);
 
 /*
- * Pauses reading while h1->pending holds unparsed input, and resumes it otherwise. Call this last, because
- * resuming can deliver input before it returns.
+ * Pauses reading if h1->pending holds unparsed input. Otherwise resumes reading. This must be the caller's
+ * last step, because resuming can deliver new input before this function returns.
  */
 void h1_update_pause(struct h1_conn *h1);
 
 /*
- * Tests whether the client is still connected, if it may have abandoned a state-changing request while the
- * process was paused. Returns true if a test was started. The caller must then not dispatch the request; a
- * timer does that if the client is still there.
+ * Starts a test of whether the client is still connected. The test is needed for a state-changing request
+ * that the client may have abandoned during a pause of the process.
+ *
+ * Returns true if a test was started. The caller must then not dispatch the request. A timer dispatches it
+ * later if the client is still connected.
  */
 bool h1_start_probe(struct h1_conn *h1);
 
@@ -137,8 +139,8 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n);
 extern const struct exchange_ops h1_exchange_ops;
 
 /*
- * Sends the error response for `fault` unless a response has already started. Then detaches the exchange and
- * closes the connection.
+ * Rejects the current request, closes the connection and detaches the exchange. If no response has started
+ * yet, first sends the error response for `fault`.
  */
 void h1_reject(struct h1_conn *h1, enum http_fault fault);
 

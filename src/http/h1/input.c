@@ -242,8 +242,8 @@ size_t h1_read(struct h1_conn *h1, const uint8_t *bytes, size_t n)
             break;
         case H1_RESPONSE:
             /*
-             * Consume empty lines after the request. If they stayed unparsed, reading would be paused, and we
-             * would not notice a disconnect.
+             * Consume any empty lines that follow the request. Unparsed input pauses reading, and a paused
+             * connection cannot detect that the client has disconnected.
              */
             return at + skip_empty_lines(bytes + at, n - at);
         case H1_CLOSING:

@@ -1,6 +1,6 @@
 /*
- * This parser is stricter than llhttp 8 in strict mode. Servers and proxies disagree about the following,
- * which enables request smuggling (RFC 9112, 11.2), so all of them are rejected:
+ * This parser is stricter than llhttp 8 in strict mode. It rejects the constructs below. Servers and proxies
+ * interpret them differently, which enables request smuggling (RFC 9112, 11.2).
  *
  *   - a CR or LF that is not part of a CRLF, and folded header lines
  *   - repeated spaces in the request line, and RTSP/1.1 or HTTP/0.9 request lines
@@ -14,8 +14,8 @@
 
 #define NAME_BYTES_MAX 24
 /*
- * The maximum arena memory for joining repeated headers into comma-separated lists. Each repetition copies
- * the whole list, so the cost is quadratic.
+ * Repeated headers are joined into a comma-separated list in the arena. Each repetition copies the whole
+ * list, so memory use grows quadratically. This constant limits that memory for one request.
  */
 #define JOINED_BYTES_MAX ((size_t)16 * 1024)
 
@@ -63,7 +63,7 @@ bool h1_is_token_char(uint8_t c)
     return token[c];
 }
 
-/* Returns how many more bytes the current line may have within the limits. */
+/* Returns how many bytes can be added to the current line before it exceeds a size limit. */
 static size_t line_capacity(const struct h1_scan *scan, const struct http_limits *limits)
 {
     size_t limit = limits->request_line_bytes;
@@ -202,8 +202,8 @@ static enum http_fault store_field(struct h1_parse_context *context, struct str 
         return FAULT_NONE;
     }
     /*
-     * Setting bit 0x20 converts letters to lowercase. It cannot turn any other valid character into one that
-     * occurs in a known header name.
+     * Convert the name to lowercase by setting bit 0x20. This also changes some punctuation, but never into a
+     * character that occurs in a known header name.
      */
     char lower[NAME_BYTES_MAX];
     for (size_t i = 0; i < name.n; i++) {
@@ -289,7 +289,10 @@ static int on_headers_complete(llhttp_t *llhttp)
     return HPE_PAUSED;
 }
 
-/* Counts the input before `at` as chunk framing, and checks the limit on it. */
+/*
+ * Adds the bytes from context->counted_to up to `at` to body->overhead. Returns a fault if the overhead
+ * exceeds its limit.
+ */
 static enum http_fault count_overhead(struct h1_parse_context *context, const char *at)
 {
     struct h1_body *body = context->body;
@@ -422,7 +425,7 @@ static bool split_target(struct h1_head *head, struct str target)
             n++;
         }
         head->host = str_from(rest.p, n);
-        /* Reject an empty host, and "user@host", whose '@' fails is_host() (RFC 9110, 4.2.1 and 4.2.4). */
+        /* Reject an empty host (RFC 9110, 4.2.1). is_host() also rejects "user@host" (RFC 9110, 4.2.4). */
         if (scheme == 0 || n == 0 || !is_host(head->host)) {
             return false;
         }
@@ -467,7 +470,10 @@ static enum http_fault head_fault(const struct h1_parse_context *context, const 
     }
 }
 
-/* Returns the method, or an empty string unless the line starts with a method and exactly one space. */
+/*
+ * Returns the method at the start of the request line. The method must be followed by exactly one space.
+ * Returns an empty string if the line does not have that form.
+ */
 static struct str method_of(struct str line)
 {
     size_t n = 0;
@@ -607,8 +613,8 @@ static size_t read_chunks(struct h1_body *body, llhttp_t *llhttp, const struct h
         }
     }
     /*
-     * Count the chunk framing that follows the last piece of content. If on_piece failed, llhttp stopped
-     * before counted_to, and there is nothing to count.
+     * Count the chunk framing that follows the last piece of content. Skip this if llhttp stopped before the
+     * end of that piece, which happens when on_piece returns a fault.
      */
     if (text + used >= context.counted_to && count_overhead(&context, text + used) != FAULT_NONE) {
         *fault = FAULT_CHUNK_OVERHEAD;

@@ -32,7 +32,10 @@ struct h1_scan {
 /* The number of empty lines tolerated before a request line. RFC 9112, 2.2 recommends at least one. */
 #define H1_EMPTY_LINES_MAX 4
 
-/* Scans more input and returns the number of bytes consumed. Stops early if it sets scan->done or *fault. */
+/*
+ * Scans more input and returns the number of bytes consumed. Scanning stops at the end of the headers, which
+ * sets scan->done. It also stops at an error, which sets *fault.
+ */
 size_t h1_scan(struct h1_scan *scan, const struct http_limits *limits, const uint8_t *bytes, size_t n,
                enum http_fault *fault);
 
@@ -87,9 +90,10 @@ struct h1_body {
 void h1_body_init(struct h1_body *body, const struct h1_head *head);
 
 /*
- * Decodes more input and passes the content to on_piece, which can stop it by returning a fault. Returns the
- * number of bytes consumed, which is n unless body->done or *fault was set. Trailers are validated and
- * discarded.
+ * Decodes more of the body and passes the content to on_piece. Trailers are validated and discarded.
+ *
+ * Returns the number of bytes consumed. Decoding stops at the end of the body, which sets body->done. It also
+ * stops at an error or when on_piece returns a fault, which sets *fault.
  */
 size_t h1_body_read(struct h1_body *body, llhttp_t *llhttp, const struct http_limits *limits,
                     const uint8_t *bytes, size_t n, h1_on_piece *on_piece, void *user,

@@ -25,8 +25,8 @@ static uint32_t add_capped(uint32_t allowance, int64_t by, uint32_t max)
 }
 
 /*
- * Adds the tokens earned since the last refill. last_refill advances only in whole 10 ms steps, so frequent
- * calls lose nothing to rounding.
+ * Adds one token to each bucket for every full 10 ms since the last refill. Any remaining time counts toward
+ * the next refill.
  */
 static void refill(struct h2_guard *guard, struct mono now)
 {

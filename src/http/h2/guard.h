@@ -2,14 +2,14 @@
  * Protects against HTTP/2 floods. The guard sees each frame and reports a violation if the client breaks one
  * of three rules:
  *
- *   Pings     A PING less than ping_min_us after the previous one is a strike, and the third strike
- *             is a violation. Sending response data clears the strikes. This is gRPC's rule.
- *   Resets    Streams ended by RST_STREAM are limited, whichever side sent it (CVE-2023-44487,
- *             CVE-2025-8671). All open streams may be reset at once, and after that
- *             H2_GUARD_RESETS_PER_SECOND.
- *   Overhead  Frames that carry no request (SETTINGS, PRIORITY, WINDOW_UPDATE, PING, empty DATA)
- *             use up an allowance that time, requests and responses refill. Frames that nghttp2
- *             ignores, such as unknown types, are not counted.
+ *   Pings     A PING that arrives less than ping_min_us after the previous one is a strike. The third
+ *             strike is a violation. Sending response data clears the strikes. This is gRPC's rule.
+ *   Resets    A token bucket limits RST_STREAM frames. It also counts the resets that the client
+ *             causes the server to send (CVE-2023-44487, CVE-2025-8671). The bucket is large enough
+ *             to reset all open streams at once.
+ *   Overhead  A second token bucket limits frames that carry no request: SETTINGS, PRIORITY,
+ *             WINDOW_UPDATE, PING and empty DATA. Frames that nghttp2 ignores, such as unknown
+ *             types, are not counted.
  *
  * Each connection embeds one guard and uses it on its loop's thread. The guard performs no I/O.
  */
@@ -22,14 +22,15 @@
 
 #define H2_GUARD_PING_STRIKES 2
 /*
- * The token bucket for stream resets: its capacity and its refill rate. The capacity is raised to the limit
- * on concurrent streams if that is higher.
+ * The capacity and the refill rate of the token bucket for stream resets. If the limit on concurrent streams
+ * is higher than H2_GUARD_RESETS, that limit is the capacity.
  */
 #define H2_GUARD_RESETS            1000
 #define H2_GUARD_RESETS_PER_SECOND 100
 /*
- * The token bucket for frames that carry no request, such as PING: its capacity, and the tokens added per
- * second, per request and per response frame.
+ * The token bucket for frames that carry no request, such as PING. It holds at most H2_GUARD_OVERHEAD_MAX
+ * tokens. The other three constants are the tokens added for each second, each request and each response
+ * frame.
  */
 #define H2_GUARD_OVERHEAD_MAX          1000
 #define H2_GUARD_OVERHEAD_PER_SECOND   100
@@ -54,8 +55,9 @@ struct h2_guard {
     int64_t ping_min_us; /* The minimum interval between PINGs, or 0 for no limit. */
     struct mono last_ping;
     struct mono last_refill; /* When `overhead` and `resets` were last refilled. */
-    /* The tokens left in the two buckets: for frames that carry no request, and for stream resets. */
+    /* The tokens left for frames that carry no request. */
     uint32_t overhead;
+    /* The tokens left for stream resets. */
     uint32_t resets;
     uint32_t resets_max;
     uint8_t strikes;

@@ -17,8 +17,8 @@
 /* The number of free exchanges kept for reuse. */
 #define EXCHANGES_KEEP 256
 /*
- * How long queued requests are delayed after a pause of the process, so that any resets that cancel them can
- * be read first.
+ * How long queued requests are delayed after a pause of the process. Clients may have canceled them during
+ * the pause. The delay lets the server read those RST_STREAM frames first.
  */
 #define WAIT_FOR_RESETS_US 10000
 
@@ -91,7 +91,7 @@ void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text)
     conn->closing = true;
     size_t n = strlen(text);
     assert(n <= GOAWAY_TEXT_MAX);
-    /* nghttp2's output is always written in whole frames, so appending our own frame is safe. */
+    /* send_frames() writes only whole frames, so this GOAWAY cannot end up in the middle of another frame. */
     uint8_t frame[FRAME_HEADER_BYTES + GOAWAY_FIXED_BYTES + GOAWAY_TEXT_MAX] = {0};
     frame[2] = (uint8_t)(GOAWAY_FIXED_BYTES + n);
     frame[3] = NGHTTP2_GOAWAY;
@@ -122,8 +122,8 @@ static uint32_t code_of(int rv)
 }
 
 /*
- * Closes the connection if nghttp2 has nothing left to send, and either the session has ended or the last
- * stream of a graceful close has finished.
+ * Closes the connection once its work is done and nghttp2 has nothing left to send. The work is done when the
+ * nghttp2 session has ended, or when the last stream of a graceful close has finished.
  */
 static void close_if_done(struct h2_conn *conn)
 {
@@ -148,8 +148,8 @@ void h2_conn_flush_later(struct h2_conn *conn)
 }
 
 /*
- * Writes nghttp2's pending frames until the socket's output backlog is full. Returns false if the session has
- * failed.
+ * Writes nghttp2's pending frames. Stops early if the unsent output exceeds STREAM_HIGH_BYTES. Returns false
+ * if the session has failed.
  */
 static bool send_frames(struct h2_conn *conn)
 {
@@ -210,13 +210,13 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
     conn->last_input = h2_conn_now(conn);
     if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
         /*
-         * The process was paused and more input is waiting. Delay queued requests, because that input may
-         * cancel them.
+         * The process may have been paused, and more input is waiting. Delay the queued requests, because
+         * that input may contain RST_STREAM frames that cancel them.
          */
         conn->dispatch_after = mono_add_us(conn->last_input, WAIT_FOR_RESETS_US);
     }
     conn->in_session = true;
-    /* nghttp2 consumes all input unless the session has ended, so none needs to be saved. */
+    /* No input needs to be saved for later: nghttp2 consumes all of it while the session is open. */
     ssize_t rv = nghttp2_session_mem_recv(conn->nghttp2, bytes, n);
     h2_conn_deliver_chunk(conn);
     conn->in_session = false;
@@ -246,9 +246,9 @@ static void h2_end(struct http_conn *http)
         return;
     }
     /*
-     * The client has closed its sending side. Requests that arrived completely still get their responses.
-     * Incomplete requests are reset. So are long-lived ones, because a client that still wanted such a
-     * response would keep its side open.
+     * The client has closed its sending side. Ordinary requests that arrived completely still get their
+     * responses. Incomplete requests are reset. Long-lived requests are also reset, because a client that
+     * wants a long-lived response keeps its sending side open.
      */
     conn->drain = H2_FINAL_GOAWAY;
     for (struct list *at = conn->streams.next; at != &conn->streams; at = at->next) {

@@ -9,12 +9,13 @@
  *   guard.c     flood protection
  *   mem.c       the allocator for nghttp2
  *
- * The memory of a connection is bounded. Request bodies are limited by the flow-control window, which reopens
- * only after a request has been handled. Headers are limited by struct http_limits and H2_HEADS_BYTES_MAX,
- * and control frames by guard.c. If the client does not read its responses, its new requests wait in a queue.
+ * The memory of a connection is bounded. The flow-control window limits request bodies, and reopens only
+ * after a request has been handled. struct http_limits and H2_HEADS_BYTES_MAX limit headers. guard.c limits
+ * control frames. If the client does not read its responses, its new requests wait in a queue.
  *
- * Each exchange (struct h2_stream) is allocated from a shared slab. The connection holds it until nghttp2
- * closes the stream. Other holds can keep it alive after that, with `conn` set to NULL.
+ * Each exchange (struct h2_stream) is allocated from a shared slab. The connection keeps a reference to the
+ * exchange until nghttp2 closes the stream. If a handler has called exchange_hold(), the exchange outlives
+ * the stream, and its `conn` becomes NULL.
  */
 #pragma once
 
@@ -34,15 +35,16 @@
 #define H2_CONN_WINDOW_BYTES   ((int32_t)1024 * 1024)
 /*
  * The size of the header compression (HPACK) table for responses. It is small because responses use few
- * distinct headers. The table for requests keeps its default of 4096 bytes (RFC 9113, 6.5.2). Clients would
- * have to confirm a smaller size (RFC 7541, 4.2), and nginx and HAProxy do not, which would break their next
- * request.
+ * distinct headers.
+ *
+ * The table for requests keeps its default of 4096 bytes (RFC 9113, 6.5.2). A client must confirm any smaller
+ * size (RFC 7541, 4.2). nginx and HAProxy do not send that confirmation, so their next request would fail.
  */
 #define H2_ENCODER_TABLE_BYTES 512
 /*
- * The limits above which a connection is congested: the bytes of unsent output, and the number of streams
- * with a complete but unsent response. A congested connection queues new requests. Above the byte limit, it
- * also stops reopening its flow-control window.
+ * A connection is congested if more than H2_PENDING_BYTES_HIGH bytes of response data are unsent, or if more
+ * than H2_FINISHING_MAX complete responses are unsent. A congested connection queues new requests. Above
+ * H2_PENDING_BYTES_HIGH, the connection also stops reopening its flow-control window.
  */
 #define H2_PENDING_BYTES_HIGH ((size_t)1024 * 1024)
 #define H2_FINISHING_MAX      128
@@ -52,8 +54,8 @@
  */
 #define H2_HEADS_BYTES_MAX ((size_t)1024 * 1024)
 /*
- * The factor by which a request's headers must exceed the size limit to be treated as an attack, which closes
- * the connection.
+ * Headers that are more than this many times the size limit are treated as an attack, and the connection is
+ * closed.
  */
 #define H2_HEADER_EXCESS 4
 /* The size of a request's first arena block, enough for a typical election request and its response. */
@@ -100,8 +102,8 @@ struct h2_conn {
     size_t n_finishing; /* The number of streams whose response is complete but not fully sent. */
     size_t head_bytes;  /* The size of the stored request headers of all streams. */
     /*
-     * The number of processed input bytes not yet returned to the flow-control window, because too much
-     * output is unsent.
+     * The number of bytes by which the connection's flow-control window still has to be reopened. Reopening
+     * is postponed while pending_bytes exceeds H2_PENDING_BYTES_HIGH.
      */
     size_t withheld;
     size_t pending_bytes; /* The size of the unsent response data of all streams. */
@@ -113,8 +115,8 @@ struct h2_conn {
     struct mono idle_since; /* When the last stream closed. */
     struct mono head_since; /* When the current header block started, or MONO_NEVER outside a header block. */
     /*
-     * The start of the write timeout and of the keepalive interval for output. Set when response data is
-     * sent. With no output pending, also set when new data or a keepalive PING is queued.
+     * When response data was last sent. The write timeout and the keepalive interval are measured from this
+     * time. If no output is pending, queuing new data or a keepalive PING also updates this time.
      */
     struct mono last_progress;
     struct mono ping_sent;       /* When our unacknowledged keepalive PING was sent, or MONO_NEVER. */
@@ -123,7 +125,10 @@ struct h2_conn {
     int32_t last_stream;         /* The highest stream ID that the client has used. */
     uint8_t drain;               /* An enum h2_drain. */
     bool has_settings;           /* The client's first SETTINGS frame has arrived. */
-    /* True if a state-changing request arrived after a pause of the process. Its client may have given up. */
+    /*
+     * True if a state-changing request arrived while loop_was_stalled() was true. The client may have timed
+     * out and disconnected before the request was read.
+     */
     bool maybe_abandoned;
     bool in_session;   /* True during an nghttp2 call, when we must not send frames or free the session. */
     bool closing;      /* The connection is closing, and no more frames are sent or received. */
@@ -156,18 +161,25 @@ struct h2_request_memory {
 
 struct h2_stream {
     struct exchange ex;               /* Must be the first member. */
-    struct h2_request_memory *memory; /* NULL after exchange_discard_request(). */
+    struct h2_request_memory *memory; /* NULL after exchange_discard_request() has freed it. */
     struct h2_conn *conn;             /* NULL after the stream has closed. */
     struct list conn_link;
-    struct h2_stream *next; /* The link in conn->waiting or, if queued_writable is set, in conn->writable. */
+    /*
+     * The next stream in a list. The list is conn->writable if queued_writable is set. Otherwise it is
+     * conn->waiting.
+     */
+    struct h2_stream *next;
     struct mono opened;
     int32_t id;
     uint8_t input;  /* An enum h2_input. */
     bool submitted; /* The response headers were submitted to nghttp2. */
     bool reset_by_us;
     bool deferred;  /* nghttp2 ran out of output and is waiting for nghttp2_session_resume_data(). */
-    bool finishing; /* The response is complete, but may not be fully sent. */
-    /* True if unsent output exceeded EXCHANGE_HIGH_BYTES. on_writable is called when it has shrunk. */
+    bool finishing; /* The response is complete. Part of it can still be unsent. */
+    /*
+     * True if the stream's unsent output has exceeded EXCHANGE_HIGH_BYTES. When the output falls to half of
+     * that limit, this flag is cleared and on_writable is called.
+     */
     bool was_full;
     bool queued_writable;
     bool head_only;
@@ -175,8 +187,8 @@ struct h2_stream {
     uint8_t fault;        /* The enum http_fault found in the headers, if any. */
     bool out_on_heap;
     /*
-     * True once an output buffer has been allocated. Later ones come from the heap, because the arena frees
-     * nothing until the stream ends.
+     * True once the stream has allocated an output buffer. Only the first buffer can come from the arena,
+     * because the arena frees nothing until the stream ends. Later buffers come from the heap.
      */
     bool out_arena_used;
     uint8_t n_trailers;
@@ -188,7 +200,8 @@ struct h2_stream {
     uint32_t header_bytes;
     uint32_t head_bytes; /* The size of the headers stored in the exchange. */
     size_t body_bytes;
-    size_t unconsumed; /* Body bytes not yet returned to the connection's receive window. */
+    /* The number of received body bytes that have not been passed to h2_conn_consume() yet. */
+    size_t unconsumed;
 
     /* The output that nghttp2 has not read yet is out[out_at..out_n). */
     uint32_t out_at;
@@ -198,8 +211,8 @@ struct h2_stream {
     nghttp2_nv *trailers; /* Allocated in the arena. */
 
     /*
-     * Backs the exchange's arena after exchange_discard_request() has freed `memory`. It is large enough for
-     * the state of a gRPC call.
+     * The arena's first block after exchange_discard_request() has freed `memory`. This block is large enough
+     * for the state of a gRPC call.
      */
     _Alignas(16) char small_arena[];
 };
@@ -221,8 +234,9 @@ void h2_conn_fail(struct h2_conn *conn, uint32_t code, const char *text);
 /* Schedules sending of pending frames at the end of the loop iteration. */
 void h2_conn_flush_later(struct h2_conn *conn);
 /*
- * Passes the body data in conn->chunk to the handler, or copies it to its stream's buffer. Must be called
- * before the read buffer, which conn->chunk points into, is reused.
+ * Delivers the body data in conn->chunk. If the body is streamed, the data goes to the handler. If the body
+ * is buffered, the data is copied to the request's buffer. conn->chunk points into the read buffer, so call
+ * this function before that buffer is reused.
  */
 void h2_conn_deliver_chunk(struct h2_conn *conn);
 static inline struct mono h2_conn_now(const struct h2_conn *conn)
@@ -234,8 +248,8 @@ static inline struct mono h2_conn_now(const struct h2_conn *conn)
 
 void h2_request_callbacks(nghttp2_session_callbacks *callbacks);
 /*
- * Passes queued requests to the handler until the connection is congested. Must not be called from an nghttp2
- * callback.
+ * Passes queued requests to the handler. Stops if the connection becomes congested. Must not be called from
+ * an nghttp2 callback.
  */
 void h2_request_run_waiting(struct h2_conn *conn);
 /* Returns true if the client reads its responses too slowly, so that new requests must be queued. */
@@ -246,8 +260,8 @@ static inline bool h2_conn_congested(const struct h2_conn *conn)
 /* Returns n bytes to the connection's receive window. This is delayed while too much output is pending. */
 void h2_conn_consume(struct h2_conn *conn, size_t n);
 /*
- * Removes a closed stream from its connection. Calls on_gone if the response was unfinished, and releases the
- * connection's reference to the exchange.
+ * Removes a closed stream from its connection. If the response is unfinished, calls the exchange's on_gone
+ * callback. Then releases the connection's reference to the exchange.
  */
 void h2_stream_detach(struct h2_stream *stream);
 /* Sends the error response for `fault`, and discards the rest of the request body. */
@@ -270,8 +284,9 @@ void h2_notify_writable(struct h2_conn *conn);
 void h2_timer_fired(struct h2_conn *conn);
 void h2_drain_start(struct h2_conn *conn);
 /*
- * Starts closing a connection that exceeds a connection limit. Sends the final GOAWAY, with the limit's name,
- * without the usual warning first. Must not be called from an nghttp2 callback.
+ * Starts closing a connection that exceeds a limit on the number of connections. Skips H2_FIRST_GOAWAY and
+ * immediately sends the final GOAWAY, which contains the limit's name. Must not be called from an nghttp2
+ * callback.
  */
 void h2_drain_now(struct h2_conn *conn);
 /* Call this after sending a GOAWAY that has no error code. */

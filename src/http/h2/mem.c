@@ -9,8 +9,8 @@
 #include "base/mem.h"
 
 /*
- * The possible sizes of nghttp2's buffer for outgoing frames. h2_realloc() recognizes that allocation by its
- * size, so that all sessions can share one buffer. The minimum is a frame header plus the default maximum
+ * All sessions share one buffer for outgoing frames. h2_realloc() recognizes nghttp2's allocation of that
+ * buffer by its size, which lies in this range. The minimum is a frame header plus the default maximum
  * payload.
  */
 #define FRAME_BYTES_MIN ((size_t)9 + 16384)
@@ -19,8 +19,8 @@
 #define SMALL_KEEP 256
 
 /*
- * The header before each block except the frame buffer. It stores the size, which nghttp2 does not pass when
- * freeing.
+ * The header that precedes each allocation. It stores the size, because nghttp2 does not pass the size when
+ * it frees memory. The shared frame buffer has no header.
  */
 struct block {
     /* The usable size. Blocks up to SMALL_BYTES_MAX come from a slab. */
@@ -106,8 +106,8 @@ static void h2_free(void *p, void *user)
 }
 
 /*
- * Returns the usable size of an allocation. The shared frame buffer has no struct block header, so it is a
- * special case, although nghttp2 currently never reallocates it.
+ * Returns the usable size of an allocation. The size of the shared frame buffer is stored separately, because
+ * that buffer has no header. Current nghttp2 versions never reallocate that buffer.
  */
 static size_t capacity_of(const struct h2_session_mem *session_mem, const void *p)
 {

@@ -55,8 +55,9 @@ static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
 }
 
 /*
- * Removes a stream from the queue. The linear search is cheap because the stream is normally first. It is
- * elsewhere only if the connection is closing or the client reset the stream, and guard.c limits resets.
+ * Removes a stream from the queue. The linear search is cheap, because streams normally leave from the front.
+ * A stream leaves from the middle only if the connection is closing or the client reset the stream. guard.c
+ * limits such resets.
  */
 static void waiting_remove(struct h2_conn *conn, struct h2_stream *stream)
 {
@@ -138,7 +139,10 @@ void h2_stream_reject(struct h2_stream *stream, enum http_fault fault)
         const struct http_field type = {STR("content-type"), HTTP_FAULT_TYPE};
         h2_exchange_ops.respond(ex, http_fault_status(fault), &type, 1,
                                 http_fault_body(fault, http_server_limits(server), &ex->arena));
-        /* The handler did not send this response, so notify it as if the client had disconnected. */
+        /*
+         * The server has responded in place of the handler. Notify the handler as if the client had
+         * disconnected.
+         */
         http_exchange_gone(ex);
     }
     http_server_count_rejection(server);
@@ -213,8 +217,9 @@ static void on_head_complete(struct h2_conn *conn, struct h2_stream *stream)
         return;
     }
     /*
-     * If the process was paused, the client may have timed out, and its RST_STREAM may follow this request in
-     * the input. In that case, queue a state-changing request until the rest of the input has been read.
+     * After a pause of the process, the client may have timed out already. Its RST_STREAM would then follow
+     * this request in the input. So after a pause, a state-changing request is queued until the rest of the
+     * input has been read.
      */
     bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
     conn->maybe_abandoned = conn->maybe_abandoned || stale;
@@ -258,13 +263,16 @@ void h2_conn_deliver_chunk(struct h2_conn *conn)
     conn->chunk_owner = NULL;
     struct str piece = conn->chunk;
     if (stream->input == H2_IN_WAIT) {
-        /* Do not reopen the flow-control window, so that it limits how much a queued request can buffer. */
+        /*
+         * Do not reopen the flow-control window. The window limits how much body a queued request can buffer.
+         */
         append_body(stream->memory, piece);
     } else if (stream->input == H2_IN_BUFFER) {
         append_body(stream->memory, piece);
         /*
-         * Reopen the stream's window so that the rest of the body can arrive. The connection's window limits
-         * the total of all buffered bodies, and reopens only after the request has been handled.
+         * Reopen only the stream's flow-control window, so that the rest of the body can arrive. The
+         * connection's window is reopened after the request has been handled. That window therefore limits
+         * the total size of all buffered bodies.
          */
         int rv = nghttp2_session_consume_stream(conn->nghttp2, stream->id, piece.n);
         assert(rv == 0);
@@ -282,8 +290,8 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
     ex->arrived = h2_conn_now(conn);
     bool chunk = conn->chunk_owner == stream;
     /*
-     * stream->memory is still allocated, because exchange_discard_request() is used only with streamed
-     * request bodies.
+     * stream->memory is not NULL here. Only exchange_discard_request() frees it early, and handlers never
+     * call that function for a buffered body.
      */
     struct h2_request_memory *memory = stream->memory;
     if (chunk && memory->body.n == 0) {
@@ -294,7 +302,10 @@ static void on_body_complete(struct h2_conn *conn, struct h2_stream *stream)
         }
         ex->body = str_from(memory->body.bytes, memory->body.n);
     }
-    /* Only the headers are in the arena. A body is invalid after the handler returns. */
+    /*
+     * The headers are in the arena and stay valid after the handler returns, but the body does not. The
+     * request is therefore stable only if it has no body.
+     */
     ex->stable = ex->body.n == 0;
     if (chunk) {
         conn->chunk_owner = NULL;
@@ -349,7 +360,10 @@ static bool reject_if_too_large(struct h2_conn *conn, struct h2_stream *stream)
     return true;
 }
 
-/* Passes a queued request to the handler, replaying its buffered body as one piece. */
+/*
+ * Passes a queued request to the handler. The body that arrived while the request was queued is delivered as
+ * one piece.
+ */
 static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
 {
     bool complete = stream->input == H2_IN_WAIT_END;
@@ -374,9 +388,11 @@ static void dispatch_waiting(struct h2_conn *conn, struct h2_stream *stream)
 }
 
 /*
- * Returns true if the queued requests must not be dispatched yet. If the client closed its sending side while
- * the process was paused, it may be gone. To find out, this function sends a PING and delays the requests by
- * HTTP_PROBE_US. A client that is gone responds with a TCP reset.
+ * Returns true if the queued requests must not be dispatched yet.
+ *
+ * A client that closed its sending side during a pause of the process may have disconnected. To test that,
+ * this function sends a PING and delays the requests by HTTP_PROBE_US. A disconnected client replies with a
+ * TCP reset.
  */
 static bool must_delay_requests(struct h2_conn *conn)
 {

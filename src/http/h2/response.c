@@ -7,8 +7,9 @@
 #include "base/mem.h"
 
 #define FIELDS_MAX 24
-/* The initial size of an output buffer, and the largest size that is allocated from the arena. */
+/* The initial size of an output buffer. */
 #define OUT_BYTES_FIRST ((size_t)256)
+/* The largest output buffer that is allocated from the arena. */
 #define OUT_BYTES_ARENA ((size_t)1024)
 /* The largest empty output buffer that a stream keeps for reuse. */
 #define OUT_BYTES_KEEP ((size_t)4096)
@@ -144,8 +145,8 @@ void h2_notify_writable(struct h2_conn *conn)
 /* --- header fields --- */
 
 /*
- * Builds a header that nghttp2 does not copy. Names are string literals, and values are in the arena, which
- * lives until the stream closes.
+ * Builds a header whose name and value nghttp2 does not copy. Both must stay valid until the stream closes.
+ * Callers use a string literal for the name, and normally arena memory for the value.
  */
 static nghttp2_nv make_nv(struct str name, struct str value)
 {
@@ -230,7 +231,7 @@ static void submit(struct h2_stream *stream, const nghttp2_nv *nva, size_t n, bo
 
 /* --- exchange operations --- */
 
-/* Returns true if the stream or its connection has closed. The exchange may not be marked as gone yet. */
+/* Returns true if the stream or its connection has closed. This can happen before ex->gone is set. */
 static bool is_closed(const struct h2_stream *stream)
 {
     return stream->conn == NULL || stream->conn->closing;
@@ -327,8 +328,8 @@ static void h2_consumed(struct exchange *ex, size_t n)
         return;
     }
     /*
-     * Return no more than is outstanding. A reset or rejected stream has already returned all its bytes to
-     * the flow-control window.
+     * Limit n, so that no byte is credited to the flow-control window twice. When a stream is reset or
+     * rejected, all of its bytes are credited at once.
      */
     if (n > stream->unconsumed) {
         n = stream->unconsumed;

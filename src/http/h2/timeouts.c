@@ -1,15 +1,15 @@
 /*
  * Timeouts, keepalive and draining for HTTP/2.
  *
- * Each connection has one timer, set to the earliest time at which anything could be due. When it fires, all
- * timeouts are checked and the timer is set again. Other code only ever moves it earlier, so a typical
- * request does not touch it.
+ * Each connection has one timer, set to the earliest time at which any timeout could expire. When the timer
+ * fires, all timeouts are checked and the timer is set again. Other code only moves the timer to an earlier
+ * time, so a typical request does not change it.
  *
- * Draining goes through these states:
+ * A shutdown, the maximum age or the idle timeout starts a graceful close, which has three steps:
  *
- *   H2_OPEN          On shutdown, maximum age or idle timeout, send the GOAWAY notice and a PING.
- *   H2_FIRST_GOAWAY  Shortly after the PING's acknowledgment, or on timeout, send the final GOAWAY.
- *   H2_FINAL_GOAWAY  Close when no stream is left.
+ *   1. The server sends a first GOAWAY and a PING (H2_FIRST_GOAWAY).
+ *   2. Shortly after the PING is acknowledged or times out, it sends the final GOAWAY (H2_FINAL_GOAWAY).
+ *   3. When no stream is left, it closes the connection.
  */
 #include "http/h2/h2.h"
 
@@ -20,9 +20,11 @@
 #include "base/mem.h"
 
 /*
- * How long a graceful close waits for the client to acknowledge our PING, during shutdown or if
- * ping_timeout_us is 0. It exceeds 5 s because clients built on gRPC's C core, such as Python and C++, read
- * idle connections only that often.
+ * How long a graceful close waits for the client to acknowledge the PING. This value replaces ping_timeout_us
+ * during shutdown, and when ping_timeout_us is 0.
+ *
+ * The value exceeds 5 s because clients built on gRPC's C core, such as Python and C++, read idle connections
+ * only every 5 s.
  */
 #define DRAIN_PING_TIMEOUT_US 6000000
 /*
@@ -115,8 +117,8 @@ void h2_drain_start(struct h2_conn *conn)
 void h2_on_goaway_sent(struct h2_conn *conn)
 {
     /*
-     * During a graceful close, a PING must follow the first GOAWAY. It could not be submitted earlier,
-     * because nghttp2 sends PINGs ahead of queued frames.
+     * During a graceful close, a PING must follow the first GOAWAY. The PING is submitted only now, because
+     * nghttp2 would otherwise send it ahead of the queued GOAWAY.
      */
     if (conn->drain == H2_FIRST_GOAWAY) {
         int rv = nghttp2_submit_ping(conn->nghttp2, NGHTTP2_FLAG_NONE, drain_ping_data);
@@ -197,8 +199,11 @@ static void check_output(struct h2_timeout_check *check)
 }
 
 /*
- * Returns when the keepalive interval starts, normally at the last input. While a response is open, the last
- * output counts if it is earlier, because proxies cut off a silent response even if the client keeps sending.
+ * Returns the time from which the keepalive interval is measured. This is normally the time of the last
+ * input.
+ *
+ * While a response is open and no output is pending, the result is the earlier of the last input and the last
+ * output. Proxies close a response that stays silent, even if the client keeps sending.
  */
 static struct mono silent_since(const struct h2_conn *conn)
 {
@@ -238,8 +243,8 @@ static void check_keepalive(struct h2_timeout_check *check)
         }
         (void)is_due(check, deadline_after(check->now, check->limits->ping_timeout_us));
         /*
-         * Also schedule a check for when the next PING is due. That can be earlier than this PING's timeout,
-         * and receiving the acknowledgment does not reschedule the timer.
+         * Also schedule a check for when the next PING is due. The next PING can be due before this PING
+         * times out, and an acknowledgment does not reschedule the timer.
          */
         (void)is_due(check, deadline_after(check->now, check->limits->ping_idle_us));
         h2_conn_flush_later(conn);
