@@ -111,9 +111,10 @@ enum election_strategy {
 };
 
 enum election_redis_mode {
-    ELECTION_REDIS_SINGLE = 0,   /* a URL is one server */
-    ELECTION_REDIS_SHARDING = 1, /* a URL is a group of servers that share the keys: ...?addr=host2:port2 */
-    ELECTION_REDIS_CLUSTER = 2   /* a URL lists the seed nodes of a Redis Cluster */
+    ELECTION_REDIS_SINGLE = 0, /* each Redis URL specifies one server */
+    /* each Redis URL lists servers that divide the keys among them: ...?addr=host2:port2 */
+    ELECTION_REDIS_SHARDING = 1,
+    ELECTION_REDIS_CLUSTER = 2 /* each Redis URL lists the seed nodes of a Redis Cluster */
 };
 
 enum election_redis_layout {
@@ -147,8 +148,8 @@ struct election_config {
 
     const char *project; /* required: the election's name; 1 to 200 bytes */
     /*
-     * This node's name, 1 to 253 bytes. Default: the host name. Nodes with the same name still elect only
-     * one leader.
+     * This node's name, 1 to 253 bytes. Default: the host name. Even if several nodes use the same name, at
+     * most one of them is the leader.
      */
     const char *node_id;
     int32_t node_priority;           /* 1 (default) to 1000000; lower is preferred */
@@ -194,11 +195,14 @@ struct election_config {
     enum election_loop loop;
 
     /*
-     * Required. Called on a separate thread when this node becomes the leader. Work until
-     * election_context_is_over(), then return. After a return value of 0 the node remains the leader, for
-     * work that continues elsewhere. Any other value makes it step down and campaign again after a tick.
+     * Required. Called on a separate thread when this node becomes the leader. on_start should do the
+     * leader's work, and return when election_context_is_over() is true.
      *
-     * The node does not campaign again until on_start returns. When it steps down, it keeps renewing the
+     * on_start can also return earlier. If it returns 0, the node remains the leader, so the work can
+     * continue on other threads. If it returns any other value, the node steps down and campaigns again after
+     * tick_interval_ms.
+     *
+     * The node never campaigns while on_start is running. A node that is stepping down keeps renewing the
      * lease for up to lease_ttl_ms, so that no other node starts while the work is stopping.
      */
     int (*on_start)(void *user, struct election_context *context);
@@ -209,8 +213,8 @@ struct election_config {
      */
     void (*on_stop)(void *user, uint64_t token);
     /*
-     * Optional. Called when the leader changes, including to and from none. Runs on the I/O thread and must
-     * not block.
+     * Optional. Called when the election gets a new leader or is left without a leader. The callback runs on
+     * the I/O thread and must not block.
      */
     void (*on_change)(void *user, const struct election_change *change);
     /* Optional. Called on any thread, one call at a time. Without it the library logs nothing. */
@@ -224,8 +228,9 @@ struct election_config {
     /* --- credentials and TLS for agents; used only if `agent` is set --- */
     const char *agent_token; /* bearer token; never shown in a log or an error */
     /*
-     * TLS for https:// agents: the CA certificates, the client certificate and its key (all PEM files), and
-     * the name to verify. The defaults are those of the redis_tls_* fields.
+     * TLS settings for https:// agents. The first three fields are paths of PEM files: the CA certificates
+     * (default: the system's), the client certificate and its private key. The last field is the server name
+     * to verify (default: the host in the agent's address).
      */
     const char *agent_tls_ca;
     const char *agent_tls_cert;
@@ -253,37 +258,42 @@ static inline void election_config_init(struct election_config *config)
 /* --- lifecycle --- */
 
 /*
- * Validates the configuration and starts campaigning in the background. It succeeds even if the store is
- * unreachable. *out is set before the first callback.
+ * Validates the configuration and starts campaigning in the background. The call succeeds even if the store
+ * is unreachable. *out is set before the first callback runs.
  *
- * On ELECTION_CONFIG, ELECTION_NOMEM or ELECTION_SYSTEM, *out is NULL and `words` receives the error
- * message. `words` may be NULL if words_bytes is 0. ELECTION_INVALID: out or config is NULL.
+ * Returns ELECTION_INVALID if `out` or `config` is NULL. The other errors are ELECTION_CONFIG, ELECTION_NOMEM
+ * and ELECTION_SYSTEM. These three set *out to NULL and write an error message to `words`. `words` can be
+ * NULL if words_bytes is 0.
  */
 ELECTION_API enum election_error election_run(struct election **out, const struct election_config *config,
                                               char *words, size_t words_bytes) ELECTION_MUST_CHECK;
 
 /*
- * Leaves the election: ends on_start's context, waits for on_start and on_stop, resigns and closes the
- * connections. Another node can take over within a tick. Repeated and concurrent calls all wait for
- * completion and return the same result. The handle remains valid until election_free().
+ * Leaves the election. The function tells on_start to stop, waits for on_start and on_stop to return,
+ * resigns, and closes the connections. Another node can take over within tick_interval_ms. Repeated and
+ * concurrent calls all wait for completion and return the same result. The handle remains valid until
+ * election_free().
  *
- * ELECTION_CALLBACK: called from a callback of this instance; nothing happens. ELECTION_ABANDONED:
- * on_start did not return within close_timeout_ms, or on_stop within 1 s. Their thread continues safely
- * until they return, and a lease that on_start may still rely on is left to expire.
+ * If called from a callback of this instance, does nothing and returns ELECTION_CALLBACK.
+ *
+ * Returns ELECTION_ABANDONED if the wait times out. The timeout is close_timeout_ms for on_start, and 1 s for
+ * on_stop. The callback can then safely keep running until it returns. If on_start may still be relying on
+ * the lease, the library lets the lease expire instead of resigning.
  */
 ELECTION_API enum election_error election_close(struct election *election);
 
 /*
- * Closes the instance if necessary and frees the handle, which no other thread may be using. NULL is
- * allowed. In a callback it returns ELECTION_CALLBACK and frees nothing.
+ * Closes the instance if it is still open, and frees the handle. Other threads must have stopped using the
+ * handle. `election` can be NULL. If called from a callback, frees nothing and returns ELECTION_CALLBACK.
  */
 ELECTION_API enum election_error election_free(struct election *election);
 
 /* --- leadership --- */
 
 /*
- * True until the lease deadline: the start of the last renewal plus lease_ttl_ms, less an allowance for
- * clock drift. Lock-free. False for NULL, after closing, and in a forked child.
+ * Returns true if this node is the leader and its lease deadline has not passed. The deadline is lease_ttl_ms
+ * after the start of the last successful renewal, minus a margin for clock drift. Returns false if `election`
+ * is NULL or closed, and in a forked child. Lock-free.
  */
 ELECTION_API bool election_is_leader(const struct election *election);
 
@@ -291,16 +301,20 @@ ELECTION_API bool election_is_leader(const struct election *election);
 ELECTION_API uint64_t election_revision(const struct election *election);
 
 /*
- * Stops the work and resigns. The node campaigns again after lease_ttl_ms, which lets another take over.
- * Does not block; see election_wait(). Allowed in callbacks. Errors: ELECTION_NOT_LEADING,
- * ELECTION_CLOSED, ELECTION_FORKED.
+ * Tells on_start to stop, and then resigns. This node waits lease_ttl_ms before it campaigns again, so that
+ * another node can take over.
+ *
+ * The function does not block, and callbacks can call it. Use election_wait() to wait until the leadership
+ * has ended. Errors: ELECTION_NOT_LEADING, ELECTION_CLOSED, ELECTION_FORKED.
  */
 ELECTION_API enum election_error election_step_down(struct election *election);
 
 /*
- * Like election_step_down(), but transfers the lease to `node_id`. If no node has that name, the
- * election is blocked for lease_ttl_ms. If the transfer fails, this node resigns. A later
- * election_close() completes the transfer first. ELECTION_INVALID: the name is empty or too long.
+ * Like election_step_down(), but transfers the lease to `node_id`. If no node has that name, no node can lead
+ * until the transferred lease expires after lease_ttl_ms. If the transfer fails, this node resigns instead.
+ * If election_close() is called during the transfer, it completes the transfer before closing.
+ *
+ * Returns ELECTION_INVALID if `node_id` is empty or too long.
  */
 ELECTION_API enum election_error election_hand_over(struct election *election, const char *node_id);
 
@@ -311,17 +325,22 @@ enum election_until {
 };
 
 /*
- * Waits up to timeout_ms for the condition; a negative value waits indefinitely. Errors:
- * ELECTION_TIMEOUT, ELECTION_CLOSED, ELECTION_FORKED, and ELECTION_CALLBACK in a callback. on_start and
- * on_stop may wait for ELECTION_UNTIL_NOT_LEADING. With ELECTION_LOOP_PROGRAM, do not call it on the
- * loop's thread.
+ * Waits up to timeout_ms for the condition `until`. A negative timeout means no limit. Errors:
+ * ELECTION_TIMEOUT, ELECTION_CLOSED, ELECTION_FORKED, ELECTION_CALLBACK.
+ *
+ * on_start and on_stop can wait only for ELECTION_UNTIL_NOT_LEADING. Any other wait in a callback fails with
+ * ELECTION_CALLBACK. With ELECTION_LOOP_PROGRAM, do not call this function on the thread that calls
+ * election_dispatch().
  */
 ELECTION_API enum election_error election_wait(struct election *election, enum election_until until,
                                                int64_t timeout_ms);
 
 /* --- on_start's context: valid until on_start returns --- */
 
-/* The fencing token of this leadership: pass it along with every write that must not come from a former leader. */
+/*
+ * Returns the fencing token of this leadership. Send the token with each write to a shared resource, so that
+ * the resource can reject writes from a former leader.
+ */
 ELECTION_API uint64_t election_context_token(const struct election_context *context);
 
 /* Returns true if the leadership has ended. Lock-free. */
@@ -350,10 +369,12 @@ ELECTION_API int election_context_fd(const struct election_context *context);
 ELECTION_API int election_fd(const struct election *election);
 
 /*
- * Performs pending work without blocking. Call it once after election_run(), then whenever the
- * descriptor is readable. It sends the renewals, so a late call can lose the lease. Errors:
- * ELECTION_CALLBACK in on_change or logger, ELECTION_INVALID with ELECTION_LOOP_THREAD, ELECTION_CLOSED,
- * ELECTION_FORKED.
+ * Performs the library's pending work without blocking. Call this function once after election_run(), and
+ * then whenever election_fd() is readable. This function sends the renewals, so the lease can expire if the
+ * program calls it late.
+ *
+ * Returns ELECTION_CALLBACK if called from on_change or the logger. Returns ELECTION_INVALID if the instance
+ * uses ELECTION_LOOP_THREAD. Other errors: ELECTION_CLOSED, ELECTION_FORKED.
  */
 ELECTION_API enum election_error election_dispatch(struct election *election);
 
@@ -451,9 +472,12 @@ ELECTION_API enum election_error election_stats(struct election *election, struc
 #endif
 
 /*
- * Formats the status as HTML for chat messages, using only <b>, <i>, <code> and newlines. All values are
- * escaped. Writes whole lines, at most `bytes` including the terminator, and returns the length.
- * ELECTION_FORMAT_BYTES is always enough. The rendered text is shorter than 2500 characters.
+ * election_format_stats() writes the status to `out` as HTML for a chat message, and returns its length. The
+ * HTML uses only <b>, <i>, <code> and newlines, and all values are escaped. The text that a user sees is
+ * shorter than 2500 characters.
+ *
+ * `bytes` is the size of `out`, including the terminator. If `out` is too small, the output ends after a
+ * whole line. A size of ELECTION_FORMAT_BYTES is always enough.
  */
 #define ELECTION_FORMAT_BYTES 10240
 ELECTION_API size_t election_format_stats(struct election *election, char *out, size_t bytes);

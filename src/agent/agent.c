@@ -206,8 +206,8 @@ static void raise_descriptor_limit(const struct config *config)
         limit.rlim_cur = limit.rlim_max < wanted ? limit.rlim_max : wanted;
         if (setrlimit(RLIMIT_NOFILE, &limit) == 0 && limit.rlim_cur < wanted) {
             /*
-             * Log a warning only if the user set limits.connections. Its default is higher than most hosts
-             * allow and most agents need, which does not deserve a warning.
+             * The default of limits.connections is higher than most hosts allow, and most agents never reach
+             * it. So log a warning only if the user set the limit explicitly.
              */
             bool is_configured = config->origin[CONFIG_SETTING_limits_connections] != NULL;
             LOG_AT(is_configured ? LOG_WARNING : LOG_INFO, "agent",
@@ -365,8 +365,9 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     }
     if (err == EA_OK) {
         /*
-         * Block signals while the store starts its threads, which inherit the mask. Those threads outlive the
-         * signal handlers, so a late signal delivered to one would kill the process.
+         * The store's threads must never receive the agent's signals. They keep running after the signal
+         * handlers are removed, when a signal would kill the process. New threads inherit the signal mask, so
+         * block the signals while the store starts its threads.
          */
         sigset_t before;
         signals_block(&before);
@@ -478,9 +479,9 @@ void agent_free(struct agent *agent)
 /* --- running --- */
 
 /*
- * The minimum drop from the peak number of connections that triggers malloc_trim(). glibc otherwise keeps the
- * memory of closed connections. The call stalls for about 1.2 ms per thousand connections, so it is made only
- * after many have closed and few remain.
+ * glibc keeps the memory of closed connections until malloc_trim() is called. That call blocks for about 1.2
+ * ms per thousand connections. The agent therefore calls it only after the number of connections has fallen
+ * at least TRIM_CONNECTIONS below its peak.
  */
 #define TRIM_CONNECTIONS 1000
 #define TRIM_DIVISOR     4 /* Trim only when at most a quarter of the peak connections remain. */
@@ -539,8 +540,9 @@ static void on_drained(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Stops all workers once the last one has closed its connections. The others must keep running until then,
- * because the embedded store divides the elections among the workers, and a request may need any of them.
+ * Stops all workers once every worker has closed its connections. A worker without connections must keep
+ * running until then. The embedded store divides the elections among the workers, so a request on one worker
+ * can need any other worker.
  */
 void agent_worker_drained(struct agent *agent)
 {

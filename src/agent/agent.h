@@ -26,8 +26,8 @@ struct agent_options {
 };
 
 /*
- * Makes SIGTERM and SIGINT exit with status 0 during startup. Call it before logging the first message,
- * because a supervisor may react to that message.
+ * Makes SIGTERM and SIGINT exit with status 0 during startup. Call this function before logging anything,
+ * because a supervisor may send a signal as soon as it sees the first log message.
  */
 void agent_before_start(void);
 
@@ -39,8 +39,8 @@ enum err agent_new(struct agent **out, const struct agent_options *options,
                    struct error *error) EA_MUST_CHECK;
 
 /*
- * Reports the configuration errors that agent_new() would, without serving, connecting to the store or
- * writing to it.
+ * Validates the configuration as agent_new() does. Does not serve requests, connect to the store or write to
+ * the store.
  */
 enum err agent_check(struct config *config, struct error *error) EA_MUST_CHECK;
 

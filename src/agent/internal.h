@@ -42,7 +42,10 @@ struct agent_worker {
     struct http_server *admin;  /* Serves probes and metrics on admin.port, or is NULL. */
     struct listener *listeners[WORKER_LISTENERS_MAX];
     size_t n_listeners;
-    /* The limit accounting of the connection being accepted. admit() sets it for accept_client(). */
+    /*
+     * Records how a new connection is counted against the connection limits. admit() sets this field, and
+     * accept_client() then reads it.
+     */
     struct http_caller admitted_caller;
     struct loop_pause_watcher late;
     struct loop_message drain_message;
@@ -75,9 +78,13 @@ struct agent {
     struct kube_cache *kube_cache;
     struct api *api;
     struct tls_identity *tls; /* The certificate for the client ports. NULL without TLS. */
-    /* The certificate for the admin port, on which clients need not present one. */
+    /* The server certificate for the admin port. Client certificates are optional on that port. */
     struct tls_identity *admin_tls;
-    struct auth *auth; /* The access rules loaded at startup. After a reload, the API owns the new rules. */
+    /*
+     * The access rules that were loaded at startup. A reload passes the new rules to the API, and does not
+     * update this field.
+     */
+    struct auth *auth;
     struct stamp auth_stamp;  /* The metadata of auth.tokens_file when it was last loaded. */
     struct stamp auth_polled; /* The metadata of auth.tokens_file at the last poll. */
     unsigned auth_polls;      /* The number of polls since the file began to differ from auth_stamp. */
@@ -118,8 +125,10 @@ void agent_reload_tls(struct agent *agent);
  */
 uint64_t agent_tls_expiry(const struct agent *agent);
 /*
- * Logs the listen addresses. Warns if the certificate has expired, or if a listener is reachable from the
- * network without authentication or contrary to the `bind` setting.
+ * Logs the listen addresses. Also logs a warning in each of these cases:
+ *   - The certificate has expired.
+ *   - A listener is reachable from the network without authentication.
+ *   - A socket from systemd is reachable from the network at an address that `bind` does not specify.
  */
 void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port, int admin_port);
 
@@ -184,8 +193,8 @@ void agent_close_kube(struct agent *agent);
 /* --- worker.c --- */
 
 /*
- * Creates the worker's loop. Fails with EA_IO. Even then, release the worker with worker_close_servers() and
- * worker_close_loop().
+ * Creates the worker's loop, or fails with EA_IO. After success or failure, the caller must release the
+ * worker with worker_close_servers() and worker_close_loop().
  */
 enum err worker_open(struct agent *agent, struct agent_worker *worker, unsigned index,
                      struct error *error) EA_MUST_CHECK;
@@ -208,8 +217,8 @@ void worker_drain(struct agent_worker *worker);
 /* Any thread can call this. */
 void worker_set_limits(struct agent_worker *worker, const struct http_limits *limits);
 /*
- * A worker is closed in two steps, because the API must be freed after the worker's servers and before its
- * loop.
+ * These are separate functions because the API must be freed between them. The order is
+ * worker_close_servers(), api_free(), worker_close_loop().
  */
 void worker_close_servers(struct agent_worker *worker);
 void worker_close_loop(struct agent_worker *worker);

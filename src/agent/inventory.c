@@ -12,7 +12,10 @@
 #include "metrics/elections.h"
 #include "metrics/jobs.h"
 
-/* Rows per request. Kept small, because a thread that serves clients processes them. */
+/*
+ * The number of rows per list request. It is small because worker 0 cannot serve clients while it processes a
+ * page.
+ */
 #define PAGE_SIZE  250
 #define TIMEOUT_MS 10000
 
@@ -24,7 +27,10 @@
 #define INTERVAL_MAX_MS 120000
 #define INTERVAL_FACTOR 50
 
-/* After this many consecutive failed listings, their metrics are no longer reported. */
+/*
+ * After this many consecutive failed listings, the agent stops reporting the job and election metrics that it
+ * could not refresh.
+ */
 #define FAILURES_MAX 3
 
 struct inventory_kind {
@@ -99,8 +105,8 @@ static void succeed(struct inventory *self)
 {
     int64_t took_ms = mono_sub(loop_now(self->loop), self->began) / 1000;
     /*
-     * Base the pause before the next listing on the faster of the last two. Otherwise one stall of the store
-     * would cause a long pause, and delay the alerts that use these metrics.
+     * Compute the pause from the duration of this listing or of the previous listing, whichever is shorter.
+     * Otherwise a single stall of the store would cause a long pause, which would delay alerts.
      */
     int64_t interval_ms = (took_ms < self->took_ms ? took_ms : self->took_ms) * INTERVAL_FACTOR;
     self->took_ms = took_ms;
@@ -117,8 +123,8 @@ static void succeed(struct inventory *self)
 }
 
 /*
- * Handles a failed listing. After repeated failures, its metrics are no longer reported, because stale values
- * from this agent would keep an alert firing after the problem is fixed.
+ * Handles a failed listing. After FAILURES_MAX failures in a row, removes the metrics that could not be
+ * refreshed. Their outdated values could otherwise keep an alert firing after its cause is fixed.
  */
 static void fail(struct inventory *self, struct str reason)
 {

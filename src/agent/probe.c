@@ -110,8 +110,9 @@ static enum err send_request(struct readiness_probe *probe, const struct config 
 }
 
 /*
- * Prints a warning if tls.cert has expired. The probe still succeeds, because failing it would restart the
- * agent, which would not renew the certificate and would close the connections that still work.
+ * Prints a warning if tls.cert has expired. The probe still succeeds, because a failed probe causes a restart
+ * of the agent. A restart would not fix the certificate, and would close established connections that still
+ * work.
  */
 static void warn_if_expired(const struct config *config)
 {

@@ -96,9 +96,9 @@ void signals_block(sigset_t *before)
 }
 
 /*
- * Removes the signal handlers and ignores the signals from now on, so that a late one cannot kill the process
- * and change its exit status. The signals are blocked meanwhile, because uv_close() restores their default
- * action.
+ * Removes the signal handlers and sets the signals to SIG_IGN, so that a signal during exit cannot kill the
+ * process and change its exit status. uv_close() first restores a signal's default action, so the signals are
+ * blocked until SIG_IGN is set.
  */
 void signals_close(struct agent *agent)
 {

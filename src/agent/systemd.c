@@ -150,8 +150,9 @@ static void on_alive(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Sends a keepalive to systemd's watchdog and posts a liveness message to every worker. Does neither while a
- * worker has not handled the previous message, so that systemd detects a hung worker.
+ * If every worker has handled the previous liveness message, sends a keepalive to systemd's watchdog and
+ * posts a new liveness message to each worker. A hung worker therefore stops the keepalives, and systemd
+ * detects the hang.
  */
 static void feed_watchdog(struct loop *loop, struct loop_timer *timer)
 {

@@ -12,9 +12,9 @@
 #include "config/file.h"
 
 /*
- * How often the tokens file is checked. A changed file is loaded once two consecutive polls find it
- * identical. If it is empty or keeps changing, it may be half written (`command >file`), and is loaded only
- * after SETTLE_POLLS polls.
+ * The tokens file is checked every POLL_MS. A changed file may still be half written, for example by `command
+ * >file`. The agent therefore waits until the file is nonempty and has not changed between two polls. After
+ * SETTLE_POLLS polls, the agent loads the file anyway.
  */
 #define POLL_MS      500
 #define SETTLE_POLLS 10

@@ -25,7 +25,10 @@ struct agent_client {
     enum agent_client_state state;
     enum err failure; /* The error of the last call, or EA_OK. */
     char reason[REASON_BYTES];
-    /* A copy of the last heartbeat sent, kept for its callbacks. Its strings may have been freed. */
+    /*
+     * A shallow copy of the last heartbeat sent, kept for its callbacks. Do not read the string fields,
+     * because the caller may have freed them.
+     */
     struct election_heartbeat heartbeat;
     struct http_request heartbeat_request;
     bool warned_no_heartbeats; /* True once we have logged that the agent does not support heartbeats. */
@@ -189,8 +192,8 @@ static void send_request(struct agent_call *call)
     struct buf json = BUF_EMPTY;
     call->sent = loop_refresh(client->options.http.loop);
     /*
-     * If a retry is possible, use only half of the remaining time, so that an unresponsive agent leaves time
-     * to try another.
+     * If the request can be retried, give this attempt only half of the remaining time. If this agent does
+     * not respond, the other half is left for trying another agent.
      */
     bool last = ++call->tries >= http_client_servers(client->http_client) || !is_idempotent(request);
     struct mono deadline =

@@ -22,8 +22,8 @@ struct agent_client;
 struct agent_client_options {
     struct http_client_options http; /* If `http.port` is 0, AGENT_DEFAULT_PORT is used. */
     /*
-     * Optional. Called when the result of agent_client_state() changes, or a call fails with a different
-     * error code than the one before.
+     * Optional. Called when the result of agent_client_state() changes. Also called when two consecutive
+     * calls fail with different error codes.
      */
     void (*changed)(void *user);
     void *user;
@@ -54,8 +54,8 @@ bool agent_client_is_rejected(const struct agent_client *client);
 /* --- calls --- */
 
 /*
- * One request to an agent. The caller allocates it and must keep it valid from agent_client_send() until
- * `done` or agent_call_cancel().
+ * One request to an agent. The caller allocates this struct. After agent_client_send(), the struct must stay
+ * valid until the `done` callback runs or the caller calls agent_call_cancel().
  */
 struct agent_call {
     /*

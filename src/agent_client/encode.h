@@ -11,9 +11,13 @@
 struct agent_request_fields {
     int64_t wait_ms;   /* Campaign: how long the agent may wait for the lease before responding. */
     int64_t waited_ms; /* Campaign: how long the candidate has already been waiting. */
-    bool exclusive;    /* Campaign: never adopt the lease of another process with the same name. */
-    bool preemptible;  /* Renewal: send the priority, so that the agent can report a preferred candidate. */
-    int64_t retries;   /* Renewal: the number of retries while the store is unavailable. */
+    /*
+     * Campaign: if a lease already exists under this candidate name, treat it as another process's lease and
+     * do not renew it.
+     */
+    bool exclusive;
+    bool preemptible; /* Renewal: send the priority, so that the agent can report a preferred candidate. */
+    int64_t retries;  /* Renewal: the number of retries while the store is unavailable. */
     int64_t retry_interval_ms; /* Renewal: the delay between retries while the store is unavailable. */
     int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
 };

@@ -31,7 +31,10 @@ void api_cancel_pod_calls(struct api *api);
 /* The loops must have stopped, and all HTTP requests must have ended. */
 void api_free(struct api *api);
 
-/* Returns the worker to pass as `user` to that loop's HTTP servers. The API owns it. Thread-safe. */
+/*
+ * Returns the struct api_worker with the index `worker`. Pass it as `user` to the HTTP servers on that
+ * worker's loop. The API owns the struct. Thread-safe.
+ */
 struct api_worker *api_worker(struct api *api, unsigned worker);
 
 /* Serves gRPC, REST, the probes and the metrics page. `user` is a struct api_worker. */
@@ -59,14 +62,15 @@ void api_readiness_changed(struct api *api);
 void api_event(struct api *api, const struct election_event *event);
 
 /*
- * Reports that the events of this election were incomplete or incorrect. Its observers get `lagged` and a new
- * snapshot. An empty kind means all elections. Bursts are coalesced. Call it on worker 0.
+ * Reports that the store's events for an election were incomplete or incorrect. The election's observers get
+ * a `lagged` event and a new snapshot. An empty kind means all elections. Several reports in quick succession
+ * are merged. This function must run on worker 0.
  */
 void api_lagged(struct api *api, struct str kind, struct str election);
 
 /*
- * Passes a message from another process on the same store to the scheduler (store_options.on_message). Call
- * it on worker 0.
+ * Passes a message to the scheduler. Another process sent the message through the shared store
+ * (store_options.on_message). This function must run on worker 0.
  */
 void api_peer_message(struct api *api, struct str text);
 
@@ -88,9 +92,9 @@ struct api_limits {
 void api_set_limits(struct api *api, const struct api_limits *limits);
 
 /*
- * Counts a new connection from the address with this key (http_peer()). Returns false if it is so far over a
- * limit that it must be closed without a response. Otherwise, call api_release_connection() when it closes
- * (http_server_options.on_leave).
+ * Counts a new connection against the connection limits. `address_key` identifies the client's address (see
+ * http_peer()). Returns false if the connection must be closed without a response. If the result is true,
+ * call api_release_connection() when the connection closes (http_server_options.on_leave).
  */
 bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
 void api_release_connection(void *user, const struct http_caller *connection);

@@ -7,9 +7,10 @@
 #include "base/mem.h"
 
 /*
- * How long the rejection of a caller that is over a limit is delayed. A rejection costs as much CPU time as a
- * response, so only the delay slows down a flood: the connection is not read meanwhile. Jitter keeps the
- * retries from arriving in bursts that delay other callers.
+ * When a caller exceeds a limit, the agent delays the rejection by this long. An immediate rejection would
+ * not reduce the load, because it costs as much CPU time as a normal response. The delay does, because the
+ * agent does not read the connection during the delay. The jitter spreads out the retries, which would
+ * otherwise arrive in bursts and delay other callers.
  */
 #define REJECT_DELAY_MS  100
 #define REJECT_JITTER_MS 50
@@ -41,8 +42,8 @@ static void reject_after_delay(struct api_call *call, enum metrics_limit limit)
     rejection->limit = limit;
     if (call->method->format == RESPONSE_BIDI) {
         /*
-         * Reject a bidirectional stream without the delay, which would not stop its client from sending more
-         * messages.
+         * Reject a bidirectional stream immediately. A delay would not slow its client down, because the
+         * client can keep sending messages without waiting for a response.
          */
         reject_now(call->worker->loop, &rejection->timer);
     } else {

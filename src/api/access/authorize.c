@@ -39,8 +39,8 @@ static void reject(struct api_worker *worker, struct exchange *ex, enum err err,
         {STR_INIT("content-type"), STR_INIT("application/json; charset=utf-8")},
         {STR_INIT("cache-control"), STR_INIT("no-store")},
         /*
-         * Bearer and Basic share one header. With a separate header for Basic, browsers would show their
-         * password dialog on top of the status page's sign-in form.
+         * List the Bearer and Basic schemes in a single header. If Basic had its own header, browsers would
+         * show their password dialog on top of the status page's sign-in form.
          */
         {STR_INIT("www-authenticate"),
          STR_INIT("Bearer realm=\"election-agent\", Basic realm=\"election-agent\"")},
@@ -74,9 +74,10 @@ static bool is_cross_origin(const struct exchange *ex)
         return !str_eq(site, STR("same-origin")) && !str_eq(site, STR("none"));
     }
     /*
-     * Browsers omit Sec-Fetch-Site over plain HTTP, so compare Origin with Host. A proxy may have rewritten
-     * Host, so also accept any JSON request. That is safe because a page of another origin can send JSON only
-     * after a CORS preflight, which the agent never approves.
+     * Browsers omit Sec-Fetch-Site over plain HTTP, so compare Origin with Host instead. That comparison
+     * fails for a legitimate request if a proxy has rewritten Host. A request with a JSON content type is
+     * therefore always accepted. This is safe: a browser sends cross-origin JSON only after a CORS preflight,
+     * and the agent never approves a preflight.
      */
     const char *slash = memrchr(origin.p, '/', origin.n);
     bool same_host = slash != NULL &&
@@ -96,7 +97,8 @@ bool authorize_origin(struct api_worker *worker, struct exchange *ex)
 /* --- Authentication --- */
 
 /*
- * Reads the caller that store_caller() saved in the exchange: the struct, followed by its certificate names.
+ * Returns the caller that store_caller() saved. ex->caller contains a struct auth_caller, followed by the
+ * names from the client certificate.
  */
 static struct auth_caller caller_of(const struct exchange *ex)
 {
@@ -213,8 +215,8 @@ static struct auth_action required_permission(const struct api_call *call)
         permission.kind = STR(KIND_DEFAULT);
     }
     /*
-     * The agent chooses which election GROUP.member-K (slot) the caller joins, so the caller needs permission
-     * for all of them.
+     * An Assign call makes the caller the leader of one of the elections GROUP.member-K. The agent chooses K,
+     * so the caller needs permission for GROUP.member-*.
      */
     if (call->method->id == METHOD_ASSIGN) {
         permission.election = arena_format(call->arena, "%.*s." SLOT_PREFIX "*",
@@ -344,8 +346,8 @@ void authorize_audit(const struct api_call *call, enum err err)
 /* --- Revocation --- */
 
 /*
- * Aborts a long-lived call if the new rules do not allow it. The call's handler sees the abort as a client
- * disconnect, so a handover in progress still completes.
+ * Aborts a long-lived call if the new rules do not allow it. The call's handler is notified as if the client
+ * had disconnected. A disconnect does not cancel a handover, so a handover in progress still completes.
  */
 static void recheck(struct api_call *call)
 {
@@ -366,7 +368,10 @@ void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind
     auth_release(worker->auth);
     worker->auth = auth;
     worker->bind = bind;
-    /* Aborting one call can complete others, so no pointer into the list is kept across recheck(). */
+    /*
+     * Aborting one call can complete other calls and unlink them, which would break a normal iteration. So
+     * move the calls to a temporary list, and always take its first entry.
+     */
     struct list unchecked;
     list_init(&unchecked);
     while (auth != NULL && !list_is_empty(&worker->calls)) {

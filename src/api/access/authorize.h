@@ -17,7 +17,10 @@ bool authorize_caller(struct api_worker *worker, struct exchange *ex);
  * handshake, because health probes have none.
  */
 bool authorize_admin_port(struct api_worker *worker, struct exchange *ex);
-/* If a web page of another origin requests a change, sends an error response and returns false. */
+/*
+ * Protects against cross-site request forgery. If a browser sent a modifying request (such as POST) from a
+ * page of another origin, sends an error response and returns false.
+ */
 bool authorize_origin(struct api_worker *worker, struct exchange *ex);
 /*
  * Checks that the caller has the role that the decoded request needs. If not, fails the call and returns
@@ -44,5 +47,8 @@ uint64_t authorize_caller_key(const struct exchange *ex);
 /* Writes the audit record of a completed call. */
 void authorize_audit(const struct api_call *call, enum err err);
 
-/* Takes ownership of new rules (NULL allows everything) and aborts long-lived calls that they do not allow. */
+/*
+ * Replaces the worker's rules with `auth`, and takes ownership of `auth`. NULL allows everything. Aborts each
+ * long-lived call that the new rules forbid.
+ */
 void authorize_set_rules(struct api_worker *worker, struct auth *auth, bool bind);

@@ -3,8 +3,9 @@
 #include "api/access/quota.h"
 
 /*
- * Limits on spare connections, which are those accepted over a connection limit. With authentication, an
- * address gets more, because its connections may belong to different callers.
+ * Limits on spare connections. A spare connection is one that was accepted although a connection limit was
+ * reached. The limit per address is higher if authentication is enabled, because several callers can then
+ * share one address.
  */
 #define SPARE_PER_ADDRESS           2
 #define SPARE_PER_ADDRESS_WITH_AUTH 32
@@ -62,8 +63,8 @@ void connection_limit_identify(struct api_worker *worker, struct exchange *ex, u
         return;
     }
     /*
-     * Check the total limit only for a SPARE connection, which was accepted over a limit. Any other
-     * connection is already counted in the total, so pass 0 (no limit).
+     * A SPARE connection is not yet counted in the total, so it must pass the total limit now. Any other
+     * connection is already counted, so skip that check by passing 0.
      */
     uint32_t total_limit = connection->accounting == SPARE ? limit_of(&api->connections) : 0;
     enum quota_result result =

@@ -16,9 +16,9 @@ static void add_kind(void *arg, struct str kind, uint64_t elections)
 }
 
 /*
- * Returns whether limits.elections is reached. Between counts, the number is estimated by assuming that each
- * admitted request has created an election. If that estimate reaches the limit, the elections are counted
- * again, at most once per loop iteration.
+ * Returns whether limits.elections is reached. The number of elections is an estimate: the last result of
+ * store_count(), plus one for each request admitted since then. If the estimate reaches the limit, this
+ * function calls store_count() again, at most once per loop iteration.
  */
 static bool is_full(struct api *api, struct mono now)
 {

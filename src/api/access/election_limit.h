@@ -8,10 +8,14 @@
 #include "api/call/call.h"
 
 /*
- * Returns true if the handler of this authorized call may run now. Otherwise starts a store lookup, after
- * which this module runs the handler or rejects the call. Call it on the call's worker thread.
+ * Checks an authorized call against the limit. Returns true if the caller should now run the call's handler.
+ * Returns false if a store lookup was started. When the lookup completes, this module runs the handler or
+ * rejects the call. This function must run on the call's worker thread.
  */
 bool election_limit_admit(struct api_call *call);
 
-/* Counts one new election, for a handler that creates it itself. Returns false at the limit. Any thread. */
+/*
+ * Counts one new election against the limit. Returns false if the limit is already reached. The Assign
+ * handler calls this directly, because its request does not name the election that it creates. Thread-safe.
+ */
 bool election_limit_take(struct api *api, struct mono now);

@@ -15,8 +15,8 @@
 enum resource { STREAM, CONNECTION, SPARE, RESOURCES };
 
 /*
- * Two token buckets, each of which holds one second's worth of calls. A bucket is stored as the time when it
- * will be full again.
+ * Two token buckets for rate limiting. The capacity of each is the number of calls allowed per second.
+ * Instead of a token count, each bucket stores the time at which it will have refilled completely.
  */
 struct quota_buckets {
     atomic_int_least64_t full_ns[2]; /* Index 1 is for renewals, and index 0 for all other calls. */

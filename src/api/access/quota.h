@@ -15,8 +15,9 @@ struct quotas *quotas_new(void);
 void quotas_free(struct quotas *quotas);
 
 /*
- * Counts one call against the caller's rate, and returns false if that exceeds `per_s` calls per second (0
- * for no limit). Renewals have their own bucket, so that other requests cannot cost a leader its lease.
+ * Counts one call against the caller's rate limit of `per_s` calls per second (0 means no limit). Returns
+ * false if the call exceeds the limit. Renewals are limited separately from other calls, so that a flood of
+ * other calls cannot make a leader lose its lease.
  */
 bool quota_take(struct quotas *quotas, uint64_t caller_key, bool is_renewal, uint64_t per_s, struct mono now);
 
@@ -26,16 +27,16 @@ bool quota_take_shared(struct quotas *quotas, bool is_renewal, uint64_t per_s, s
 enum quota_result { QUOTA_OK, QUOTA_CALLER_LIMIT, QUOTA_TOTAL_LIMIT };
 
 /*
- * Counts one long-lived call, unless that exceeds a limit. A limit of 0 means no limit. After QUOTA_OK, call
- * quota_release_stream() when the call ends.
+ * Counts one long-lived call and returns QUOTA_OK if both limits have room for it. A limit of 0 means no
+ * limit. After QUOTA_OK, call quota_release_stream() when the long-lived call ends.
  */
 enum quota_result quota_acquire_stream(struct quotas *quotas, uint64_t caller_key, uint32_t limit_per_caller,
                                        uint32_t total_limit);
 void quota_release_stream(struct quotas *quotas, uint64_t caller_key);
 
 /*
- * These count open connections, as quota_acquire_stream() counts streams. A spare connection is one that is
- * briefly accepted over a connection limit.
+ * The next four functions work like the two stream functions above, but count connections. A spare connection
+ * is one that is accepted briefly although a connection limit is reached.
  */
 enum quota_result quota_acquire_connection(struct quotas *quotas, uint64_t caller_key,
                                            uint32_t limit_per_caller, uint32_t total_limit);

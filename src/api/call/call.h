@@ -38,7 +38,10 @@ struct call_protocol {
     void (*abort)(struct api_call *call, enum err err, struct str message);
 };
 
-/* Memory for one decoded message, which can be freed before its call ends. */
+/*
+ * Memory for one decoded message. It is separate from the call's arena, so that the message can be freed
+ * before the call ends.
+ */
 struct call_message {
     struct arena arena;
     _Alignas(16) char block[512];
@@ -54,7 +57,8 @@ struct api_call {
      * The decoded request, of the type method->request. NULL before decoding and after call_forget_request().
      */
     const ProtobufCMessage *request;
-    struct call_message *first_message; /* Holds the request of a bidirectional stream; otherwise NULL. */
+    /* The memory that holds `request` if the call is a bidirectional stream. NULL for other calls. */
+    struct call_message *first_message;
     /*
      * The election and candidate of the call. call_forget_request() sets this in place of `request`, so that
      * the call can be authorized again when the rules change.
@@ -62,10 +66,18 @@ struct api_call {
     const struct waiter_candidacy *candidacy;
     struct mono arrived;  /* When the request arrived. Lease deadlines are measured from this time. */
     struct mono deadline; /* The client's deadline, or MONO_NEVER. */
-    int64_t waited_us;    /* Time spent waiting on purpose. It is excluded from the latency metric. */
-    uint64_t caller_key;  /* Identifies the caller for its quotas. */
-    bool gone;            /* The client has disconnected or canceled the call. */
-    bool aborted; /* True if the agent, not the client, caused `gone`. The client may still be running. */
+    /*
+     * Time spent in intentional waits, such as the delay before a retry. The latency metric excludes this
+     * time.
+     */
+    int64_t waited_us;
+    uint64_t caller_key; /* Identifies the caller for its quotas. */
+    bool gone;           /* The client has disconnected or canceled the call. */
+    /*
+     * True if `gone` is set because the agent aborted the call. The client did not disconnect, and may still
+     * be running.
+     */
+    bool aborted;
     bool holds_stream_quota; /* The call counts against the stream limits (access/quota.h). */
     bool is_rest;
     bool is_streaming; /* call_send_event() has begun the response. */
@@ -85,8 +97,9 @@ struct api_call {
     void (*on_gone)(struct api_call *call);
 
     /*
-     * For a bidirectional stream. `on_message` receives each message after the first, which is valid only
-     * until it returns. `on_end` is called when the client closes its side.
+     * Callbacks for a bidirectional stream. `on_message` is called for every message except the first.
+     * `message` is valid only during the callback. `on_end` is called when the client closes its side of the
+     * stream.
      */
     void (*on_message)(struct api_call *call, const ProtobufCMessage *message);
     void (*on_end)(struct api_call *call);
@@ -110,10 +123,11 @@ void call_forget_request(struct api_call *call, const struct waiter_candidacy *c
 
 /*
  * Sends one message of a streaming response, and returns the number of bytes that are still unsent. The
- * caller passes the message as protobuf (`packed`) and as a server-sent event (`event`), so that it can
- * encode it once for many calls. Empty arguments only begin the response.
+ * message is passed already encoded, so that one encoding can serve many streams. gRPC sends `packed`
+ * (protobuf), and HTTP sends `event` (a server-sent event). If both are empty, only the response headers are
+ * sent.
  *
- * The service ends the stream with call_finish() or call_fail(), even if the client is gone.
+ * The service must end the stream with call_finish() or call_fail(), even if the client has disconnected.
  */
 size_t call_send_event(struct api_call *call, struct str packed, struct str event);
 static inline size_t call_backlog_bytes(struct api_call *call)
@@ -131,9 +145,9 @@ static inline size_t call_backlog_bytes(struct api_call *call)
 void call_respond(struct api_call *call, const ProtobufCMessage *response);
 void call_fail(struct api_call *call, enum err err, struct str message);
 /*
- * The argument of call_respond_async(), which works like call_respond() but encodes on another thread. Use it
- * for a response so large that encoding would stall the loop. `response` and `arena` must not be used until
- * `done` is called.
+ * The argument of call_respond_async(). That function works like call_respond(), but encodes the response on
+ * another thread. It is meant for responses so large that encoding would stall the loop. The caller must not
+ * touch `response` or `arena` until `done` is called.
  */
 struct call_async_response {
     struct api_call *call;

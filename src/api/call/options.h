@@ -12,12 +12,12 @@ struct change_log;
 struct kube;
 struct kube_cache;
 
-/* The default time within which a store operation completes or fails (guarantee 6 in docs/guarantees.md). */
+/* The default timeout of a store operation (guarantee 6 in docs/guarantees.md). */
 #define API_OPERATION_TIMEOUT_MS 3000
 
 /*
- * The timeout of GetPods. It is long enough to list thousands of pods, but shorter than the shutdown_timeout
- * setting, within which all calls must end.
+ * The timeout of GetPods. It is long enough to list thousands of pods. It is shorter than the
+ * shutdown_timeout setting, because all calls must end before a shutdown times out.
  */
 #define API_KUBE_TIMEOUT_MS 10000
 
@@ -25,7 +25,10 @@ struct api_options {
     struct store *store; /* Must be open, and outlive the API. */
     /* The agent's name. Agents with the same name share their standby state. Must outlive the API. */
     const char *name;
-    /* True if the default_state setting is standby. It applies until SetStatus stores a state. */
+    /*
+     * The default_state setting: true for standby, false for active. A state that SetStatus has stored
+     * overrides this default.
+     */
     bool standby;
     struct metrics *metrics;       /* Must have `n_workers` workers, and outlive the API. */
     struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */

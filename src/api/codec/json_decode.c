@@ -268,8 +268,8 @@ static enum err syntax_error(const json_error_t *at, struct error *error)
 }
 
 /*
- * Skips a UTF-8 byte order mark and rejects UTF-16, both of which Windows programs write. UTF-16 is
- * recognized by its byte order mark, or by an opening brace next to a zero byte.
+ * Skips a UTF-8 byte order mark, and rejects a body in UTF-16. Windows programs often produce these two
+ * encodings. UTF-16 is recognized by its byte order mark, or by an opening brace next to a zero byte.
  */
 static enum err check_encoding(struct str *body, struct error *error)
 {
@@ -311,8 +311,8 @@ enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assig
                      struct error *error)
 {
     /*
-     * Parsed values take up to fifty times the memory of their text. They use a temporary arena, because the
-     * caller's arena can live as long as a stream.
+     * Parsed JSON takes up to fifty times as much memory as its text. Parse into a temporary arena, because
+     * the caller's arena may not be freed until a long-lived stream ends.
      */
     _Alignas(16) char buffer[PARSE_BYTES];
     struct arena values;

@@ -1,11 +1,14 @@
 /*
- * Decodes JSON bodies and query strings into protobuf messages, using their descriptors. It accepts
- * protobuf's JSON spellings (pageSize, 1e4, "10000") and a byte order mark. It ignores null values, and
- * unknown keys that do not resemble a field. Other input fails with EA_INVALID and an error that names the
- * field. Any thread may decode. Strings are copied into the caller's arena.
+ * Decodes JSON bodies and query strings into protobuf messages, using the message descriptors. Any thread may
+ * decode. Strings are copied into the caller's arena.
  *
- * jansson's allocator is process-wide. json_decode_setup() installs one that uses a thread-local arena during
- * json_decode() and the heap otherwise. This is safe because no JSON value outlives json_decode().
+ * The decoder accepts protobuf's JSON spellings (pageSize, 1e4, "10000") and a byte order mark. It ignores
+ * null values and unknown keys, but rejects a key that looks like a misspelled field name. Invalid input
+ * fails with EA_INVALID and an error that names the field.
+ *
+ * jansson has one allocator for the whole process. json_decode_setup() installs an allocator that uses a
+ * thread-local arena during json_decode(), and the heap at other times. This is safe because no JSON value
+ * outlives json_decode().
  */
 #pragma once
 
@@ -19,9 +22,11 @@
 void json_decode_setup(void);
 
 /*
- * Sets the fields of `message` from the JSON object `body`. Bit i of *assigned is set if field i of the
- * descriptor already has a value from the path or the query. The body may repeat such a field only with the
- * same value. The bits of the body's fields are added to *assigned.
+ * Sets the fields of `message` from the JSON object `body`.
+ *
+ * *assigned is a bit mask in which bit i stands for field i of the descriptor. On entry, it marks the fields
+ * that the URL path or query has already set. If the body also contains such a field, the values must be
+ * equal. On return, the mask also marks the fields that the body has set.
  */
 enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assigned, struct arena *arena,
                      struct error *error) EA_MUST_CHECK;

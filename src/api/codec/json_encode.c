@@ -88,8 +88,9 @@ static bool is_omitted(const ProtobufCFieldDescriptor *field, const ProtobufCMes
     }
     assert(field->type == PROTOBUF_C_TYPE_INT32);
     /*
-     * The int32 fields that can be omitted are the election options. If any is nonzero, all are written, so
-     * that a client can see that an option it requested is 0.
+     * The only int32 fields that can be omitted are the election options. They are omitted only if all of
+     * them are 0. Otherwise the zeros are written too, so that a client can compare each option in force with
+     * the value that it requested.
      */
     for (unsigned i = 0; i < message->descriptor->n_fields; i++) {
         const ProtobufCFieldDescriptor *other = &message->descriptor->fields[i];

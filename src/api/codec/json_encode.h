@@ -9,8 +9,9 @@
 #include "api/codec/json_writer.h"
 
 /*
- * Writes the message as an object; `key` is as for json_writer_object(). uint64 fields are fencing tokens and
- * are written as strings. A nested message that is absent is written with default values.
+ * Writes the message as a JSON object under `key`. `key` is NULL for an array element or the top-level value.
+ * uint64 fields are fencing tokens, and are written as strings. A missing nested message is written with
+ * default values.
  */
 void json_encode(struct json_writer *json, const char *key, const ProtobufCMessage *message);
 

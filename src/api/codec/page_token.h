@@ -1,11 +1,10 @@
 /*
- * Page tokens of list responses. A token encodes the last name of the previous page, using only characters
- * that URLs and clients leave unchanged (A-Z a-z 0-9 . _ -). The functions keep no state, and allocate from
- * the caller's arena.
+ * Page tokens of list responses. A token encodes the last name on the previous page. It uses only URL-safe
+ * characters (A-Z a-z 0-9 . _ -). The functions keep no state, and allocate from the caller's arena.
  *
- * A name that consists of those characters is its own token, as in earlier releases. Any other name becomes
- * "x" followed by its bytes and a checksum in hexadecimal. A token that looks encoded but has an invalid
- * checksum is treated as a plain name.
+ * If a name contains only those characters, the token is the name itself, as in earlier releases. Otherwise
+ * the token is "x", followed by the name's bytes and a checksum, both in hexadecimal. If a token has that
+ * form but its checksum is invalid, the decoder treats the token as a plain name.
  */
 #pragma once
 

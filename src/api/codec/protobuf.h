@@ -1,7 +1,9 @@
 /*
  * Decodes and encodes protobuf messages in the caller's arena, and accesses their fields by name. The
- * functions keep no state. Unlike protobuf-c, the decoder rejects strings with a NUL byte or invalid UTF-8,
- * and messages with so many fields that they expand in memory.
+ * functions keep no state.
+ *
+ * The decoder is stricter than protobuf-c. It rejects strings with a NUL byte or invalid UTF-8. It also
+ * limits the number of fields, because many tiny fields take far more memory once they are decoded.
  */
 #pragma once
 
@@ -30,8 +32,8 @@ const ProtobufCFieldDescriptor *protobuf_field(const ProtobufCMessageDescriptor 
 
 /*
  * Finds a field by its name in the .proto file (page_size) or in protobuf's JSON mapping (pageSize). Sets
- * *out to NULL for an unknown name. Fails with EA_INVALID if the name differs from a field's only in case,
- * underscores or hyphens, because that is probably a typo.
+ * *out to NULL for an unknown name. Fails with EA_INVALID for a probable typo, such as Page-Size: a name that
+ * would match a field if case, underscores and hyphens were ignored.
  */
 enum err protobuf_json_field(const ProtobufCMessageDescriptor *type, struct str name,
                              const ProtobufCFieldDescriptor **out, struct error *error) EA_MUST_CHECK;

@@ -91,8 +91,8 @@ void hold_event_renewed(struct hold_session *session)
 {
     PB(HoldResponse) response = lease_event(session, "renewed");
     /*
-     * The client adds `expires_in` to the time of its last heartbeat. If the lease was renewed after that
-     * heartbeat, the value can exceed the term, so cap it.
+     * `expires_in` is measured from the client's last heartbeat. It can therefore exceed the term if the
+     * lease was renewed after that heartbeat. Never report more than one term.
      */
     if (response.expires_in > session->hold.term_ms) {
         response.expires_in = session->hold.term_ms;

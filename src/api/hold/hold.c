@@ -1,4 +1,7 @@
-/* The Hold method: validates the request and translates what the client does into inputs of its session. */
+/*
+ * The handler of the Hold method. It validates the request, starts a session (session.h), and forwards the
+ * client's messages and disconnection to that session.
+ */
 #include "api/codec/pb.h"
 #include "api/hold/session.h"
 #include "api/service/election.h"
@@ -11,9 +14,10 @@ static void on_gone(struct api_call *call)
 {
     struct hold_session *session = call->state;
     /*
-     * Release the lease only if the client has certainly stopped leading: it closed its HTTP request, or it
-     * opted in with fast_release. A canceled gRPC stream is no proof, because a proxy may have lost the
-     * connection to a client that is still running.
+     * Release the lease only if the client is known to have stopped leading. That is the case if the client
+     * closed its HTTP request. It is also the case if the client set fast_release, and so agreed to stop
+     * whenever the stream breaks. A canceled gRPC stream alone proves nothing, because a proxy may have lost
+     * its connection to a client that is still running.
      */
     bool closed = !call->is_bidi && call->ex->closed_by_client;
     bool releases = !call->aborted && (closed || session->fast_release);
@@ -105,7 +109,10 @@ void hold_election(struct api_call *call)
     call->on_message = on_message;
     call->on_end = on_gone;
     call->ex->long_lived = true;
-    /* An HTTP client sends no heartbeats, so TCP acknowledgments of its events must show that it is alive. */
+    /*
+     * An HTTP client sends no heartbeats. To detect a dead client, close the connection if the events sent on
+     * it get no TCP acknowledgment in time.
+     */
     if (!call->is_bidi) {
         exchange_set_ack_timeout(call->ex, in->term < CALL_ACK_TIMEOUT_MS ? in->term : CALL_ACK_TIMEOUT_MS);
     }

@@ -9,10 +9,15 @@
 
 #define PASS_MS 250 /* How long a successor has to take a lease that is offered to it. */
 /* How long to wait for another agent to confirm that its candidate is still waiting. */
-#define POLL_MS     250
-#define YIELD_MS    1000 /* How long a leader that has stepped down waits before it campaigns again. */
-#define SHUTDOWN_MS 2000 /* How long a leader has to finish or move to another agent during a shutdown. */
-#define OPTIONS_MS  2000 /* How often the election's options are read again while they delay a preemption. */
+#define POLL_MS  250
+#define YIELD_MS 1000 /* How long a leader that has stepped down waits before it campaigns again. */
+/* When the agent shuts down, how long a leader has to stop its work or fail over to another agent. */
+#define SHUTDOWN_MS 2000
+/*
+ * While fail_back_delay or min_tenure delays a preemption, these options are read from the store again at
+ * this interval.
+ */
+#define OPTIONS_MS 2000
 
 #define TO(state)  SM_TO(SESSION_##state)
 #define TO_STOPPED (TO(CAMPAIGNING) | TO(RESIGNING))
@@ -123,8 +128,8 @@ static void submit(struct hold_session *session, enum election_op op, uint64_t t
         request->deadline = mono_min(request->deadline, mono_add_ms(request->start, request->term_ms / 6));
     } else if (is_in(session, TO(DRAINING)) && !session->call->is_bidi && !session->has_foreign_deadline) {
         /*
-         * Lengthen the term so that the lease outlasts the drain. Afterward, the lease is offered to the
-         * successor up to twice, for PASS_MS each time.
+         * When the drain ends, the session offers the lease to the successor up to twice, for PASS_MS each
+         * time. Extend the term so that the lease stays valid during both offers.
          */
         int64_t term_ms = (int64_t)request->term_ms + PASS_MS + PASS_MS;
         request->term_ms = (int32_t)(term_ms < options->max_term_ms ? term_ms : options->max_term_ms);
@@ -203,8 +208,8 @@ static void return_to_queue(struct hold_session *session, bool yields)
 }
 
 /*
- * Sends the `lost` event and clears the session's lease. The event is omitted for an HTTP client that failed
- * to resume its lease; that client gets only the `standing` event that follows.
+ * Sends the `lost` event and clears the session's lease. If an HTTP client has failed to resume its lease,
+ * `lost` is not sent. The next `standing` event tells that client that it is not the leader.
  */
 static void report_lost(struct hold_session *session, enum hold_code code)
 {
@@ -219,23 +224,23 @@ static void report_lost(struct hold_session *session, enum hold_code code)
 }
 
 /*
- * Ends the leadership without resigning. The lease has already ended, or will expire unless the client renews
- * it elsewhere.
+ * Ends the leadership without resigning. If the lease is still valid in the store, it is left to expire. The
+ * client can still renew it through another call.
  */
 static void lose_lease(struct hold_session *session, enum hold_code code)
 {
     bool is_expired = hold_is_expired(&session->hold, now_of(session));
     if (is_expired && is_in(session, TO(DRAINING)) && session->call->is_bidi) {
         /*
-         * The lease expired during a drain. Report DRAIN_TIMEOUT even if a stalled event loop has not run the
-         * drain timer yet.
+         * The lease expired during a drain. After a stall of the event loop, this code can run before the
+         * drain's timeout is handled. Report DRAIN_TIMEOUT in that case too.
          */
         code = HOLD_CODE_DRAIN_TIMEOUT;
     } else if (is_expired && hold_is_silent(&session->hold, now_of(session))) {
         code = HOLD_CODE_HEARTBEAT_TIMEOUT;
         /*
-         * End an HTTP stream. Its client sends no heartbeats that could show that it has recovered, so it
-         * must not be elected again.
+         * An unresponsive client must not be elected again. A gRPC client shows that it has recovered by
+         * sending a heartbeat. An HTTP client cannot do that, so end its stream.
          */
         if (!session->call->is_bidi) {
             session->ending = ENDING_DETACH;
@@ -254,8 +259,9 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns the lease. Until that completes, the session stays registered with the scheduler as the leader, so
- * that a client that also sends its own renewals cannot renew past the end of a drain (scheduler_allow()).
+ * Resigns the lease. The session stays registered with the scheduler as the leader until the resignation
+ * completes. The client may be sending renewal requests outside this stream. While the session is registered,
+ * scheduler_allow() stops those renewals from extending past the end of a drain.
  */
 static void resign(struct hold_session *session, uint64_t token)
 {
@@ -285,8 +291,8 @@ static void release_lease(struct hold_session *session, enum hold_code code)
 
 /*
  * Returns whether the client may have renewed the lease through another call, and may therefore still be
- * leading. Overlooking a very recent renewal is safe, because the store rejects the session's release if the
- * lease was renewed after session->version.
+ * leading. The result can be false although the client has just renewed. That is safe, because the store
+ * rejects the session's resignation if the lease has changed since session->version.
  */
 static bool may_lead_elsewhere(struct hold_session *session)
 {
@@ -294,8 +300,8 @@ static bool may_lead_elsewhere(struct hold_session *session)
 }
 
 /*
- * Releases the lease or ends the session, as session->ending requires. If the client has not stopped, only
- * restarts the timer. The session must hold a lease and have no store operation in flight.
+ * Releases the lease or ends the session, depending on session->ending. For ENDING_NONE, only restarts the
+ * timer. The session must hold a lease and have no store operation in flight.
  */
 static void apply_ending(struct hold_session *session)
 {
@@ -334,9 +340,11 @@ static void begin_drain(struct hold_session *session, enum hold_code code, int64
 static void on_options(struct election_request *request);
 
 /*
- * Starts a drain if a preferred candidate or a handover's target is due to replace this leader. Pass the
- * election's options if they were just read, and otherwise NULL. They are then read from the store if needed,
- * because an operator can change them at any agent.
+ * Starts a drain if it is time for a preferred candidate or the target of a handover to replace this leader.
+ *
+ * `options` holds the election's options if the caller has just read them, and is NULL otherwise. With NULL,
+ * this function reads the options from the store when it needs them. The options are not cached, because an
+ * operator can change them through any agent.
  */
 static void check_challenger(struct hold_session *session, const struct election_options *options)
 {
@@ -384,10 +392,13 @@ static void on_options(struct election_request *request)
 /* --- Renewals --- */
 
 /*
- * Detects that the client has renewed the lease through another agent: the lease's version, which every
- * renewal changes, is not the one that this session last wrote. Such renewals serve as an HTTP client's
- * heartbeats. Two in a row are required at first, because a single one may come from the client's previous
- * stream or from another process with the same name.
+ * Detects whether the client has renewed the lease through another agent. Every renewal changes the lease's
+ * version. If the version that this renewal replaced differs from session->version, another call has renewed
+ * the lease in between.
+ *
+ * An HTTP client sends no heartbeats, so these renewals count as its heartbeats. The session starts to count
+ * them only after it has seen two in a row. A single renewal may have come from the client's previous stream,
+ * or from another process with the same name.
  */
 static void note_version(struct hold_session *session, const struct election_lease *lease)
 {
@@ -402,9 +413,11 @@ static void note_version(struct hold_session *session, const struct election_lea
 }
 
 /*
- * Returns whether to end the stream, so that the client moves its lease to an agent that can reach the store.
- * This applies only to gRPC. An HTTP client either detects the outage when its own renewals fail or, like
- * curl, cannot fail over.
+ * Returns whether to end the stream because this agent cannot reach the store. The client then resumes its
+ * lease at another agent.
+ *
+ * Only gRPC streams are ended. An HTTP client that sends its own renewals detects the outage when they fail.
+ * A simpler HTTP client, such as curl, cannot fail over at all.
  */
 static bool should_fail_over(const struct hold_session *session)
 {
@@ -522,8 +535,8 @@ static void on_elected(struct waiter *waiter)
     end_operation(session);
     session->version = lease.version;
     /*
-     * A version with `at` but no `by` is the store's signal that other calls were also told of this grant.
-     * The client may have obtained a lease deadline from one of them.
+     * If the store has also reported this lease to other calls, it returns a special version: `at` is nonzero
+     * and `by` is 0. The client may then have received a lease deadline through one of those calls.
      */
     session->has_foreign_deadline = lease.version.by == 0 && lease.version.at != 0;
     session->expects_new_version = false;
@@ -577,8 +590,8 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
         }
     } else if (notice == WAITER_LEASE_CHANGED && !session->is_busy) {
         /*
-         * The store reported that the lease may have ended, but the report can be stale. A renewal shows
-         * whether it has.
+         * The store reported that the lease may have ended, but that report can be outdated. Try a renewal,
+         * which fails if the lease has really ended.
          */
         renew(session);
     } else if (notice == WAITER_CHALLENGED && !session->is_busy) {
@@ -587,15 +600,16 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
         session->challenge_at = now_of(session);
     } else if (notice == WAITER_MOVED && leads_over_http) {
         /*
-         * The client has resumed its lease on another stream, so end this HTTP stream. A gRPC client ends its
-         * old stream itself.
+         * The client has opened a new stream and continues its lease there, so end this old stream. This is
+         * needed only for HTTP, because a gRPC client closes its old stream itself.
          */
         hold_session_stop(session, ENDING_MOVED);
     } else if (notice == WAITER_RENEWED && leads_over_http) {
         hold_note_activity(&session->hold, now_of(session));
         /*
-         * The client's own renewal was just counted as activity. Keep note_version() from counting it again
-         * when it sees the renewed lease.
+         * The client sent a renewal request, and the line above has recorded that activity. The request also
+         * changes the lease's version. Set this flag so that note_version() does not count the same renewal
+         * again.
          */
         session->expects_new_version = true;
         arm_timer(session);
@@ -619,8 +633,8 @@ void hold_session_begin(struct hold_session *session, const struct waiter_candid
     list_insert(&worker->holds, &session->worker_link);
     if (token == 0 || session->fast_release) {
         /*
-         * Campaign for a new lease. With fast_release, an agent resigns the lease as soon as the stream
-         * breaks, so the client's old lease cannot be resumed.
+         * Campaign for a new lease. A client with fast_release cannot resume its old lease, even if it sent a
+         * token. The agent that served its previous stream resigns that lease as soon as the stream breaks.
          */
         session->past = token;
         start_campaign(session);

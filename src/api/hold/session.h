@@ -1,15 +1,16 @@
 /*
- * The state machine behind one Hold stream. hold.c passes it the client's messages, and events.c sends its
- * events. The scheduler campaigns for it, and timing.h decides when it renews. A session lives in its call's
- * arena, and is used only on the call's worker thread.
+ * A session is the state machine behind one Hold stream. hold.c passes the client's messages to the session,
+ * and events.c sends the session's events to the client. The scheduler runs the campaigns, and timing.h
+ * decides when to renew. A session is allocated in its call's arena, and is used only on the call's worker
+ * thread.
  *
  *      SILENT ◄──► CAMPAIGNING ──► LEADING ◄── RESUMING
  *                   ▲  ▲             │ └──► DRAINING, CLOSING
  *                   │  └─── lost ────┤             │ the client has stopped
  *                YIELDING ◄──── RESIGNING ◄──── PASSING ──taken──► CAMPAIGNING
  *
- * A session can end in any state. A lease belongs to the session that won it: another session with the same
- * candidate name waits.
+ * A session can end in any state. Sessions do not share a lease. If two sessions campaign with the same
+ * candidate name, one leads and the other waits.
  */
 #pragma once
 
@@ -30,14 +31,17 @@ enum session_state {
     SESSION_STATES
 };
 
-/* How the client has ended its leadership. The session acts on it once no store operation is in flight. */
+/*
+ * How the client has ended its leadership or its stream. If a store operation is in flight, the session
+ * handles the ending after that operation completes.
+ */
 enum session_ending {
     ENDING_NONE,
     ENDING_STEP_DOWN, /* The client has stopped its work, and remains a candidate. */
     ENDING_RESIGN,    /* The client has stopped its work, and leaves the election. */
     /*
-     * The client has disconnected. The lease is released, unless the client may also have renewed it through
-     * another call and could still be leading.
+     * The client has disconnected, so the session releases the lease. Exception: if the client may have
+     * renewed the lease through another call, this value is treated as ENDING_DETACH.
      */
     ENDING_RELEASE,
     ENDING_DETACH, /* The client may still be leading, so the session ends without releasing the lease. */
@@ -83,11 +87,13 @@ struct hold_session {
     struct mono deadline;     /* When the current state times out, or MONO_NEVER. */
     struct mono challenge_at; /* When to check again whether another candidate should replace this leader. */
     /*
-     * Identifies the session's last grant or renewal. Releasing the lease has no effect if another call has
-     * renewed it since.
+     * The lease version that the store returned for this session's last grant or renewal. The session sends
+     * it when it releases the lease. The store ignores the release if another call has renewed the lease in
+     * the meantime.
      */
     struct lease_version version;
-    uint64_t past;           /* The highest fencing token that the client has given up. */
+    /* The fencing token of the client's most recent former lease. A campaign must win a higher token. */
+    uint64_t past;
     uint64_t heartbeat;      /* The number of the client's last heartbeat, which events echo. */
     uint64_t reported_token; /* The fencing token in the last `standing` event. */
     /* How many renewals in a row found that another call had also renewed the lease. */
@@ -99,8 +105,9 @@ struct hold_session {
      */
     bool has_foreign_deadline;
     /*
-     * True if the next renewal may find the lease rewritten for a known reason, such as a failed renewal that
-     * still took effect. That write is not taken as a sign that the client is alive.
+     * True if the lease's version may have changed for a reason that the session already knows. For example,
+     * a renewal that returned an error may still have been stored. note_version() then does not treat the
+     * changed version as a sign that the client is alive.
      */
     bool expects_new_version;
     /*
@@ -115,8 +122,10 @@ struct hold_session {
 };
 
 /*
- * Starts a session whose `call`, `hold`, `metadata`, `heartbeat` and `fast_release` are set. `token` is the
- * fencing token of a lease to resume, or 0. This function and the next three may end and free the session.
+ * Starts a session. The caller must first set the fields `call`, `hold`, `metadata`, `heartbeat` and
+ * `fast_release`. To resume an existing lease, pass its fencing token as `token`. Otherwise pass 0.
+ *
+ * Each of the four hold_session_*() functions can end and free the session before it returns.
  */
 void hold_session_begin(struct hold_session *session, const struct waiter_candidacy *candidacy,
                         uint64_t token);

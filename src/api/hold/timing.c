@@ -5,8 +5,8 @@
 #define US_PER_MS INT64_C(1000)
 
 /*
- * The longest batch interval. Renewal times are rounded to a multiple of the batch interval, normally a
- * thirtieth of the term, so that many renewals reach the store together.
+ * Renewal times are rounded to a multiple of a batch interval, so that many renewals reach the store
+ * together. The batch interval is one thirtieth of the term, but at most BATCH_MAX_US.
  */
 #define BATCH_MAX_US (64 * US_PER_MS)
 
@@ -26,15 +26,17 @@ bool hold_is_silent(const struct hold_timing *hold, struct mono now)
 }
 
 /*
- * Schedules the next renewal, rounded down to the batch interval. During a drain, the final renewal is timed
- * so that the lease expires when the drain ends, unless a successor takes it first. The lease then also
- * outlasts any earlier renewal that the client made through another agent.
+ * Schedules the next renewal. The time is rounded down to a multiple of the batch interval.
+ *
+ * During a drain, the final renewal is sent about one term before the drain ends, so that the lease expires
+ * at the end of the drain. A successor can take the lease sooner. The final renewal also makes the lease last
+ * longer than any earlier renewal that the client sent through another agent.
  */
 static void schedule_renewal(struct hold_timing *hold)
 {
     /*
-     * Renew after a third of the term. If the client sends heartbeats, they trigger the renewals instead, and
-     * this timer is only a fallback at half the term.
+     * Without heartbeats, or during a drain, renew after a third of the term. Otherwise hold_heartbeat()
+     * normally triggers the renewal, so schedule only a fallback at half the term.
      */
     bool follows_heartbeats = hold->has_heartbeats && hold->drain_deadline.us == MONO_NEVER.us;
     int64_t at = hold->start.us + term_fraction_us(hold, follows_heartbeats ? 2 : 3);

@@ -1,15 +1,15 @@
 /*
  * The timing of a Hold stream: when the agent renews the client's lease, which deadline it reports, and when
- * the lease is lost. Pure logic; the session owns the struct, calls these functions on its thread and carries
- * out the results.
+ * the lease is lost. This module performs no I/O. The session owns the struct, calls these functions on its
+ * worker thread, and acts on their results.
  *
  *     campaigning ──elected──► leading ──► lost: replaced, not renewed in time, or the client was silent
  *          ▲                                 │
  *          └─────────────────────────────────┘
  *
- * A gRPC client sends heartbeats. It measures its lease deadline on its own clock from the time it sent the
- * last one, so it stops in time regardless of network delays. An HTTP client sends none, and counts as alive
- * while its connection is open.
+ * A gRPC client sends heartbeats. It measures its lease deadline on its own clock, starting when it sent its
+ * last heartbeat. Network delays therefore cannot make it lead for too long. An HTTP client sends no
+ * heartbeats, and is considered alive while its connection is open.
  */
 #pragma once
 
@@ -29,7 +29,11 @@ struct hold_timing {
     struct mono renew_at;
     /* When the client must have stopped, or MONO_NEVER if no drain is in progress. */
     struct mono drain_deadline;
-    struct mono stopped_at; /* While draining, the time by which the client has certainly stopped. */
+    /*
+     * During a drain, the result of hold_begin_drain(). The client stops by this time even if it misses the
+     * `drain` event.
+     */
+    struct mono stopped_at;
 };
 
 enum hold_due {
@@ -44,9 +48,9 @@ void hold_init(struct hold_timing *hold, int32_t term_ms, bool has_heartbeats, s
 /* Records activity of the client. From now on, a term without activity stops the renewals. */
 void hold_note_activity(struct hold_timing *hold, struct mono now);
 /*
- * Records a heartbeat. Schedules a renewal and returns true if waiting for the next heartbeat would leave the
- * lease unrenewed for more than two fifths of the term. The caller should then delay its reply to the
- * heartbeat until the renewal completes.
+ * Records a heartbeat, and decides whether to renew now. A renewal is needed if the last renewal would be
+ * more than two fifths of a term old when the next heartbeat is expected. In that case, schedules the renewal
+ * and returns true. The caller should then reply to the heartbeat only after the renewal completes.
  */
 bool hold_heartbeat(struct hold_timing *hold, struct mono now);
 bool hold_is_silent(const struct hold_timing *hold, struct mono now);
@@ -59,13 +63,15 @@ void hold_failed(struct hold_timing *hold, struct mono now);
 void hold_lost(struct hold_timing *hold);
 
 /*
- * Begins a drain: the client is asked to stop by `deadline`, and is given no later lease deadline. Returns
- * the time by which the client has certainly stopped even if it misses the `drain` event: the later of
- * `deadline` and the end of its current term. An HTTP client may just have sent its own renewal, so its term
- * is counted from `now`.
+ * Begins a drain, in which the client is asked to stop by `deadline`. From now on, the lease deadlines
+ * reported to the client are capped at `deadline`.
  *
- * Renewals keep the stored lease valid until `deadline` for a gRPC client, and until the returned time for an
- * HTTP client.
+ * A client that misses the `drain` event keeps working until its current term ends. This function therefore
+ * returns `deadline` or the end of that term, whichever is later. For an HTTP client, the term is assumed to
+ * start at `now`, because the client may just have sent its own renewal request.
+ *
+ * For a gRPC client, the agent keeps the stored lease valid until `deadline`. For an HTTP client, the agent
+ * keeps it valid until the returned time.
  */
 struct mono hold_begin_drain(struct hold_timing *hold, struct mono deadline, struct mono now);
 
@@ -74,11 +80,11 @@ bool hold_is_expired(const struct hold_timing *hold, struct mono now);
 
 /* Returns the action that is due now. HOLD_RENEW also marks a renewal as in flight. */
 enum hold_due hold_due(struct hold_timing *hold, struct mono now);
-/* Returns when to call hold_due() again, or MONO_NEVER if only a new input can make an action due. */
+/* Returns when to call hold_due() again, or MONO_NEVER if no timer is needed. */
 struct mono hold_next_due(const struct hold_timing *hold);
 
 /*
- * Returns how long the client may consider itself the leader, in milliseconds. This is measured from its last
- * heartbeat, or from `now` if it sends none.
+ * Returns how long the client may consider itself the leader, in milliseconds. For a client that sends
+ * heartbeats, the duration starts at its last heartbeat. For other clients, it starts at `now`.
  */
 int64_t hold_left_ms(const struct hold_timing *hold, struct mono now);

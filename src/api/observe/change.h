@@ -10,7 +10,10 @@
 #include "base/str.h"
 #include "core/event.h"
 
-/* The values of ElectionEvent.action in addition to the leader changes of enum election_action. */
+/*
+ * Values of ElectionEvent.action that do not report a leader change. enum election_action defines the
+ * remaining values.
+ */
 #define CHANGE_LEADS    "leads"    /* Part of a snapshot: the election has this leader. */
 #define CHANGE_VACANT   "vacant"   /* Part of a snapshot: the election has no leader. */
 #define CHANGE_COMPLETE "complete" /* Ends the snapshot of several elections. */

@@ -59,8 +59,9 @@ struct change_log {
 };
 
 /*
- * Returns the key that matches a leader change with the call that caused it. `token` is the new lease's
- * fencing token, or 0 for a resignation.
+ * Returns a hash that identifies a leader change. A log line and the call that caused the change get the same
+ * hash, which find_cause() uses to pair them. `token` is the new lease's fencing token, or 0 for a
+ * resignation.
  */
 static uint64_t change_key(uint64_t election, struct str candidate, uint64_t token)
 {
@@ -99,8 +100,8 @@ static void trim_causes(struct change_log *log, struct mono now, size_t max_caus
 }
 
 /*
- * Returns the call that caused this leader change, or NULL. If both a handover and its target's own campaign
- * match, the handover is the cause.
+ * Returns the record of the call that caused this leader change, or NULL. A handover and the new leader's
+ * campaign can both be recorded for the same change. In that case, returns the handover.
  */
 static struct change_log_cause *find_cause(const struct change_log *log, const struct change_log_line *line)
 {

@@ -1,9 +1,9 @@
 /*
- * Logs each leader change with the caller that caused it. The agent owns one instance.
+ * Logs each leader change together with the caller that caused it. The agent owns one instance.
  *
- * The store reports a change and completes the request that caused it in either order, and possibly on
- * different threads. A log line is therefore held back for half a second, and then matched with its caller.
- * Changes made through other agents are logged without a caller.
+ * The change comes from a store event, and the caller comes from the completed request. The event and the
+ * completion can arrive in either order and on different threads. Each log line is therefore delayed by half
+ * a second, so that both have arrived. Changes made through other agents are logged without a caller.
  */
 #pragma once
 
@@ -15,17 +15,19 @@ struct change_log;
 
 /* The log lines are written on the thread of `loop`. */
 struct change_log *change_log_new(struct loop *loop);
-/* Writes the remaining lines. Later changes are not logged. Call it on the loop's thread. */
+/*
+ * Writes all queued lines and stops logging changes. This function must run on the thread of the log's loop.
+ */
 void change_log_close(struct change_log *log);
-/* Call it after the loop is freed. `log` may be NULL. */
+/* The log's loop must already have been freed. `log` can be NULL. */
 void change_log_free(struct change_log *log);
 
 /* Queues a log line for a leader change. Thread-safe. */
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
 
 /*
- * Records that this call's campaign, handover or resignation changed the leader. Call it on the call's worker
- * thread.
+ * Records `call` as the cause of a leader change. `request` is the campaign, handover or resignation that
+ * changed the leader. This function must run on the worker thread of `call`.
  */
 void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request);

@@ -3,12 +3,14 @@
  *
  *    store ──observe_event()──► topic ──► queue per worker ──loop_post()──► subscribers ──► streams
  *
- * An observer is one Observe stream, and lives in its call's arena. A topic is the set of elections that it
- * observes. struct observe owns the topics, and each topic owns one group of observers (struct subscribers)
- * per worker.
+ * An observer is one Observe stream, and is allocated in its call's arena. A topic is the set of elections
+ * that a stream watches. A group (struct subscribers) holds all observers of one topic on one worker. struct
+ * observe owns the topics, and each topic owns its groups.
  *
- * One lock protects the topics and queues. It is not taken while there are no topics. An observer gets its
- * snapshot only when its group's queue is empty, so that it then receives exactly the later changes.
+ * Each group has a queue of unsent changes. An observer gets its snapshot only when that queue is empty. The
+ * observer therefore receives every change that is newer than the snapshot, and no older change.
+ *
+ * One lock protects the topics and queues. observe_event() skips the lock while there are no topics.
  */
 #pragma once
 
@@ -39,7 +41,10 @@ enum topic_state {
 
 /* The set of elections that a stream observes: one election, all elections of a kind, or all elections. */
 struct topic {
-    /* The kind is KIND_ANY for all kinds. The election is empty for all elections of the kind. */
+    /*
+     * Selects the elections. key.kind == KIND_ANY selects all kinds. An empty key.election selects all
+     * elections of the selected kinds.
+     */
     struct election_key key;
     struct leader_cache cache;
     enum topic_state state;
@@ -85,8 +90,8 @@ struct observer {
     struct list snapshot_link;  /* Link in group->awaiting_snapshot or observe_worker.slow. */
     struct str prefix;
     /*
-     * The last event ID that a reconnecting client received. If its number is 0, the observer needs a
-     * snapshot.
+     * The last event ID that the client received before it reconnected. last.number is 0 if the stream cannot
+     * resume and needs a snapshot.
      */
     struct change_id last;
     uint64_t cursor; /* Position in the leader cache while a snapshot is being sent. */
@@ -117,8 +122,9 @@ struct observe_worker {
 };
 
 /*
- * The size of the hash table of recently ended leases. It is used to drop an `elected` or `handed_over` event
- * that arrives after the end of its lease. A collision overwrites the older entry.
+ * The size of observe.ended, a hash table of recently ended leases. If an `elected` or `handed_over` event
+ * arrives for a lease in this table, the event is outdated and is dropped. On a hash collision, the new entry
+ * overwrites the old entry.
  */
 #define ENDED_LEASES 1024
 struct ended_lease {
@@ -134,8 +140,8 @@ struct observe {
     struct election_map map; /* Maps (kind, election) to its struct topic. */
     struct change_id last;   /* The ID of the newest change. */
     /*
-     * A ring buffer of the latest changes, indexed by change number. An entry is NULL if start_history()
-     * skipped that number to invalidate older event IDs.
+     * A ring buffer of the latest changes, indexed by change number. Some entries are NULL, because
+     * start_history() uses up a number without recording a change.
      */
     struct observe_change *recent[RECENT_CHANGES];
     struct ended_lease ended[ENDED_LEASES];
@@ -149,41 +155,43 @@ struct observe {
 /* --- topic.c --- */
 
 /*
- * Returns the group of this worker's observers for that kind and election, creating the group and its topic
- * if necessary. Call it on the worker's thread.
+ * Returns the worker's group of observers for the topic (kind, election). Creates the group and the topic if
+ * necessary. This function must run on the thread of `worker`.
  */
 struct subscribers *topic_join(struct observe_worker *worker, struct str kind, struct str election);
 
 /*
- * Frees a group that has no observers, and its topic if that has no other group. Call it on the group's
- * worker thread.
+ * Frees `group`, which must have no observers. Also frees the topic if nothing else uses it. This function
+ * must run on the group's worker thread.
  */
 void topic_leave(struct subscribers *group);
 
 /*
- * These mark the cached leaders as stale, for the topics that include one election or for all topics.
- * Thread-safe.
+ * topic_invalidate() sets `stale` in every topic that includes the given election. topic_invalidate_all()
+ * sets `stale` in all topics. Both are thread-safe.
  */
 void topic_invalidate(struct observe *observe, struct str kind, struct str election);
 void topic_invalidate_all(struct observe *observe);
 
 /*
- * Reads the leaders of a stale topic from the store again. Its observers get a `lagged` event and a new
- * snapshot. Call it on the worker's thread.
+ * Reloads the topic's leaders from the store if topic->stale is set. The topic's observers then get a
+ * `lagged` event and a new snapshot. This function must run on the thread of `worker`.
  */
 void topic_refresh(struct observe_worker *worker, struct topic *topic);
 
 /*
- * Ends the Observe streams with this error. On a sharded store, a stream for one election continues if the
- * server that holds it is still up. Call it on worker 0.
+ * Ends all Observe streams with `error` during a store outage. There is one exception on a sharded store: a
+ * stream that watches a single election continues if that election's server is still up. This function must
+ * run on worker 0.
  */
 void topic_fail_unavailable(struct observe *observe, const struct error *error);
 
 /* --- snapshot.c --- */
 
 /*
- * Appends to worker->snapshot_events the changes that a resuming observer has missed, or the next part of its
- * snapshot. Returns true if nothing more follows. The caller holds the lock.
+ * Appends events for `observer` to worker->snapshot_events. An observer that can resume gets the changes that
+ * it has missed. Any other observer gets the next part of its snapshot. Returns true when finished, or false
+ * if the snapshot has more parts. The caller holds the lock.
  */
 bool snapshot_step(struct observe_worker *worker, const struct topic *topic, struct observer *observer);
 
@@ -197,14 +205,14 @@ struct subscribers *subscribers_new(struct observe_worker *worker, struct topic 
 void subscribers_free(struct subscribers *group);
 
 /*
- * Queues `change` for the group's observers, unless it is NULL, and wakes the group's worker. The caller
- * holds the lock, and may be on any thread.
+ * Adds `change` to the group's queue, and wakes the group's worker. If `change` is NULL, only wakes the
+ * worker. The caller holds the lock, and can be on any thread.
  */
 void subscribers_wake(struct subscribers *group, struct observe_change *change);
 
 /*
- * An observer receives events from subscribers_add() until it is removed or its call ends. Call these on the
- * worker's thread.
+ * subscribers_add() starts sending events to the observer, and subscribers_remove() stops it. The events also
+ * stop when the observer's call ends. Both functions must run on the group's worker thread.
  */
 void subscribers_add(struct subscribers *group, struct observer *observer);
 void subscribers_remove(struct observer *observer);
@@ -216,8 +224,8 @@ void subscribers_reset(struct subscribers *group);
 bool subscribers_wants(const struct observer *observer, struct str kind, struct str election);
 
 /*
- * Call when the authorization rules have changed. An observer that was or is now restricted to some elections
- * gets a new snapshot.
+ * Call this function when the authorization rules have changed. An observer gets a new snapshot if the old
+ * rules or the new rules hide some of its topic's elections from it.
  */
 void subscribers_reauthorize(struct observe_worker *worker);
 

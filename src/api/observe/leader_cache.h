@@ -18,8 +18,9 @@
 struct leader_cache {
     struct election_map elections;
     /*
-     * The number of store reads in progress. While there are any, ended leases stay in the cache, so that an
-     * outdated read result cannot add them again.
+     * The number of store reads in progress. A read can return a lease that has ended in the meantime. While
+     * this number is nonzero, the cache therefore remembers ended leases, so that it can ignore such a
+     * result.
      */
     unsigned reads_in_flight;
     size_t n_leaders;
@@ -42,7 +43,10 @@ struct leader_cache_entry {
 void leader_cache_init(struct leader_cache *cache, uint64_t seed);
 void leader_cache_fini(struct leader_cache *cache);
 
-/* Call these before and after a store read, whose rows may be older than the events that arrive meanwhile. */
+/*
+ * Call leader_cache_begin_read() before a store read, and leader_cache_end_read() after it. In between, the
+ * cache remembers ended leases (see `reads_in_flight`).
+ */
 void leader_cache_begin_read(struct leader_cache *cache);
 void leader_cache_end_read(struct leader_cache *cache);
 
@@ -62,9 +66,11 @@ bool leader_cache_apply_row(struct leader_cache *cache, struct str kind, const s
 bool leader_cache_has_leader(const struct leader_cache *cache, struct str kind, struct str election);
 
 /*
- * Visits some of the elections that have a leader. Start with cursor 0, and pass the result to the next call
- * until it is 0. An election that has a leader during the whole scan is visited at least once, even if the
- * cache changes.
+ * Performs one step of an incremental scan over the elections that have a leader, and returns the next
+ * cursor. Pass cursor 0 to start. The scan is complete when the returned cursor is 0.
+ *
+ * The cache can change between steps. An election that has a leader throughout the scan is still visited at
+ * least once.
  */
 uint64_t leader_cache_scan(const struct leader_cache *cache, uint64_t cursor,
                            void (*visit)(void *arg, const struct leader_cache_entry *entry), void *arg);

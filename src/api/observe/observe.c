@@ -107,7 +107,10 @@ static void on_outage(struct loop *loop, struct loop_timer *timer)
     if (!atomic_load(&observe->api->draining) && check_store(observe->api, &error) != EA_OK) {
         topic_fail_unavailable(observe, &error);
         refresh_if_missed(observe);
-        /* Keep checking, because other parts of a sharded store may fail later. */
+        /*
+         * Restart the outage timer. On a sharded store, some streams are still open, and their servers may
+         * fail later.
+         */
         observe_store_changed(observe);
     }
 }

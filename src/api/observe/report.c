@@ -12,8 +12,9 @@ static bool store_is_up(struct store *store)
 }
 
 /*
- * Records in the metrics whether the election has a leader and, if not, why. Vacancies caused by a store
- * outage or by standby are not recorded, because those affect all elections and have their own alerts.
+ * Records in the metrics whether the election has a leader and, if not, the reason. A missing leader is not
+ * recorded while the store is down or the agent is in standby. Those two conditions affect all elections and
+ * have their own alerts.
  */
 void report_attempt(void *user, const struct election_request *request, struct mono now)
 {

@@ -7,8 +7,14 @@
 #include "api/call/call.h"
 #include "core/request.h"
 
-/* Call when the store has completed a request of this call. Renewals and reads are ignored. */
+/*
+ * Reports the result of `request`, which the store has completed on behalf of `call`. Renewals and reads are
+ * ignored.
+ */
 void report_result(const struct api_call *call, const struct election_request *request);
 
-/* Implements scheduler_options.on_attempt: a waiting candidate has campaigned, or has read the leader. */
+/*
+ * The callback for scheduler_options.on_attempt. The scheduler calls it each time it has campaigned or read
+ * the current leader for a waiting candidate.
+ */
 void report_attempt(void *user, const struct election_request *request, struct mono now);

@@ -27,8 +27,8 @@ static void append_event(struct observe_worker *worker, struct observe_change *e
 }
 
 /*
- * Adds a `lagged`, `complete` or `vacant` event. Set `last` for the final event of a snapshot, which carries
- * the event ID that a client can resume from.
+ * Adds a `lagged`, `complete` or `vacant` event. Set `last` if the event ends a snapshot. The event then
+ * carries an event ID, from which the client can resume after a reconnect.
  */
 static void add_leaderless_event(struct observe_worker *worker, const struct topic *topic, const char *action,
                                  bool last)
@@ -127,8 +127,8 @@ bool snapshot_step(struct observe_worker *worker, const struct topic *topic, str
         if (observer->cursor == 0) {
             if (!context.is_single_election && observer->include_vacant) {
                 /*
-                 * Taking the scheduler's lock here cannot deadlock, because the scheduler never calls Observe
-                 * while holding it.
+                 * This takes the scheduler's lock while observe->lock is held. That cannot deadlock, because
+                 * the scheduler never calls this module while it holds its own lock.
                  */
                 scheduler_each_waiting(worker->api_worker->api->scheduler, add_if_vacant, &context);
             }

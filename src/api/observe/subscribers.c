@@ -22,8 +22,8 @@
 #define SLOW_POLL_MS           20
 
 /*
- * How long a topic stays cached for a worker after its last observer there has left, so that a client can
- * reconnect and resume from its last event ID.
+ * How long a group is kept after its last observer has left. The group keeps its topic cached, so that a
+ * client can reconnect and resume from its last event ID.
  */
 #define IDLE_MS 30000
 
@@ -148,8 +148,8 @@ static void wait_for_reader(struct observer *observer)
 }
 
 /*
- * Stops sending changes to an observer that has missed some. Once its client has read the backlog, it gets a
- * `lagged` event and a new snapshot.
+ * Marks the observer as having missed changes, and stops sending changes to it. After the client has read the
+ * buffered output, the observer gets a `lagged` event and a new snapshot.
  */
 static void mark_lagged(struct observer *observer)
 {
@@ -187,9 +187,11 @@ bool subscribers_wants(const struct observer *observer, struct str kind, struct 
 }
 
 /*
- * Sends group->change to the observers that have not received it yet, using at most `budget` writes, and
- * returns the remaining budget. Stops early and returns 0 if an observer's output buffer filled up in this
- * loop iteration. Its connection can then flush before the observer is treated as too slow.
+ * Sends group->change to the observers that have not received it yet. Performs at most `budget` writes, and
+ * returns the remaining budget.
+ *
+ * If an observer's output buffer became full during this loop iteration, the connection has had no chance to
+ * flush it yet. The function then stops and returns 0, instead of treating that observer as too slow.
  */
 static unsigned send_change(struct subscribers *group, unsigned budget)
 {
@@ -352,8 +354,9 @@ static void deliver(struct loop *loop, struct loop_message *message)
 /* --- Adding and removing observers --- */
 
 /*
- * Returns whether each event needs a permission check. That applies only to a stream of all kinds, because
- * other streams are authorized once for all their elections.
+ * Returns whether each event needs a permission check. This is true if the stream watches all kinds and its
+ * caller lacks permission for some elections. Any other stream was authorized for all its elections when it
+ * started.
  */
 static bool needs_filter(const struct observer *observer)
 {

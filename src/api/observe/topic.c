@@ -35,8 +35,9 @@ static struct observe_change **next_change_slot(struct observe *observe, uint64_
 }
 
 /*
- * Prevents the topic's streams from resuming at any event ID issued so far. Call it when earlier changes of
- * the topic may not have been recorded.
+ * Invalidates all event IDs issued so far for this topic. A client that reconnects with such an ID gets a
+ * snapshot instead of resuming. This is needed whenever observe->recent could be missing earlier changes of
+ * the topic.
  */
 static void start_history(struct observe *observe, struct topic *topic)
 {
@@ -188,9 +189,9 @@ static void apply_to_topic(struct observe *observe, struct str kind, struct str 
 }
 
 /*
- * Returns true if the event announces the start of a lease that has already ended. Events from different
- * threads or servers can arrive out of order, and observers must not see such an event. To detect them, this
- * function also remembers each lease that ends.
+ * Returns true if the event announces the start of a lease that has already ended. Observers must not receive
+ * that event. It can occur because events from different threads or servers arrive out of order. To detect
+ * this case, the function also records each ended lease in observe->ended.
  */
 static bool is_late_start(struct observe *observe, const struct election_event *event)
 {
@@ -203,9 +204,9 @@ static bool is_late_start(struct observe *observe, const struct election_event *
         *ended = (struct ended_lease){hash, event->token, event->action == ACTION_EXPIRED};
     } else if (same && ended->expired) {
         /*
-         * This is the start event of a lease that was already reported as expired. Either the event is late,
-         * or the report was wrong because the lease was renewed while the agent was stalled. Read the store
-         * again to find out.
+         * An `expired` event for this lease arrived earlier, and now an event announces its start. The start
+         * event may simply be late. Or the `expired` event was wrong, because the lease was renewed while
+         * this agent was stalled. Read the store again to find out.
          */
         ended->expired = false;
         mark_election_stale(observe, event->kind, event->election);

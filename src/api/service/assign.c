@@ -1,13 +1,15 @@
 /*
- * The Assign method: wins or renews the caller's slot (its membership lease) in a shard group, and returns
- * the caller's shards when they change (core/shards/DESIGN.md, A1 and A5). The shards are computed in rounds;
- * a round lists the group's leases once (group.h). A call's state lives in its arena, and is used on its
- * worker thread.
+ * The Assign method. Each member of a shard group holds a slot, which is the lease of an election
+ * GROUP.member-K. An Assign call wins or renews the caller's slot, and returns the caller's shards when they
+ * change (core/shards/DESIGN.md, A1 and A5).
  *
- *      with a token ──► renew ───────────────────────► wait for rounds ──► respond
- *                         │ the lease has ended             ▲
- *                         ▼                                 │
- *      without ──► wait for one round ──► campaign for a slot, or the next after a loss
+ * The shards are computed from a listing of the group's leases. One listing is called a round (group.h). A
+ * call's state is allocated in its arena, and is used only on its worker thread.
+ *
+ *      request with a token ──► renew the slot ─────────────► wait for rounds ──► respond
+ *                                 │ the lease has ended            ▲
+ *                                 ▼                                │ won
+ *      request without a token ──► wait for one round ──► campaign for each vacant slot in turn
  */
 #include <inttypes.h>
 
@@ -45,7 +47,7 @@ struct assign_call {
     int32_t *assigned;
     size_t n_assigned;
 
-    enum err err; /* The failure to report once the slot is resigned. */
+    enum err err; /* The error to return to the client after the resignation of its slot has completed. */
     struct str message;
 };
 
@@ -141,8 +143,8 @@ static void on_resigned(struct election_request *request)
 }
 
 /*
- * Resigns the slot before failing the call. Otherwise shards would be assigned to the caller until its slot
- * expires.
+ * Resigns the caller's membership lease (slot), and then fails the call. Without the resignation, shards
+ * would stay assigned to the caller until that lease expires.
  */
 static void resign_and_fail(struct assign_call *state, enum err err, struct str message)
 {
@@ -156,8 +158,9 @@ static void resign_and_fail(struct assign_call *state, enum err err, struct str 
 }
 
 /*
- * Called when the client disconnects. A slot that this call has just won is resigned, because the client
- * never learned of it. An older slot is kept, because the client may be failing over to another agent.
+ * Called when the client disconnects. If this call has just won the membership lease (slot), the client does
+ * not know about the lease, so it is resigned. A lease from an earlier call is kept, because the client may
+ * be failing over to another agent.
  */
 static void on_gone(struct api_call *call)
 {
@@ -203,8 +206,8 @@ static void on_campaigned(struct election_request *request)
         fail_store(state, request);
     } else if (request->elected) {
         /*
-         * Report only a won campaign to the metrics. Vacant slots are normal, and must not trigger the alert
-         * for elections without a leader.
+         * Unlike other campaigns, a campaign for a slot is reported only if it succeeds. It is normal for a
+         * slot to have no leader, so a failed campaign must not trigger the alert for leaderless elections.
          */
         report_result(state->call, request);
         state->is_new_lease = !request->renewed;
@@ -263,8 +266,9 @@ static void on_renewed(struct election_request *request)
 /* --- Rounds: computing the caller's shards from a listing of the group's leases --- */
 
 /*
- * Returns the response's `version`, a hash of the slot's fencing token and the assigned shards. It is
- * nonzero, below 2^53 like a fencing token, and the same on every agent and architecture.
+ * Returns the `version` field of the response, which is a hash of the slot's fencing token and the assigned
+ * shards. The hash is between 1 and 2^53 - 1, so that JavaScript can represent it exactly. Every agent
+ * computes the same hash on every CPU architecture.
  */
 static uint64_t version_of(uint64_t token, const int32_t *assigned, size_t n)
 {

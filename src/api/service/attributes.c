@@ -1,4 +1,7 @@
-/* The methods that access an election's options and checkpoint. Both persist when the leader changes. */
+/*
+ * The methods that read and write an election's options and its checkpoint. The options and the checkpoint
+ * are kept when the leader changes.
+ */
 #include "api/codec/pb.h"
 #include "api/service/control.h"
 #include "api/service/election.h"

@@ -11,7 +11,10 @@
 
 #define STARTUP_RETRY_MS 20 /* How often the first read of the standby state is retried until it succeeds. */
 
-/* A SetStatus call. It is posted to worker 0, which writes the state, and then back to the call's worker. */
+/*
+ * The message for one SetStatus call. The call's worker posts it to worker 0. Worker 0 writes the new state
+ * to the store, and then posts the message back with the result.
+ */
 struct control_update {
     struct loop_message message;
     struct control *control;

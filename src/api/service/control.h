@@ -1,9 +1,10 @@
 /*
- * The Control service: switches the agent between active and standby. The state is kept in the store, so it
- * applies to all agents of the same name and survives restarts. If none is stored, default_state applies. The
- * agent elects no leaders until it has read the state.
+ * The Control service, which switches the agent between active and standby. This state is kept in the store
+ * under the agent's name. It therefore survives restarts, and is shared by all agents with that name. If the
+ * store holds no state, the default_state setting applies. The agent elects no leaders until it has read the
+ * state.
  *
- * The API owns one struct control, which worker 0 uses. Calls on other workers reach it by message.
+ * The API owns one struct control, which only worker 0 accesses. Other workers post messages to worker 0.
  */
 #pragma once
 
@@ -23,7 +24,7 @@ struct control *control_new(struct api *api);
 void control_free(struct control *control);
 
 /*
- * For methods that change a lease. If the agent is not active, completes the call with a rejection and
- * returns true.
+ * If the agent is not active, rejects the call and returns true. Handlers call this function before they
+ * change a lease.
  */
 bool control_reject_if_inactive(struct api_call *call);

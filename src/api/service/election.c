@@ -149,8 +149,8 @@ static void respond_granted(struct election_call *state)
         value.successor = call_text(state->call, state->successor);
     }
     /*
-     * If the handover's target took the lease through its own call, the term did not start with this request.
-     * Report the expiry in the store instead of computing it from this request's start.
+     * The target of a handover can take the lease with a campaign that it sent itself. The term then did not
+     * start with this handover request, so report the expiry that the store returned.
      */
     bool is_claimed_by_target = state->request.op == OP_HANDOVER && state->request.renewed;
     value.expires_in = is_claimed_by_target ? stored_left_ms(state) : granted_left_ms(state);
@@ -185,8 +185,9 @@ static void respond_leader(struct election_call *state)
 }
 
 /*
- * Completes GetElection. An election without a record in the store is still reported if a candidate is
- * waiting for it, or if its campaigns are blocked, for example by a hold-off.
+ * Completes GetElection. If the store has no record of the election, the call normally fails with
+ * EA_NOT_FOUND. It succeeds anyway if a candidate is waiting, or if something such as a hold-off is blocking
+ * campaigns.
  */
 static void on_info(struct election_request *request)
 {
@@ -247,8 +248,8 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
     struct election_call *state = CONTAINER_OF(timer, struct election_call, retry);
     state->call->on_gone = NULL;
     /*
-     * A retry measures its lease deadline from now, because the store starts the term when it handles this
-     * attempt.
+     * The store starts the term when it handles this new attempt. So measure the lease deadline from now, not
+     * from the arrival of the call.
      */
     submit(state, loop_now(loop));
 }
@@ -287,8 +288,9 @@ static bool is_grant(const struct election_request *request)
 }
 
 /*
- * Returns whether the response may tell the candidate of a lease that it won through another call. The
- * candidate may then be leading, so the other call must not resign the lease when its client disconnects.
+ * Returns whether this response may tell the candidate about a lease that an earlier call won. The candidate
+ * may start leading because of this response. The earlier call must then keep the lease, although it would
+ * normally resign it when its client disconnects.
  */
 static bool reveals_lease(const struct election_request *request)
 {
@@ -312,9 +314,12 @@ static void on_options(struct election_request *read)
 }
 
 /*
- * For a renewal: returns false if no preferred candidate is waiting. Otherwise reads the election's options
- * to decide whether preemption is due, and responds later, with `successor` set if it is. The extra read is
- * needed because not every store returns the options with a renewal.
+ * Checks whether the leader that has just renewed should be preempted. Returns false if the renewal is not
+ * preemptible or no preferred candidate is waiting. The caller then sends the response.
+ *
+ * Otherwise returns true and reads the election's options, because some stores do not return them with a
+ * renewal. on_options() then sends the response, and includes `successor` if the options allow preemption
+ * now.
  */
 static bool find_successor(struct election_call *state)
 {
@@ -353,16 +358,17 @@ static void on_result(struct election_request *request)
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
         /*
-         * After a handover, notify the target, which may be waiting at any agent. Skip this if the target has
-         * already taken the lease through its own call.
+         * After a handover, notify the target candidate, which may be waiting at any agent. No notification
+         * is needed if the target has already taken the lease with a campaign that it sent itself.
          */
         bool is_claimed_by_target = state->waiting != NULL && request->renewed;
         if (request->op == OP_HANDOVER && !is_claimed_by_target) {
             succession_handed_over(scheduler_worker_of(state), request);
         }
         /*
-         * After a renewal, subscribe to messages from other agents. A handover or a preferred candidate at
-         * another agent can then affect this leader's next renewal.
+         * This agent is now renewing a lease, so subscribe to messages from other agents. The messages
+         * announce handovers and preferred candidates at those agents, which the leader's next renewal must
+         * take into account.
          */
         if (request->op == OP_RENEW || request->renewed) {
             store_subscribe(state->call->worker->store, STORE_MESSAGES);
@@ -376,8 +382,8 @@ static void on_result(struct election_request *request)
 }
 
 /*
- * Rejects a campaign or renewal during a handover or drain, so that the leader has to stop and only the
- * successor can take over.
+ * Rejects a campaign or renewal because a handover or drain is in progress. Rejecting renewals forces the old
+ * leader to stop. Rejecting campaigns reserves the lease for the successor.
  */
 static void reject_during_handover(struct election_call *state)
 {

@@ -24,13 +24,17 @@ struct election_call {
     /* For a handover, how long the leader may take to stop. If 0, it is replaced immediately. */
     int32_t drain_ms;
     /*
-     * The latest lease deadline that the response may grant. It is MONO_NEVER unless a drain or handover is
-     * in progress.
+     * An upper bound for the lease deadline in the response. It is set during a drain or handover, and is
+     * MONO_NEVER at other times.
      */
     struct mono max_deadline;
     int64_t waited_ms; /* For a campaign, how long the candidate has waited in earlier calls. */
-    bool exclusive;    /* For a campaign: keep waiting if a lease already exists under the same name. */
-    bool preemptible;  /* True for a renewal that specifies a priority. Its response may name a successor. */
+    /*
+     * For a campaign: if a lease already exists under this candidate name, wait for it to end instead of
+     * renewing it.
+     */
+    bool exclusive;
+    bool preemptible; /* True for a renewal that specifies a priority. Its response may name a successor. */
     struct str successor;
     struct waiting_call *waiting;
 };
@@ -75,8 +79,10 @@ void info_respond_list(struct election_call *state);
 void wait_begin(struct election_call *state, void (*on_decided)(struct election_request *request));
 
 /*
- * Call after a successful grant. A proxy that decodes %2F gives an election with a slash in its name a second
- * name. This checks that no other candidate leads under that name (path_alias.c). Returns false if no check
- * is needed. Otherwise, later calls done(state), or resigns the lease and fails the call.
+ * Checks, after a lease was granted, that no other candidate leads the same election under an alias. An
+ * election has an alias because a proxy can decode %2F in its name to a slash (path_alias.c).
+ *
+ * Returns false if no check is needed. Otherwise returns true and checks asynchronously. If there is no
+ * conflict, done(state) is called. If there is a conflict, the lease is resigned and the call fails.
  */
 bool path_alias_check(struct election_call *state, void (*done)(struct election_call *state));

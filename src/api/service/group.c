@@ -19,8 +19,8 @@
 #define VACANT_ROUND_MS (METRICS_WAITING_US / 1000 / 3)
 
 /*
- * How many rows the first page of a listing requests beyond the group's previous size. The margin is small
- * because Redis reads every lease on a page.
+ * The size of a listing's first page is the number of rows in the previous listing plus this margin. The
+ * margin is small because Redis has to read one lease for every row of a page.
  */
 #define PAGE_SPARE_ROWS 16
 #define PAGE_ROWS_MAX   1000
@@ -94,7 +94,10 @@ static void move_all(struct list *to, struct list *from)
 
 static void deliver_round(struct group *group, const struct group_round *round)
 {
-    /* Completing one call can end others, so no pointer into the list is kept across a callback. */
+    /*
+     * A callback can end other calls and unlink their waiters, which would break a normal iteration. So move
+     * the waiters to a temporary list, and always take its first entry.
+     */
     struct list unserved;
     list_init(&unserved);
     move_all(&unserved, &group->waiting);
@@ -341,9 +344,9 @@ void group_close(struct group *group)
     struct loop *loop = group->worker->loop;
     if (--group->calls == 0) {
         /*
-         * Keep the group's state for a term, so that a member's next call can still tell how long each shard
-         * has been vacant. A group without members, for example after a rejected call, tracks no vacancies
-         * and is freed quickly.
+         * This struct records how long each shard has been vacant. Keep it for one term, so that the record
+         * is still there for a member's next call. A group without members (for example, after a rejected
+         * call) has no such record, so free it sooner.
          */
         int64_t kept_ms = group->vacancies.n_shards > 0 ? group->term_ms : ROUND_INTERVAL_MS;
         loop_timer_start(loop, &group->idle, mono_add_ms(loop_now(loop), kept_ms));
@@ -365,7 +368,10 @@ static void deliver(struct loop *loop, struct loop_message *message)
     uv_mutex_unlock(&per_worker->groups->lock);
 }
 
-/* Makes the group's worker list the group's leases again. The caller holds groups.lock. */
+/*
+ * Requests a new listing of the group's leases by posting a message to the group's worker. The caller holds
+ * groups.lock.
+ */
 static void notify(struct map_node *node, void *unused)
 {
     struct group *group = CONTAINER_OF(node, struct group, node);
@@ -385,7 +391,8 @@ void groups_notify(struct groups *groups, struct str kind, struct str election)
     uv_mutex_lock(&groups->lock);
     if (kind.n > 0) {
         /*
-         * Groups are matched by hash only. A collision merely causes an unnecessary listing of another group.
+         * Compare only the hash, not the group's name. A hash collision is harmless: it only causes one extra
+         * listing of an unrelated group.
          */
         uint64_t hash = election_hash(kind, name.group, groups->seed);
         for (struct map_node *node = map_first(&groups->map, hash); node != NULL;

@@ -1,10 +1,10 @@
 /*
- * The shard groups that have Assign calls at this agent. Each worker thread keeps one record per group. It
- * serves all calls for that group from one listing of the group's leases, called a round
- * (core/shards/DESIGN.md, A2).
+ * Tracks the shard groups for which this agent receives Assign calls. Each worker thread keeps its own struct
+ * group for each shard group. The worker lists the group's leases once, and uses the result for all waiting
+ * calls. One such listing is called a round (core/shards/DESIGN.md, A2).
  *
- * `struct groups` belongs to the API. A record is freed a term after its last group_close(). Unless noted,
- * functions run on the worker thread of the record.
+ * The API owns `struct groups`. A struct group is freed one term after the last group_close(). Functions run
+ * on the worker thread that owns the struct group, except where noted.
  */
 #pragma once
 
@@ -43,37 +43,42 @@ struct group *group_open(struct api_worker *worker, struct str kind, struct str 
 void group_close(struct group *group);
 
 /*
- * Requests a new listing of the group's leases (a round). `on_round` is called with the result of every round
- * that begins from now on, but never from within this function.
+ * Registers the waiter and requests a new listing of the group's leases (a round). `on_round` is called after
+ * that round and after each later round, until group_stop_waiting(). It is never called before this function
+ * returns.
  */
 void group_wait(struct group *group, struct group_waiter *waiter);
 void group_stop_waiting(struct group_waiter *waiter);
 
 /*
- * Returns the lowest slot, starting at `first`, that was vacant when the group's leases were last listed, or
- * -1 if there is none. Each slot is returned only once per listing, so that members that join together do not
- * compete for it.
+ * Picks a slot (a member number) for a joining member, or returns -1 if no slot is free. The result is the
+ * lowest slot >= `first` that was vacant in the last listing of the group's leases. The slot is then marked
+ * as taken until the next listing, so that members that join together get different slots.
  */
 int group_pick_slot(struct group *group, int first);
 
 /*
- * Call when an election's leader has changed or its events were lost. If it is a shard or slot, its group's
- * leases are listed again. An empty kind means all elections. Thread-safe.
+ * Call this function when an election's leader has changed, or when store events for the election were lost.
+ * If the election is a shard or a member's slot, the leases of its shard group are listed again. An empty
+ * kind means all elections. Thread-safe.
  */
 void groups_notify(struct groups *groups, struct str kind, struct str election);
 
 /*
- * Call when the agent's readiness has changed. Ends the worker's waiting calls during a shutdown, standby or
- * store outage.
+ * Call this function when the agent's readiness has changed. The worker's waiting Assign calls then fail if
+ * the agent is shutting down, the agent is in standby, or the store is down.
  */
 void groups_check_readiness(struct groups *groups, const struct api_worker *worker);
 
 struct groups *groups_new(struct api *api);
 /*
- * Frees every struct group. Call it on the main thread, after the loops have stopped, the store is closed and
- * all calls have ended.
+ * Frees every struct group. This function must run on the main thread. The loops must have stopped, the store
+ * must be closed, and all calls must have ended.
  */
 void groups_close(struct groups *groups);
-/* Returns whether that worker's loop must run again before groups_free(). */
+/*
+ * Returns true if `worker` still has a pending message from this module. Run the worker's loop until the
+ * result is false before calling groups_free().
+ */
 bool groups_is_busy(struct groups *groups, const struct api_worker *worker);
 void groups_free(struct groups *groups);
