@@ -4,9 +4,11 @@
 #include "config/config.h"
 
 /*
- * Derives `driver` from store.url and, depending on the store, also `redis_urls`, `embedded_path` or
- * `kube_lease_namespace`. Returns EA_CONFIG if the user set one of those to a conflicting value. The
- * PostgreSQL store needs no derived setting, because it reads store_urls.items[0].
+ * Sets `driver` from store.url. For Redis, the embedded store or Kubernetes, it also sets `redis_urls`,
+ * `embedded_path` or `kube_lease_namespace`. Returns EA_CONFIG if the user gave one of these settings a value
+ * that conflicts with store.url.
+ *
+ * The PostgreSQL store reads its URL directly from store_urls.items[0].
  */
 enum err config_store_apply(struct config *config, struct error *error) EA_MUST_CHECK;
 

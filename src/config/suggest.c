@@ -50,7 +50,10 @@ unsigned edit_distance(struct str a, struct str b, unsigned limit)
     return above[b.n] > limit ? limit + 1 : above[b.n];
 }
 
-/* Returns true if `part` is the start of the name up to a separator, as "config" is of "config_file". */
+/*
+ * Returns true if `word` starts with `part`, followed by '.', '_' or '-'. For example, "config" is the first
+ * part of "config_file". `part` must have at least 3 characters to match.
+ */
 static bool is_first_part(struct str part, const char *word)
 {
     struct str whole = str_of(word);

@@ -13,9 +13,11 @@ struct suggestion {
 };
 
 /*
- * Compares a known name with `wanted`, and records it if it is the best match so far. A name that only starts
- * with `wanted`, such as "config_file" for "config", ranks below any name that differs by a typo. The string
- * must outlive the struct.
+ * Records the valid name `word` as the suggestion if it is the best match for `wanted` so far. `word` must
+ * outlive the struct.
+ *
+ * A name that differs by a typo is a better match than a name that only starts with `wanted` (as
+ * "config_file" starts with "config").
  */
 void suggestion_consider(struct suggestion *suggestion, const char *word);
 

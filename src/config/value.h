@@ -22,9 +22,10 @@ struct str config_value_trim(const struct config_row *row, struct str text);
 const char *config_value_warning(const struct config_row *row, struct str text);
 
 /*
- * Parses `text` into *member, which has the row's type and must not own memory yet. On failure, returns
- * EA_CONFIG with a message such as "expected an integer from 1 to 64", which never includes the value, and
- * allocates nothing.
+ * Parses `text` into *member. *member has the row's type and must not own memory yet.
+ *
+ * A failed call allocates nothing and returns EA_CONFIG, with a message such as "expected an integer from 1
+ * to 64". The message never includes the rejected text.
  */
 enum err config_value_parse(const struct config_row *row, struct str text, void *member,
                             struct error *error) EA_MUST_CHECK;

@@ -215,7 +215,10 @@ static enum err read_list(struct yaml_reader *reader, yaml_mark_t key_mark)
     return e;
 }
 
-/* Reads the value of the current key. A scalar or list is reported, and a map becomes the current map. */
+/*
+ * Reads the value of the current key. Passes a scalar or a list to the `entry` callback. If the value is a
+ * map, the reader descends into it.
+ */
 static enum err read_value(struct yaml_reader *reader, yaml_mark_t key_mark)
 {
     yaml_event_t event;

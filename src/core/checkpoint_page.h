@@ -12,16 +12,24 @@ struct checkpoint_page {
     /* The rows collected so far. On reaching 2 * page_size rows, the array is sorted and cut to page_size. */
     struct election_leader *rows;
     size_t n;
-    /* True once rows have been discarded. From then on, the first page_size rows are in sorted order. */
+    /*
+     * True once `rows` has been sorted and cut. From then on, rows[page_size - 1] is an upper bound for the
+     * page.
+     */
     bool truncated;
 };
 
 void checkpoint_page_init(struct checkpoint_page *page, struct election_request *request);
 
-/* Offers a row for the page. The row's strings must stay valid until checkpoint_page_finish(). */
+/*
+ * Adds a row, or ignores it if it sorts outside the requested page. The row's strings must stay valid until
+ * checkpoint_page_finish().
+ */
 void checkpoint_page_add(struct checkpoint_page *page, const struct election_leader *row);
 
-/* Sets request->list, with copies in the request's arena, and releases the page. */
+/*
+ * Copies the page's rows to request->list, allocating from the request's arena. Then frees the page's memory.
+ */
 void checkpoint_page_finish(struct checkpoint_page *page);
 
 /* Returns the value of request->after that selects the rows following `row`. */

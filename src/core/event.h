@@ -35,8 +35,9 @@ struct election_event {
     struct str kind;
     struct str election;
     struct str leader; /* The leader whose lease began (elected, handed_over) or ended (all other actions). */
-    struct str previous; /* For elected and handed_over, the previous leader. Empty if none is known. */
-    uint64_t token;      /* The fencing token of the lease that began or ended. */
+    /* The leader before `leader`, or empty if unknown. Set only for the actions elected and handed_over. */
+    struct str previous;
+    uint64_t token; /* The fencing token of `leader`. */
     /* The new leader's metadata, for elected and handed_over. An election's history omits it. */
     struct str metadata;
 };

@@ -74,8 +74,11 @@ static void remove_expired(struct election_history *history, struct mono now)
 }
 
 /*
- * Returns an uninitialized slot for a new candidate. To get one, it removes expired candidates, then grows the
- * array, and finally evicts the oldest candidate. Returns NULL if the new candidate is older than all others.
+ * Returns an uninitialized array element for a new candidate. If the array is full, expired candidates are
+ * removed first. If it is still full, it grows, up to HISTORY_CANDIDATES_MAX. At that limit, the least
+ * recently seen candidate is evicted.
+ *
+ * Returns NULL instead of evicting a candidate that was seen later than `seen`.
  */
 static struct recent_candidate *allocate_slot(struct election_history *history, struct mono seen,
                                               struct mono now)

@@ -28,8 +28,9 @@ struct recent_candidate {
     uint8_t name_bytes;
 
     /* The next two fields are used only by the PostgreSQL and Kubernetes stores. They start at 0. */
-    int32_t term_ms;    /* the term that the candidate requested */
-    struct mono shared; /* when the candidate was last reported to other processes */
+    int32_t term_ms; /* the term that the candidate requested */
+    /* when this process last published the candidate to the other processes on the store */
+    struct mono shared;
 };
 
 struct election_history {
@@ -52,24 +53,31 @@ static inline bool recent_candidate_is_live(const struct recent_candidate *candi
     return mono_sub(now, candidate->seen) < HISTORY_CANDIDATE_KEPT_US;
 }
 
-/* Returns the candidate, or NULL if it is unknown or has expired. The pointer is valid until the next change. */
+/*
+ * Returns the candidate, or NULL if it is unknown or has expired. Modifying the history invalidates the
+ * pointer.
+ */
 struct recent_candidate *election_history_find(struct election_history *history, struct str name,
                                                struct mono now);
 
 /*
- * Adds or updates a candidate that was last seen at `seen`, and returns it. A full history evicts the least
- * recently seen candidate. If that would be the new one, this returns NULL.
+ * Adds or updates a candidate that was last seen at `seen`, and returns its entry. If the history is full,
+ * adding evicts the least recently seen candidate. Returns NULL if the history is full and all of its
+ * candidates were seen later than `seen`.
  */
 struct recent_candidate *election_history_put(struct election_history *history, struct str name,
                                               int32_t priority, struct mono seen, struct wall seen_at,
                                               struct mono now);
 
-/* Removes a candidate that has become the leader. Returns its priority, or PRIORITY_DEFAULT if it is unknown. */
+/*
+ * Removes a candidate that has become the leader, and returns its priority. Returns PRIORITY_DEFAULT if the
+ * candidate is not in the history.
+ */
 int32_t election_history_take(struct election_history *history, struct str name, struct mono now);
 
 /*
- * Copies the unexpired candidates to request->info, most recently seen first. `leader` is merged into the
- * list as if last seen at `leader_seen`. It is NULL if the election is vacant.
+ * Copies the unexpired candidates to request->info, most recently seen first. The list includes `leader`,
+ * whose position is determined by the time `leader_seen`. Pass NULL for `leader` if the election is vacant.
  */
 void election_history_list_candidates(const struct election_history *history,
                                       const struct election_candidate *leader, struct mono leader_seen,
@@ -81,12 +89,15 @@ void election_history_list_candidates(const struct election_history *history,
  */
 void election_history_add_event(struct election_history *history, const struct election_event *event);
 
-/* Returns the leader in the newest event, or an empty string. It is valid until the next event is added. */
+/*
+ * Returns the `leader` field of the newest event, or an empty string if there are no events. Adding an event
+ * invalidates the string.
+ */
 struct str election_history_last_leader(const struct election_history *history);
 
 /*
- * Copies the events to request->info, oldest first. `newest` is an optional event that is not stored in the
- * history, and is listed last.
+ * Copies the events to request->info, oldest first. If `newest` is not NULL, it is appended to the copy. The
+ * history itself does not change.
  */
 void election_history_list_events(const struct election_history *history, const struct election_event *newest,
                                   struct election_request *request);

@@ -14,8 +14,8 @@ int64_t lease_drift_us(int64_t term_ms)
 struct mono lease_valid_until(struct mono start, int64_t term_ms)
 {
     /*
-     * The leader stops before the store expires its lease, even if the leader's clock runs 1% slow, because
-     * (0.99 * term - 2 ms) / 0.99 is less than the term (L2).
+     * The leader waits for 0.99 * term - 2 ms on its own clock. Even if that clock runs 1% slow, the wait is
+     * shorter than the term. The leader therefore stops before the lease expires in the store (L2).
      */
     struct mono until = mono_add_us(start, term_ms * US_PER_MS - lease_drift_us(term_ms));
     assert(mono_before(until, mono_add_ms(start, term_ms)));

@@ -27,7 +27,7 @@ struct mono lease_valid_before(struct mono start, struct mono end);
 int64_t lease_left_ms(struct mono valid_until, struct mono now);
 
 /*
- * Returns the new expiry of a lease: now + term, or the current expiry if that is later. A renewal never
- * shortens a lease, because the leader may rely on the earlier deadline (L3).
+ * Returns the expiry of a renewed lease, which is the later of now + term and the `current` expiry. A renewal
+ * never shortens a lease, because the leader may still rely on the deadline that it received before (L3).
  */
 struct mono lease_expiry(struct mono now, int64_t term_ms, struct mono current);

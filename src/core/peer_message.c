@@ -28,9 +28,9 @@ void peer_message_format(const struct peer_message *message, struct buf *out)
                STR_ARG(message->candidate), message->priority, message->by_handover, message->waited_ms,
                message->drain_ms);
     /*
-     * The lease version, which identifies one grant or renewal, is appended as two extra fields. An older
-     * agent that cannot check versions rejects the longer message, instead of taking over a lease that may
-     * have been renewed since.
+     * Append the lease version as two extra fields. Agents of older releases reject a message with extra
+     * fields. That is intended: they cannot check the version, so they could take over a lease that the
+     * leader has just renewed.
      */
     if (message->version.by != 0) {
         buf_format(out, "\t%" PRIu64 "\t%" PRIu64, message->version.at, message->version.by);

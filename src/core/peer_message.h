@@ -16,13 +16,17 @@
 
 enum peer_message_type {
     /*
-     * Asks the leader to step down for `candidate`, which is preferred or is the target of a handover. An
-     * agent that has just handed this lease to the candidate replies with PEER_TAKE_OVER.
+     * Asks the leader to step down for `candidate`. The candidate has a better priority or is the target of a
+     * handover. If the receiving agent has already handed the lease over to `candidate`, it replies with
+     * PEER_TAKE_OVER.
      */
     PEER_STEP_DOWN,
     /* Announces the leader's priority. A candidate with a better priority replies with PEER_STEP_DOWN. */
     PEER_LEADER_PRIORITY,
-    /* The leader has stopped. The agent at which `candidate` waits should take over the lease for it. */
+    /*
+     * The leader has stopped working. The agent at which `candidate` is waiting should transfer the lease to
+     * `candidate`.
+     */
     PEER_TAKE_OVER,
     /*
      * The leader has stopped, but `candidate` is not waiting at any agent. The process that requested the
@@ -30,8 +34,8 @@ enum peer_message_type {
      */
     PEER_TRANSFER,
     /*
-     * The leader has reconnected on a new Hold stream, so the agent that serves its older stream should close
-     * that one. The field `priority` carries the number of the new stream.
+     * The leader has reconnected on a new Hold stream. The agent that serves the leader's old stream should
+     * close the old stream. The field `priority` carries the number of the new stream.
      */
     PEER_STREAM_MOVED,
     PEER_HANDOVER_DONE, /* The handover to `candidate` has finished, successfully or not. */
@@ -43,15 +47,16 @@ struct peer_message {
     enum peer_message_type type;
     struct str kind;
     struct str election;
-    uint64_t token;       /* The fencing token of the current lease. */
+    uint64_t token;       /* The fencing token of the lease that the message is about. */
     struct str candidate; /* Empty for PEER_LEADER_PRIORITY. */
     int32_t priority;     /* For PEER_STREAM_MOVED, this carries the stream's number instead of a priority. */
     bool by_handover;     /* The candidate is the target of a handover, so priorities do not apply. */
     int32_t waited_ms;    /* For PEER_STEP_DOWN, how long the candidate has been waiting. */
     int32_t drain_ms;     /* For PEER_STEP_DOWN, how long the leader may take to stop. */
     /*
-     * For PEER_TAKE_OVER and PEER_TRANSFER: identifies the lease's last known grant or renewal. The handover
-     * must fail if the lease was renewed after that. Zero means no condition.
+     * For PEER_TAKE_OVER and PEER_TRANSFER: the latest version of the lease that the sender knows. The
+     * handover must fail if the lease has been renewed since this version. A zeroed version disables the
+     * check.
      */
     struct lease_version version;
 };

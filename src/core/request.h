@@ -25,16 +25,19 @@ enum election_op {
     OP_RENEW,
     OP_RESIGN,
     OP_HANDOVER,
-    OP_GET,  /* returns the current lease */
+    OP_GET,  /* returns the election's current lease in `lease` */
     OP_INFO, /* returns the lease, options, recent candidates and recent events */
-    OP_LIST, /* lists the elections of one kind that have a leader, in byte order of their names */
+    OP_LIST, /* lists the elections in `kind`, sorted bytewise by name; omits vacant elections */
     /*
-     * Lists kinds, with paging as in OP_LIST. Each row has a kind in its `election` field. Kinds without any
-     * leader may be included.
+     * Lists the kinds, with paging as in OP_LIST. The `election` field of each row holds the name of a kind.
+     * The list can include kinds whose elections are all vacant.
      */
     OP_KINDS,
     OP_SET_OPTIONS, /* replaces the election's options with `options`, whether or not it has a leader */
-    /* Stores `checkpoint` durably. Fails like OP_RENEW unless `candidate` holds the lease. */
+    /*
+     * Stores `checkpoint` durably. `candidate` must hold the lease. If it does not, the errors are the same
+     * as for OP_RENEW.
+     */
     OP_SET_CHECKPOINT,
     OP_GET_CHECKPOINT, /* returns the last checkpoint in info.checkpoint, or EA_NOT_FOUND */
     /*
@@ -73,8 +76,7 @@ enum election_block election_block_parse(struct str name); /* Returns BLOCK_NONE
 
 /*
  * Identifies one grant or renewal of a lease. Every successful campaign, renewal and handover returns a new
- * version. The two numbers are opaque to all but the store that issued them, except that by == 0 means that
- * there is no version.
+ * version. `by` == 0 means "no version". Any other meaning of the two numbers is private to the store.
  */
 struct lease_version {
     uint64_t at;
@@ -91,7 +93,7 @@ struct election_lease {
     struct str leader;
     uint64_t token;
     struct lease_version version;
-    struct lease_version replaced; /* After a renewal, the ID of the preceding grant or renewal. */
+    struct lease_version replaced; /* After a renewal, the version that the lease had before. */
     /* When the lease expires on this process's clock, or 0 if the store does not know. */
     struct mono expires;
     int32_t term_ms; /* The term of the last campaign or renewal. */
@@ -124,15 +126,17 @@ struct election_heartbeat {
     struct str election;
     struct str candidate;
     int32_t priority;
-    bool is_candidate;  /* If false, the sender is not recorded as a candidate and only reads the list. */
+    /* If false, the heartbeat only queries the live candidates, and `candidate` is not recorded. */
+    bool is_candidate;
     int64_t max_age_us; /* Candidates whose last heartbeat is older than this are omitted. */
     /*
-     * Called for each live candidate. `age_us` is the age of its last heartbeat, measured by the server that
-     * reports it.
+     * Called for each live candidate. `age_us` is the age of the candidate's last heartbeat, as measured by
+     * the store. If the store has several nodes, each node reports the candidate separately.
      */
     void (*seen)(void *user, struct str candidate, int32_t priority, int64_t age_us);
     /*
-     * Optional. Called when every server has responded or failed, possibly before store_heartbeat() returns.
+     * Optional. Called after the last call of `seen`, when all store nodes have responded or failed. This can
+     * happen before store_heartbeat() returns.
      */
     void (*done)(void *user);
     void *user;
@@ -145,8 +149,8 @@ struct election_leader {
     uint64_t token;
     struct str metadata;
     /*
-     * Only OP_LIST_CHECKPOINTS sets the next two fields. It does not set `token` and `metadata`, and leaves
-     * `leader` empty if the election is vacant.
+     * Only OP_LIST_CHECKPOINTS sets the next two fields. In its rows, `token` and `metadata` are unset, and
+     * `leader` is empty for a vacant election.
      */
     struct str kind;
     struct str checkpoint;
@@ -172,16 +176,19 @@ struct election_request {
      */
     uint64_t token;
     /*
-     * Identifies a grant or renewal. If set, a resignation or handover fails when the lease has been renewed
-     * since then (E5). An agent sets it when it releases a lease on its own, for example a grant that it
-     * could not deliver. The check protects a client that has meanwhile renewed the lease through another
-     * agent.
+     * Optional. A resignation or handover fails if the lease has been renewed since this version (E5).
+     *
+     * An agent sets the version when it releases a lease without a request from the client, for example
+     * because it could not deliver the grant. The client may have renewed the lease through another agent in
+     * the meantime, and must then keep it.
      */
     struct lease_version version;
     /*
-     * The highest fencing token that the candidate has resigned or handed over. A campaign by the current
-     * leader normally renews its lease. If the lease's token is not above `past`, the campaign gets a new
-     * lease and token instead, because a resignation of the old lease may still be in flight (T4).
+     * The highest fencing token that the candidate has resigned or handed over.
+     *
+     * A campaign by the current leader normally renews its lease. If the lease's token is <= `past`, the
+     * campaign gets a new lease and token instead. The old lease is unsafe to reuse, because its resignation
+     * may still be in flight (T4).
      */
     uint64_t past;
     int32_t term_ms;
@@ -191,8 +198,8 @@ struct election_request {
     /* A campaign sets these options if the election has none yet. OP_SET_OPTIONS always sets them. */
     struct election_options options;
     /*
-     * The leader metadata to store with the lease that `candidate` wins, renews or receives by handover. If
-     * it is empty, a renewal keeps the stored metadata.
+     * The metadata of `candidate`. A campaign, renewal or handover stores it with the lease. A renewal with
+     * empty metadata keeps the stored metadata.
      */
     struct str metadata;
     struct str checkpoint; /* For OP_SET_CHECKPOINT, 1 to CHECKPOINT_BYTES_MAX bytes. */
@@ -210,25 +217,28 @@ struct election_request {
      *
      * `err` is one of:
      *
-     *   EA_OK           The operation succeeded, and `lease` is the current lease, if there is one. A lost
-     *                   campaign also returns EA_OK, with `elected` false. If it lost to a lock delay,
-     *                   lease.leader is empty and lease.expires is the end of the delay.
-     *   EA_HELD         A renewal found another leader or another token, or the `from`, `token` or `version`
-     *                   of a handover did not match. `lease` is the current lease, if there is one.
-     *   EA_NOT_FOUND    A renewal or OP_GET found no leader, a resignation did not match the current lease,
-     *                   or OP_INFO found no trace of the election.
-     *   EA_UNAVAILABLE  The store is unavailable, and the request may or may not have taken effect.
+     *   EA_OK           The operation succeeded. `lease` is the current lease, if there is one.
+     *                   A campaign that loses also returns EA_OK, with `elected` false. If a lock delay blocked
+     *                   the campaign, lease.leader is empty and lease.expires is the end of the delay.
+     *   EA_HELD         Renewal: the lease has another leader or another token.
+     *                   Handover: `from`, `token` or `version` does not match the lease.
+     *                   In both cases, `lease` is the current lease, if there is one.
+     *   EA_NOT_FOUND    Renewal or OP_GET: the election has no leader.
+     *                   Resignation: the request does not match the current lease.
+     *                   OP_INFO: the store has no data about the election.
+     *   EA_UNAVAILABLE  The store is unavailable. It is unknown whether the request took effect.
      *   EA_FULL         The store has reached a size limit.
      *
-     * `reason` explains the last two.
+     * For EA_UNAVAILABLE and EA_FULL, `reason` describes the cause.
      */
     enum err err;
     struct str reason;
     bool elected;
     bool renewed; /* True if the candidate already held the lease, so that its campaign only renewed it. */
     /*
-     * The reason why no leader can be elected at the moment, or BLOCK_NONE. Campaigns and OP_INFO report it
-     * whether or not they succeed. Other requests report it only when they fail because of a hold-off.
+     * The reason why no leader can be elected at the moment, or BLOCK_NONE. The store sets this field for
+     * every campaign and OP_INFO. For other operations, the store sets it only if a hold-off made the request
+     * fail.
      */
     enum election_block blocked;
     struct mono blocked_until; /* When the cause in `blocked` ends, or 0 if that is unknown. */

@@ -1,6 +1,7 @@
 /*
- * Resolves the name that an operator types to a candidate. The client libraries and `electctl run` append a
- * random suffix to names. Stateless; results point into the arguments.
+ * Expands a short candidate name from the command line, such as "web-1", to the full name. Full names end in
+ * a random suffix, which the client libraries and `electctl run` append. The functions keep no state, and
+ * their results point into the arguments.
  */
 #pragma once
 

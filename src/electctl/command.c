@@ -114,7 +114,8 @@ enum err command_unknown(char *const *args, struct error *error)
     buf_format(&typed, args[1] != NULL ? "%s %s" : "%s", args[0], args[1]);
     struct suggestion one = {.wanted = str_of(args[0])};
     struct suggestion both = {.wanted = buf_str(&typed)};
-    const char *full_name = NULL; /* the two-word command that ends in args[0], such as "elect leader" */
+    /* a command whose second word is args[0], such as "elect leader" for "leader" */
+    const char *full_name = NULL;
     for (const struct command *command = commands; command->name != NULL; command++) {
         const char *space = strchr(command->name, ' ');
         suggestion_consider(space == NULL ? &one : &both, command->name);

@@ -80,7 +80,10 @@ int command_main(int argc, char **argv, char **env);
 /* Prints the error to standard error, and returns the exit status for it. */
 int command_fail(const struct error *error);
 
-/* Writes the text to standard output and frees it. Returns `code`; command_main() reports write errors. */
+/*
+ * Writes `text` to standard output, frees it, and returns `code` unchanged. command_main() checks for write
+ * errors later.
+ */
 int command_print(struct buf *text, int code);
 
 /* Appends the help for `command`, or the overview of all commands if it is NULL. */

@@ -1,4 +1,7 @@
-/* electctl control: shows or sets the agents' active or standby state, and queries a zone coordinator. */
+/*
+ * electctl control: shows or sets whether agents are active or in standby. `control active-zone` queries a
+ * zone coordinator, which is an external HTTP service that reports which site (zone) is active.
+ */
 #include <stdio.h>
 #include <string.h>
 
@@ -62,8 +65,9 @@ int command_set_status(const struct invocation *invocation)
 /* --- control active-zone --- */
 
 /*
- * Returns the zone in a coordinator's response, which is plain text, a JSON string, or a JSON array with the
- * zone first. Returns an empty string if there is none. The caller must release *list.
+ * Extracts the name of the active zone from the zone coordinator's response. The body can be plain text, a
+ * JSON string, or a JSON array whose first element is the name. Returns an empty string if the body contains
+ * no name. The caller must call json_decref() on *list.
  */
 static struct str zone_of(const struct ctl_response *response, json_t **list)
 {

@@ -235,9 +235,9 @@ static bool is_leader(const struct direct *direct, struct str name)
 }
 
 /*
- * Performs a handover with --drain. Repeatedly asks the leader to step down, until it has handed over or its
- * lease has ended. If the election becomes vacant, campaigns on behalf of the successor. The lease is never
- * taken by force, so the two leaders cannot overlap.
+ * Performs a handover with --drain. This function repeatedly asks the leader to step down, until the leader
+ * has handed over or its lease has ended. If the election becomes vacant, this function campaigns under the
+ * successor's name. It never takes the lease by force, so the old and new leaders cannot overlap.
  */
 static void drain(struct direct *direct, const struct election_request *handover, int64_t drain_ms)
 {
@@ -287,8 +287,8 @@ static void drain(struct direct *direct, const struct election_request *handover
         }
     }
     /*
-     * Announce the end of the handover, because agents reject other candidates until then. The token 1 is a
-     * placeholder that receivers ignore.
+     * Announce the end of the handover. Agents reject all candidates but the successor while a handover is in
+     * progress. This message needs no fencing token, so 1 is a dummy value.
      */
     publish(direct, handover, PEER_HANDOVER_DONE, 1, 0);
 }

@@ -14,7 +14,7 @@ struct direct;
 enum direct_access {
     DIRECT_WRITE,
     DIRECT_READ,
-    DIRECT_READ_ALL /* like DIRECT_READ, but not limited to one election */
+    DIRECT_READ_ALL /* reads any number of elections; DIRECT_READ reads only one */
 };
 
 /*
@@ -30,8 +30,9 @@ void direct_close(struct direct *direct);
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
 /*
- * Executes an election request on the store, as request_election() does on an agent. Of `fields`, only
- * drain_ms is used. OP_LIST_CHECKPOINTS returns a page in the format of the ListJobs API.
+ * Executes an election request directly on the store. This is the counterpart of request_election(), which
+ * sends the request to an agent. All members of `fields` except drain_ms are ignored. OP_LIST_CHECKPOINTS
+ * returns a page in the format of the ListJobs API.
  */
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct agent_request_fields *fields, struct ctl_response *response);

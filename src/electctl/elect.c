@@ -31,7 +31,10 @@ static enum outcome submit_or_report(struct ctl_session *session, struct electio
 
 /* --- argument parsers; each prints the error before returning false --- */
 
-/* The shortest term that any agent accepts. A smaller number without a unit was probably meant as seconds. */
+/*
+ * The shortest term that an agent can be configured to accept. If the user types a smaller number without a
+ * unit, such as "30", they probably meant seconds instead of milliseconds.
+ */
 #define TERM_MIN_MS 100
 
 static bool reject(const char *name, const char *text, const char *expected)
@@ -206,8 +209,9 @@ int command_extend(const struct invocation *invocation)
 }
 
 /*
- * Warns that the previous leader may still be working. Only a terminal gets the warning, because a script
- * usually ends its own lease, which is safe, and cron would mail the output.
+ * Warns that the previous leader may still be working. Prints nothing if standard error is not a terminal,
+ * for two reasons. A script usually ends its own lease, which is safe. Also, cron would mail the warning to
+ * the user.
  */
 static void warn_of_overlap(const char *advice)
 {
@@ -256,8 +260,8 @@ int command_handover(const struct invocation *invocation)
                  options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
     (void)session_submit(&session, (struct election_request){.op = OP_INFO});
     /*
-     * The lookup above only resolves candidate names, so stop only if it got no response. The handover
-     * request reports any other error.
+     * Give up if the OP_INFO request got no response. An error response is harmless, because OP_INFO is
+     * needed only to expand candidate names. The handover request below reports its own errors.
      */
     if (session.response.err != EA_OK) {
         return session_close(&session, output_failure(&session.response, invocation->global->output));

@@ -157,8 +157,8 @@ static void print_events(const json_t *events)
 }
 
 /*
- * Adds the job's record to the response, if the election is a scheduled job. The record outlives the lease
- * and its history, so it may exist even if the election was not found.
+ * If the election is a scheduled job, adds the job's record to the response. The store keeps the record
+ * longer than the lease and the events. A record can therefore exist even if OP_INFO returned EA_NOT_FOUND.
  */
 static void add_job_record(struct ctl_session *session)
 {
@@ -166,9 +166,9 @@ static void add_job_record(struct ctl_session *session)
     session->response = (struct ctl_response){.json = NULL};
     enum err err = session_submit(session, (struct election_request){.op = OP_GET_CHECKPOINT});
     /*
-     * If the job's record could not be read, report that error instead of the election's details, which would
-     * suggest that the job has never succeeded. During a hold-off, keep the details, because they show the
-     * hold-off.
+     * If the job's record could not be read, report only that error. Election details without the record
+     * would suggest that the job has never succeeded. The exception is a hold-off: then the details are kept,
+     * so that the user sees the hold-off.
      */
     if (err_retryable(err) &&
         election_block_parse(str_of(response_text(&info, "blocked"))) != BLOCK_HOLD_OFF) {

@@ -1,4 +1,7 @@
-/* electctl jobs: lists the jobs of `run --schedule` and `run --once-per`, and retires them. */
+/*
+ * electctl jobs: lists the jobs of `run --schedule` and `run --once-per`. `jobs forget` removes a job from
+ * the list.
+ */
 #include "electctl/jobs.h"
 
 #include <stdio.h>
@@ -164,8 +167,8 @@ static enum outcome read_record(struct ctl_session *session, struct job_record *
 }
 
 /*
- * Marks the job as forgotten, which removes it from the list of jobs. Its last success stays in the record,
- * so that a late invocation does not repeat the run.
+ * Marks the job as forgotten, which removes it from the list of jobs. The record keeps the last success, so
+ * that a host that starts the job later in the same period still skips it.
  */
 static enum outcome mark_forgotten(struct ctl_session *session)
 {

@@ -9,8 +9,8 @@
 #include "jobs/record.h"
 
 /*
- * Adds a job's record to `info`, the result of `elect info`, as the fields "last_success" and "job". "job"
- * has the format of a row of ListJobs.
+ * Adds a job's record to `info`, the JSON result of `elect info`. The record becomes two fields,
+ * "last_success" and "job". The second field has the same format as a row of ListJobs.
  */
 void jobs_add_record(json_t *info, const struct job_record *record);
 

@@ -56,9 +56,10 @@ const char *output_duration_ms(int64_t ms, char out[OUTPUT_DURATION_BYTES]);
 enum outcome output_outcome(const struct ctl_response *response);
 
 /*
- * Returns the exit status for a response, and prints the error if the response is a failure. Text output goes
- * to standard error. With -o json, prints the agent's JSON body to standard output, or {"message": ...} if
- * there is no such body.
+ * Returns the exit status for a response. If the response is a failure, also prints the error.
+ *
+ * With OUTPUT_TEXT, the error goes to standard error. With OUTPUT_JSON, the agent's JSON body goes to
+ * standard output. If there is no JSON body, {"message": ...} is printed instead.
  */
 enum outcome output_failure(const struct ctl_response *response, enum output output);
 

@@ -53,7 +53,7 @@ void request_send(struct request_client *agent, const char *method, struct str p
 void request_election(struct request_client *agent, const struct election_request *request,
                       const struct agent_request_fields *fields, struct ctl_response *response);
 
-/* Copies and parses the response to a completed request. */
+/* Fills in `response` from a completed HTTP request. The body is copied and parsed as JSON. */
 void response_init(struct ctl_response *response, const struct http_request *request);
 void response_fini(struct ctl_response *response);
 

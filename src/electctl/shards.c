@@ -61,8 +61,11 @@ static const struct shard_plan *read_plan(struct str group, const json_t *leader
 }
 
 /*
- * Returns a JSON array of the shard numbers that `member` owns. If `member` is NO_MEMBER, selects the shards
- * of the non-member `leader` instead, or the vacant shards if `leader` is empty.
+ * Returns a JSON array of shard numbers. The arguments select the shards:
+ *
+ *   a member's ID             the shards that this member leads
+ *   NO_MEMBER and a `leader`  the shards of that leader, which is not a member of the group
+ *   NO_MEMBER and ""          the vacant shards
  */
 static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str leader)
 {

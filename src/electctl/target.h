@@ -12,13 +12,16 @@ enum err target_store(struct election_config *config, const struct invocation *i
                       struct error *error) EA_MUST_CHECK;
 
 /*
- * Like target_store(), but sets exactly one of config->store and config->agent. `agent` is the --agent
- * option, or NULL.
+ * Initializes `config` to use either a store or agents. On success, exactly one of config->store and
+ * config->agent is set. `agent` is the value of --agent, or NULL.
  */
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error) EA_MUST_CHECK;
 
-/* Copies a message from libelection or a store, replacing the names of their settings with electctl's options. */
+/*
+ * Copies `message`, which comes from libelection or a store, to `out`. Each setting name in the message is
+ * replaced with the equivalent electctl option.
+ */
 void target_translate(const struct invocation *invocation, char *out, size_t bytes, const char *message);
 
 /* Like command_fail(), but first translates the message with target_translate(). */

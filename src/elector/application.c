@@ -61,8 +61,8 @@ void application_observe(struct application *a, const struct kube_pod_call *call
     }
     if (call->err != EA_OK) {
         /*
-         * Keep the previous result during an API server outage. The failing Lease requests already log the
-         * outage.
+         * Leave a->down unchanged during an API server outage. Log nothing, because the failing Lease
+         * requests already log the outage.
          */
         return;
     }

@@ -2,9 +2,11 @@
  * Decides from the state of the pod's containers whether the application is working. The caller owns the
  * struct, and uses it on the loop's thread.
  *
- * The pod is polled instead of watched, because existing manifests grant only `get` on pods. A sidecar polls
- * only while it holds the Lease or its application is down. Otherwise it reads its pod just before it
- * campaigns. Polls use a separate request, so that a slow response cannot delay a renewal.
+ * The sidecar polls its pod while it holds the Lease, and while the application is down. At other times, it
+ * reads the pod only just before it campaigns. A watch is not possible, because existing manifests grant only
+ * the `get` permission on pods.
+ *
+ * Polls are independent of Lease requests, so a slow poll cannot delay a renewal.
  */
 #pragma once
 

@@ -1,9 +1,12 @@
 /*
- * The interface through which the sidecar campaigns, either with a Kubernetes Lease (backend_kubernetes.c) or
- * at an election agent (backend_agent.c). All functions and callbacks run on the loop's thread.
+ * The interface through which the sidecar campaigns. backend_kubernetes.c uses a Kubernetes Lease, and
+ * backend_agent.c uses an election agent. All functions and callbacks run on the loop's thread.
  *
- * The caller owns the backend, and calls open, start and stop in that order. It calls close after the
- * `finished` callback or a timeout, and free after the loop has stopped.
+ * The caller owns the backend, and calls its operations in this order:
+ *
+ *   1. open(), start() and stop().
+ *   2. close(), after the `finished` callback or after a timeout.
+ *   3. free(), after the loop has stopped.
  */
 #pragma once
 
@@ -14,15 +17,16 @@
 struct backend_options {
     struct loop *loop;
     const struct options *options;
-    void (*changed)(void *user);  /* Called when the result of get_view() may have changed. */
-    void (*finished)(void *user); /* Called after stop(), once no lease is left to release. */
+    void (*changed)(void *user); /* Called when the result of get_view() may have changed. */
+    /* Called after stop(), when the backend has released its lease or holds none. */
+    void (*finished)(void *user);
     void *user;
 };
 
 /* A snapshot of the election. */
 struct backend_view {
     const char *leader;  /* The leader's pod name, or empty if there is no leader. */
-    bool known;          /* True once any leader has been reported. */
+    bool known;          /* False until the backend has seen a leader for the first time. */
     bool leader_unknown; /* True if the current leader cannot be determined. */
     bool leads;          /* True if this pod is the leader. */
     bool ineligible;     /* True if the application is unhealthy or failing. */
@@ -43,12 +47,15 @@ struct backend_ops {
      * called before start().
      */
     void (*set_health)(void *backend, bool healthy);
-    /* Reevaluates the state for the current time, for example after the process was paused. */
+    /*
+     * Performs any work that is due at the current time. Call this, for example, after the process was
+     * paused.
+     */
     void (*advance)(void *backend);
     /* Stops campaigning and releases the lease. */
     void (*stop)(void *backend);
     void (*close)(void *backend);
-    /* Frees the backend, which must be closed or never have been started. */
+    /* Frees the backend. If start() was called, close() must be called first. */
     void (*free)(void *backend);
 };
 

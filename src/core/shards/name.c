@@ -80,9 +80,9 @@ enum err shard_group_check(struct str group, struct error *error)
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena)
 {
     /*
-     * A group's names form two ranges in sort order: "GROUP." plus a digit for shards, then "GROUP.member-"
-     * plus a digit for slots. Each range ends at its prefix plus ':', the character that follows '9' in
-     * ASCII.
+     * In sort order, a group's elections form two ranges. Shard names start with "GROUP." and a digit. Slot
+     * names start with "GROUP.member-" and a digit. Since ':' follows '9' in ASCII, the prefix followed by
+     * ':' is an upper bound for each range.
      */
     static const char *const prefixes[] = {".", "." SLOT_PREFIX};
     for (size_t i = 0; i < sizeof prefixes / sizeof prefixes[0]; i++) {

@@ -34,9 +34,11 @@ int shard_count_parse(struct str text);
 enum err shard_group_check(struct str group, struct error *error) EA_MUST_CHECK;
 
 /*
- * Returns the cursor (`after`) for the next OP_LIST or ListLeaders page when listing the elections of a
- * group, or an empty string if the listing is complete. `last` is the last name of the previous page, or
- * empty at the start. The cursor skips names that cannot belong to the group. It is either `last` itself or
- * allocated in the arena.
+ * Returns the cursor (`after`) for the next OP_LIST or ListLeaders request that lists a group's elections.
+ * The cursor skips names that cannot belong to the group. Returns an empty string when the listing is
+ * complete.
+ *
+ * `last` is the last name on the previous page, or empty for the first page. The result points into `last` or
+ * into the arena.
  */
 struct str shard_group_next_page(struct str group, struct str last, struct arena *arena);

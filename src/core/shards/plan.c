@@ -6,8 +6,9 @@ static bool parse_row(const struct election_leader *row, struct str group, struc
 }
 
 /*
- * Fills in plan->slots, and determines the group's shard count. The count comes from the metadata of the
- * lowest-numbered slot. If no slot has a valid count, it comes from the name of the first shard (A6).
+ * Fills in plan->slots and plan->n_shards (A6). Each slot's metadata states a shard count, and the
+ * lowest-numbered slot with a valid count decides. If there is no such slot, the count is the N in the first
+ * shard's name, GROUP.I-of-N.
  */
 static void read_slots(struct shard_plan *plan, struct str group, const struct election_leader *rows,
                        size_t n)
@@ -59,8 +60,9 @@ static void find_members(struct shard_plan *plan)
 }
 
 /*
- * Returns the member that a shard's leader belongs to. The client libraries append ".SUFFIX" to the member's
- * name unless `exact_name` is set, so the name is also tried without its suffix.
+ * Returns the ID of the member named `leader`, or NO_MEMBER. If no member has that exact name, retries
+ * without the final ".SUFFIX". By default, the client libraries append such a suffix when they campaign for a
+ * shard (see their `exact_name` option).
  */
 static int find_owner(const struct shard_plan *plan, struct str leader)
 {

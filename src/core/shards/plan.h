@@ -1,30 +1,40 @@
 /*
- * The planner: derives the members of a shard group, and the assignment of its shards, from a list of its
- * leases (DESIGN.md, A3 and A6). A pure function, for any thread. The plan is the caller's memory, and its
- * strings point into the rows.
+ * The shard planner. From the leases of a group, it determines the group's members and assigns each shard to
+ * a member (DESIGN.md, A3 and A6). It is a pure function, so any thread can call it. The caller allocates the
+ * plan. The plan's strings point into the input rows.
  */
 #pragma once
 
 #include "core/request.h"
 #include "core/shards/name.h"
 
-/* A member's ID is the number of its slot (the lowest, if it holds several). NO_MEMBER is the null ID. */
+/*
+ * Each member of a group holds a slot, which is the election GROUP.member-K. The member's ID is K. A member
+ * that holds several slots uses the lowest K.
+ */
 #define NO_MEMBER (-1)
 
 struct plan_slot {
     struct str leader; /* empty if the slot is vacant */
     uint64_t token;
-    int shards; /* the shard count in the slot's metadata, or 0 if that is malformed */
-    /* the member that holds the slot; NO_MEMBER if the slot is vacant or `shards` differs from the group's */
+    int shards; /* the shard count in the slot's metadata; 0 if the metadata is malformed */
+    /*
+     * The ID of the member that holds the slot. NO_MEMBER if the slot is vacant, or if `shards` differs from
+     * the group's shard count.
+     */
     int member;
 };
 
 struct plan_shard {
     struct str leader; /* empty if the shard is vacant */
     uint64_t token;
-    /* the member that leads the shard now; NO_MEMBER if it is vacant or its leader is not a member */
+    /*
+     * The ID of the member that leads the shard now. NO_MEMBER if the shard is vacant, or if its leader is
+     * not a member of the group.
+     */
     int owner;
-    int assignee; /* the member that should lead the shard; NO_MEMBER only if the group has no members */
+    /* The ID of the member that should lead the shard. NO_MEMBER only if the group has no members. */
+    int assignee;
 };
 
 struct shard_plan {

@@ -1,8 +1,9 @@
 #include "core/shards/vacancy.h"
 
 /*
- * Picks a second member to campaign for a vacant shard: the first waiting member after slot `after`, wrapping
- * around. Skips `assignee`, the member that the shard is already assigned to.
+ * Returns the first member after the ID `after` that has a pending Assign call. The search wraps around and
+ * skips `assignee`, the member to which the plan assigns the shard. Returns NO_MEMBER if there is no such
+ * member.
  */
 static int next_substitute(const bool waiting[SLOTS_MAX], int after, int assignee)
 {
@@ -52,8 +53,9 @@ struct vacancy_update shard_vacancies_update(struct shard_vacancies *vacancies, 
         }
         update.vacant += vacant;
         /*
-         * Schedule the next update for the earliest future time at which a shard needs a substitute. A shard
-         * that is past that time found no waiting member, and a member's next Assign call triggers an update.
+         * Schedule the next update for the earliest `due` time in the future. If `due` has passed, no member
+         * was available as a substitute. Such a shard needs no timer, because the next Assign call triggers
+         * an update.
          */
         if (vacant && mono_before(now, shard->due)) {
             update.next = mono_min(update.next, shard->due);

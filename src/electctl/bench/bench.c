@@ -47,8 +47,8 @@ const struct option options_bench[] = {BENCH_OPTIONS("100", "10000", "0")};
 const struct option options_latency[] = {BENCH_OPTIONS("1", "1000", "500")};
 
 /*
- * A client's requests: a winning campaign, then renewals alternating with losing campaigns under another name
- * (STEP_LOSE), then a resignation.
+ * Each client first wins its election (STEP_CAMPAIGN). It then alternates between STEP_RENEW and STEP_LOSE,
+ * and finally resigns. STEP_LOSE is a campaign under a second name, which is expected to lose.
  */
 enum step { STEP_CAMPAIGN, STEP_RENEW, STEP_LOSE, STEP_RESIGN, STEPS };
 

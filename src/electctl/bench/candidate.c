@@ -125,8 +125,8 @@ static void on_campaign_response(struct simulated_candidate *candidate,
         schedule_after(candidate, candidate->simulation->interval_ms);
     } else if (candidate->uses_long_poll) {
         /*
-         * The lease deadline counts from the send time, which is long past after a long poll. Renew
-         * immediately to get a usable deadline.
+         * The lease deadline counts from when the campaign was sent. After a long poll, that deadline may
+         * already have passed. Renew immediately to get a new deadline.
          */
         candidate->token = request->lease.token;
         candidate->state = CANDIDATE_LEADING;
@@ -167,8 +167,8 @@ static void on_response(struct agent_call *call)
         on_renew_response(candidate, request);
     } else {
         /*
-         * This is the response to a resignation or handover. Campaign again now or, if the outcome is
-         * unknown, after the old lease has expired.
+         * This is the response to a resignation or handover. If its outcome is known, campaign again now.
+         * Otherwise wait until the deadline of the old lease.
          */
         schedule(candidate, decided ? now_of(candidate) : mono_max(candidate->until, now_of(candidate)));
     }

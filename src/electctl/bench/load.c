@@ -170,8 +170,8 @@ static void fail_tls(struct load_conn *conn)
 }
 
 /*
- * Performs the TLS handshake. The handshake and all writes block. Later input is fed through a memory BIO, so
- * that a partial TLS record cannot block a read.
+ * Performs the TLS handshake with blocking I/O. Later writes also block. Later reads go through a memory BIO,
+ * so that SSL_read() never blocks on a partial TLS record.
  */
 static void start_tls(struct load_conn *conn)
 {
@@ -264,8 +264,9 @@ static void flush(struct load_generator *load)
         load->dirty = conn->next_dirty;
         conn->dirty = false;
         /*
-         * If a closing connection has queued requests, reopen it. With HTTP/2, first wait for the requests in
-         * flight, because the server still responds to them. An HTTP/1.1 server does not.
+         * Reopen a closing connection if it has queued requests. With HTTP/2, wait until no request is in
+         * flight, because the server still responds to those requests. With HTTP/1.1, no more responses will
+         * arrive, so reopen immediately.
          */
         if (conn->is_closing && (conn->written == 0 || !load->options.grpc) && conn->first != NULL) {
             open_conn(conn);
@@ -329,8 +330,8 @@ static void wait_until(struct load_generator *load, int64_t until_ns)
 }
 
 /*
- * Sends the requests that are due at a fixed rate. Returns when the next one is due, or `until_ns` if that is
- * earlier.
+ * Sends the requests that are due according to the fixed rate. The return value is the time at which to call
+ * this function again, at most `until_ns`.
  */
 static int64_t send_due(struct load_generator *load, int64_t now_ns, int64_t until_ns)
 {
@@ -412,8 +413,8 @@ static enum err resolve_host(struct load_generator *load, struct error *error)
         return error_set(error, EA_IO, "%s: %s", load->options.host, gai_strerror(failed));
     }
     /*
-     * Use the first address that accepts a connection. A name such as "localhost" has both an IPv4 and an
-     * IPv6 address.
+     * Use the first address that accepts a connection. A name such as "localhost" resolves to both IPv4 and
+     * IPv6, and the server might listen on only one of them.
      */
     const struct addrinfo *one = found;
     for (; one->ai_next != NULL; one = one->ai_next) {

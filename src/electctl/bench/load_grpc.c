@@ -7,7 +7,7 @@
 #define WINDOW_BYTES (UINT32_C(1) << 24)
 #define STREAM_LAST  (UINT32_C(1) << 30)
 #define STREAM_MAX   UINT32_C(0x7fffffff)
-#define FRAME_BYTES  16384 /* HTTP/2's default maximum frame size, which this client keeps */
+#define FRAME_BYTES  16384 /* HTTP/2's default maximum frame size; this client never raises it */
 
 enum { FRAME_DATA, FRAME_HEADERS, FRAME_RST = 3, FRAME_SETTINGS, FRAME_PING = 6, FRAME_GOAWAY, FRAME_WINDOW };
 enum { FLAG_END_STREAM = 1, FLAG_ACK = 1, FLAG_END_HEADERS = 4 };
@@ -69,7 +69,7 @@ static void add_short(struct buf *out, const char *text)
 void load_grpc(struct load_request *request, const char *method, struct str message, const char *bearer)
 {
     struct buf fields = BUF_EMPTY;
-    add_byte(&fields, 0x20); /* HPACK: set the dynamic table size to 0, as the agent advertises */
+    add_byte(&fields, 0x20); /* HPACK: set the dynamic table size to 0, to match the agent's SETTINGS */
     add_byte(&fields, 0x83); /* :method POST */
     add_byte(&fields, 0x86); /* :scheme http */
     add_byte(&fields, 4);
@@ -149,8 +149,8 @@ static struct load_client *client_of(const struct load_conn *conn)
     memcpy(&number, conn->head + 5, sizeof number);
     uint32_t stream = ntohl(number) & STREAM_MAX;
     /*
-     * Stream 0 is the connection itself. Do not search for it, because it would match a client whose request
-     * has not been written yet.
+     * Frames on stream 0 concern the whole connection and have no client. A search for 0 would wrongly find a
+     * client that has not been given a stream ID yet.
      */
     struct load_client *client = stream != 0 ? conn->first : NULL;
     while (client != NULL && client->stream != stream) {

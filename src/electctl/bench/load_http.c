@@ -48,9 +48,10 @@ static bool has_close_token(struct str value)
 }
 
 /*
- * Parses the response headers, sets conn->skip to the body's length, and returns the body's offset. Returns 0
- * on an error or if more input is needed. The input must include the headers, and enough of the body to check
- * for "elected":true.
+ * Parses the response headers, sets conn->skip to the body's length, and returns the body's offset.
+ *
+ * Returns 0 on an error. Also returns 0 while `input` is too short: it must contain the headers and the first
+ * bytes of the body, which are checked for "elected":true.
  */
 static size_t read_head(struct load_conn *conn, struct load_client *client, struct str input)
 {

@@ -56,8 +56,8 @@ static inline struct load_client *load_first(const struct load_conn *conn)
 }
 
 /*
- * Completes a client's request: removes the client from its connection's queue, reports the response, and
- * sends its next request or marks it idle.
+ * Removes the client from its connection's queue and calls the on_response callback. Then sends the client's
+ * next request, or adds the client to the idle list.
  */
 void load_complete(struct load_client *client);
 

@@ -10,7 +10,8 @@ static void extend_last_end(struct safety_check *checker, struct mono when)
 }
 
 /*
- * Returns the entry for `token`. If there is none, clears and returns the entry with the earliest deadline.
+ * Returns the entry for `token`. If the token has no entry, evicts the lease with the earliest deadline and
+ * returns that entry, zeroed for reuse.
  */
 static struct granted_lease *find_lease(struct safety_check *checker, uint64_t token)
 {

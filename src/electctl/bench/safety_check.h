@@ -23,13 +23,13 @@ struct safety_check {
         bool is_released; /* the leader gave up this lease, so its token must not be granted again */
     } leases[SAFETY_CHECK_LEASES];
     uint64_t highest;     /* highest token granted so far */
-    struct mono last_end; /* latest end of any lease; 0 before the first one */
+    struct mono last_end; /* the latest end time of any lease; 0 until a lease has been granted */
     uint64_t n_leases;
 };
 
 /*
- * Returns the highest token granted so far. Call it before sending a request, and pass the result to
- * safety_check_grant(), which checks that a new lease does not have a lower token.
+ * Returns the highest fencing token granted so far. Call this function before sending a request, and later
+ * pass the result to safety_check_grant(). A new lease with a token below that result is a violation.
  */
 static inline uint64_t safety_check_highest_token(const struct safety_check *checker)
 {
@@ -37,9 +37,11 @@ static inline uint64_t safety_check_highest_token(const struct safety_check *che
 }
 
 /*
- * Records that a candidate was granted the lease `token` at `now`, with the deadline `until`. `highest_at_send` comes
- * from safety_check_highest_token(). Appends one line to `report` per violation. *gap_us receives the time
- * without a leader before this lease, or -1 for a renewal or the first lease.
+ * Records a lease that was granted or renewed at `now`, with the fencing token `token` and the deadline
+ * `until`. Appends one line to `report` for each violation.
+ *
+ * `highest_at_send` is the result of safety_check_highest_token() when the request was sent. *gap_us is set
+ * to how long the election had no leader before this lease. It is -1 for a renewal and for the first lease.
  */
 void safety_check_grant(struct safety_check *checker, const char *candidate_name, uint64_t token,
                         uint64_t highest_at_send, struct mono until, struct mono now, int64_t *gap_us,

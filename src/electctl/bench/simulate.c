@@ -255,8 +255,7 @@ static void create_candidates(struct simulate_run *run)
         candidate->client = run->clients[i % options->clients];
         candidate->number = i;
         /*
-         * Every other pair of candidates uses long polling, so that elections have both polling and waiting
-         * candidates.
+         * Alternate between two polling and two long-polling candidates, so that an election gets both types.
          */
         candidate->uses_long_poll = i / 2 % 2 == 1;
         candidate_start(candidate);

@@ -76,8 +76,8 @@ struct simulated_candidate {
 void candidate_start(struct simulated_candidate *candidate);
 
 /*
- * Cancels the candidate's request and timer. A leader also resigns; candidate_is_idle() returns true when
- * that has completed.
+ * Cancels the candidate's request and timer. If the candidate is the leader, it also sends a resignation.
+ * candidate_is_idle() returns true once the resignation has completed.
  */
 void candidate_stop(struct simulated_candidate *candidate);
 bool candidate_is_idle(const struct simulated_candidate *candidate);

@@ -314,9 +314,11 @@ bool doctor_agent(struct doctor *doctor, struct str host)
 }
 
 /*
- * Campaigns as one candidate at the first agent, the second, and the first again. Agents that share a store
- * return the same fencing token each time. The third campaign confirms that the lease did not change during
- * the test, which would also explain different tokens.
+ * Sends three campaigns for the same candidate: to the first agent, to the second, and to the first again.
+ * Agents that share a store return the same fencing token each time.
+ *
+ * The first two tokens could also differ because the lease was replaced during the test. The third campaign
+ * rules that out if it returns the first token again.
  */
 void doctor_compare_agents(struct doctor *doctor, struct str first, struct str second)
 {

@@ -13,8 +13,8 @@ struct sample {
 };
 
 /*
- * Finds the next sample of the metric `name` in *rest, and advances *rest past it. Skips other and malformed
- * lines.
+ * Finds the next sample of the metric `name` in *rest, and advances *rest past that sample. Malformed lines
+ * are skipped.
  */
 bool metrics_parser_next(struct str *rest, const char *name, struct sample *out);
 

@@ -91,7 +91,10 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
     if (attempt->is_in_progress && record->attempt.number == previous.number && record->attempt.number > 0 &&
         record->attempt.started.us / 1000 == previous.started.us / 1000) {
-        /* This process recorded a start but never ran the command, so that attempt does not count. */
+        /*
+         * The stored attempt is this process's own. It called attempt_begin() but did not start the command,
+         * for example because it lost the lease. Do not count that attempt.
+         */
         record->attempt.number--;
     }
     attempt->decision = plan_decide(&run->plan, record, attempt->has_run, clock_wall(&clock_system));

@@ -1,6 +1,7 @@
 /*
- * Reads and writes the stored record of a --schedule or --once-per job before and after each attempt, and
- * logs skips, failures and warnings. The supervisor owns the struct and uses it on its main thread.
+ * Maintains the stored record of a --schedule or --once-per job. The record is read before each attempt, and
+ * written when the attempt starts and ends. This module also logs skipped runs, failures and warnings. The
+ * supervisor owns the struct and uses it on its main thread.
  */
 #pragma once
 
@@ -17,8 +18,8 @@ struct run_attempt {
 };
 
 /*
- * Reads the job's record and sets attempt->decision. Logs a skip, and logs warnings once. Blocks for up to 3
- * seconds.
+ * Reads the job's record and sets attempt->decision. Logs a message if the decision is to skip the run. Logs
+ * the decision's warnings, unless an earlier call has logged warnings. Blocks for up to 3 seconds.
  */
 enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 

@@ -8,7 +8,9 @@
 #define MINUTE_S    INT64_C(60)
 #define DAY_MINUTES 1440
 #define DAY_S       (DAY_MINUTES * MINUTE_S)
-/* The length of the calendar's cycle. Within 28 years, every date falls on every day of the week. */
+/*
+ * Dates and days of the week repeat every 28 years, so this many days contain every combination of the two.
+ */
 #define CYCLE_DAYS (28 * 366)
 /*
  * How far to search for a scheduled time. February 29 can take 40 years to fall on a given day of the week.
@@ -49,8 +51,8 @@ static bool has(const struct cron *cron, enum cron_field field, int64_t value)
 }
 
 /*
- * Whether the expression matches the day that starts at `midnight`, which is local time in seconds since
- * 1970.
+ * Whether the expression matches the day that starts at `midnight`. `midnight` is a local time, represented
+ * as Unix time plus the UTC offset.
  */
 static bool matches_day(const struct cron *cron, time_t midnight)
 {
@@ -62,7 +64,10 @@ static bool matches_day(const struct cron *cron, time_t midnight)
     return has(cron, CRON_MONTH, date.tm_mon + 1) && (needs_both ? day && weekday : day || weekday);
 }
 
-/* Returns the first matching minute of a day at or after `minute`, or DAY_MINUTES if there is none. */
+/*
+ * Returns the first minute of the day that is >= `minute` and matches the hour and minute fields. Minutes
+ * count from midnight. Returns DAY_MINUTES if none matches.
+ */
 static int64_t first_minute(const struct cron *cron, int64_t minute)
 {
     while (minute < DAY_MINUTES &&
@@ -86,7 +91,7 @@ static bool seek_in_day(const struct cron *cron, int64_t *local)
     return minute < DAY_MINUTES;
 }
 
-/* Whether any local time from `local` up to, but not including, `end` matches. */
+/* Whether the expression matches any local time in the range [local, end). */
 static bool matches_between(const struct cron *cron, int64_t local, int64_t end)
 {
     while (local < end && !seek_in_day(cron, &local)) {
@@ -127,7 +132,10 @@ static int64_t utc_offset(time_t t)
     return parts.tm_gmtoff;
 }
 
-/* The first instant after `low` and up to `high` at which the UTC offset is not `offset`. */
+/*
+ * Returns the time at which the UTC offset changes from `offset` to another value, searching the range (low,
+ * high].
+ */
 static time_t find_change(time_t low, time_t high, int64_t offset)
 {
     while (high - low > 1) {
@@ -285,8 +293,8 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
                          shown);
     }
     /*
-     * "A~B" makes each host's cron pick a random value in the range. All hosts must agree on one scheduled
-     * time here, so use the middle of the range.
+     * For "A~B", cron(8) picks a random value in the range, which differs between hosts. electctl needs the
+     * same scheduled time on all hosts, so it uses the middle of the range.
      */
     if (random) {
         low = high = (low + high + 1) / 2;

@@ -31,15 +31,21 @@ struct cron {
 enum err cron_parse(struct str text, struct cron *out, struct error *error) EA_MUST_CHECK;
 
 /*
- * cron_next() finds the first scheduled time after `t`, and cron_previous() the last one before `t`. Both
+ * cron_next() finds the first scheduled time after `t`. cron_previous() finds the last one before `t`. Both
  * return false if there is none within 41 years.
  *
- * Daylight saving changes are handled as in cron(8). If the minute or hour is a wildcard, the times follow
- * the wall clock, so some are skipped or occur twice. Otherwise a skipped time moves to the moment of the
- * change, and a repeated time counts only once.
+ * Daylight saving changes are handled as in cron(8):
+ *
+ *   - If the minute or hour field is a wildcard, the job follows the wall clock. It does not run at times
+ *     that the clock skips, and runs twice at times that the clock repeats.
+ *   - Otherwise, a job whose time is skipped runs at the moment of the change. A job whose time is
+ *     repeated runs only once.
  */
 bool cron_next(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
 bool cron_previous(const struct cron *cron, time_t t, time_t *out) EA_MUST_CHECK;
 
-/* The shortest interval between two scheduled times, up to one day. Clock changes are ignored. */
+/*
+ * Returns the shortest interval between two scheduled times, or one day if all intervals are longer. Daylight
+ * saving changes are ignored.
+ */
 int64_t cron_shortest_interval_s(const struct cron *cron);

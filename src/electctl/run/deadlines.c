@@ -3,13 +3,13 @@
 #include "config/value.h"
 #include "core/lease.h"
 
-#define KILL_AFTER_MS  5000 /* default --kill-after, unless a third of the term is shorter */
+#define KILL_AFTER_MS  5000 /* the default --kill-after is the smaller of this and a third of the term */
 #define MARGIN_MIN_MS  20
 #define MARGIN_MAX_MS  500
 #define MARGIN_DIVISOR 10 /* SIGKILL precedes the lease deadline by a tenth of the term */
 /*
- * At least a third of the term is reserved for retrying renewals before the command is stopped
- * (max_drift_ms). With less, one lost renewal would stop the command.
+ * max_drift_ms, the time that the command keeps running without a successful renewal, is at least a third of
+ * the term. If it were shorter, a single lost renewal would stop the command.
  */
 #define MAX_DRIFT_DIVISOR 3
 #define TICK_MAX_MS       1000

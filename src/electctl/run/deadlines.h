@@ -35,8 +35,8 @@ struct mono deadlines_kill_at(const struct deadlines *deadlines, struct mono now
 struct mono deadlines_stop_at(const struct deadlines *deadlines, struct mono kill_at);
 
 /*
- * Returns when to check again whether the command's processes have exited. `due` is the time of SIGKILL.
- * Checks become less frequent after `due`, because a process that is blocked on a broken disk can survive
- * SIGKILL for hours.
+ * Returns the time of the next check for whether the command's processes have exited. `due` is the time at
+ * which SIGKILL is sent. After `due`, the interval between checks grows, because a process that is blocked on
+ * a broken disk can survive SIGKILL for hours.
  */
 struct mono deadlines_next_check(struct mono due, struct mono now);

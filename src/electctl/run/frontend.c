@@ -30,8 +30,9 @@ struct frontend {
     int timer_fd;            /* expires when the command must be killed */
     int terminal;            /* the controlling terminal, or -1 */
     bool has_lent_terminal;  /* true while the command has the terminal's foreground */
-    bool has_sent_stop;      /* true once this process has sent the stop signal, after the supervisor died */
-    struct mono kill_at;     /* when to send SIGKILL, if has_sent_stop is set */
+    /* true if the supervisor has died and the frontend has sent the stop signal in its place */
+    bool has_sent_stop;
+    struct mono kill_at; /* when to send SIGKILL, if has_sent_stop is set */
 };
 
 /* --- terminal and job control --- */
@@ -54,10 +55,13 @@ static bool is_pipe(int fd)
 }
 
 /*
- * Makes an interactive command the terminal's foreground process group as soon as it starts. This cannot wait
- * until the command is suspended for reading the terminal, because wrappers such as runuser and timeout hide
- * their child's suspension. A command in a pipeline stays in the background, because another member of the
- * pipeline may need the terminal.
+ * Gives the terminal's foreground to an interactive command as soon as the command starts.
+ *
+ * Waiting until the command is suspended by SIGTTIN would not always work. Under a wrapper such as runuser or
+ * timeout, only the wrapper's child is suspended, and electctl is not notified.
+ *
+ * A command in a pipeline stays in the background, because another program in the pipeline may need the
+ * terminal.
  */
 static void on_started(struct frontend *f)
 {
@@ -76,8 +80,9 @@ static void take_terminal(struct frontend *f)
 }
 
 /*
- * Suspends this process group, as Ctrl-Z would, and returns when it is continued. Returns false if the kernel
- * ignored the signal, which it does when no shell with job control could continue the group.
+ * Suspends this process group with `signal`, as Ctrl-Z would. Returns true after the group has been resumed.
+ * Returns false if the kernel ignored the signal. The kernel ignores it in an orphaned process group, which
+ * has no shell that could resume it.
  */
 static bool stop_job(int signal)
 {
@@ -93,18 +98,24 @@ static bool stop_job(int signal)
 }
 
 /*
- * Handles a command that was suspended by Ctrl-Z, or by using the terminal from the background. If it needs
- * the terminal and this process is in the foreground, the command gets the terminal. Otherwise this process
- * suspends itself too, so that the shell reports the job as stopped and `fg` resumes everything.
+ * Handles the suspension of the command. There are two cases:
+ *
+ *   - The command tried to use the terminal (SIGTTIN or SIGTTOU), and the frontend is in the foreground.
+ *     The frontend gives the terminal to the command and resumes it.
+ *   - The user pressed Ctrl-Z, or the frontend is in the background. The frontend suspends itself too, so
+ *     that the shell reports the job as stopped and `fg` resumes both.
  */
 static void on_stopped(struct frontend *f, int signal)
 {
     bool wants_terminal = signal == SIGTTIN || signal == SIGTTOU;
     bool had_terminal = f->has_lent_terminal;
     if (!wants_terminal && signal != SIGTSTP) {
-        return; /* whoever sent SIGSTOP must also resume the command */
+        return; /* another process sent SIGSTOP, and is responsible for sending SIGCONT */
     }
-    /* The command may have been suspended just before it was given the terminal. If so, simply resume it. */
+    /*
+     * The command is already in the foreground, so it must have tried to use the terminal just before
+     * lend_terminal(). It only needs to be resumed.
+     */
     if (wants_terminal && had_terminal && tcgetpgrp(f->terminal) == atomic_load(&f->run->shared->group)) {
         run_send(f->socket_fd, RUN_CONTINUE, 0, NULL);
         return;

@@ -15,7 +15,7 @@ static void kill_check(struct health_check *health)
 {
     if (health->pid != 0) {
         (void)kill(-health->pid, SIGKILL);
-        health->pid = 0; /* the supervisor reaps the killed process; its status is ignored */
+        health->pid = 0; /* the supervisor still reaps the process, but health_on_exit() now ignores it */
     }
 }
 

@@ -19,7 +19,7 @@ struct health_check {
     const sigset_t *mask;
     int nice;
     char *const *env;  /* the check's environment; NULL while checks are stopped */
-    struct mono at;    /* when the next check starts and the current one times out */
+    struct mono at;    /* when the next check starts; a check that is still running then has timed out */
     pid_t pid;         /* process ID of the running check, or 0 */
     uint32_t failures; /* consecutive failures so far */
 };

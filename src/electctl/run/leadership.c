@@ -102,14 +102,15 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
     config.node_id = run->candidate;
     config.metadata = options->metadata;
     /*
-     * If --wait is shorter than --kill-after, this invocation must not preempt a leader. It could give up and
-     * exit before the leader's command has stopped, leaving no host to run the command.
+     * If --wait is shorter than --kill-after, this invocation must not preempt a leader. Its --wait could
+     * expire while the leader's command is still stopping. This invocation would then exit, and no host would
+     * run the command.
      */
     bool has_short_wait =
         mono_before(run->wait_end, mono_add_ms(clock_mono(&clock_system), run->deadlines.kill_after_ms));
     /*
-     * With --priority, yield to preferred candidates. Never yield with --once, --once-per or --schedule,
-     * because the successor would have to repeat the work.
+     * With --priority, a candidate with a better priority can preempt this host. --once, --once-per and
+     * --schedule disable preemption, because the successor would have to repeat the work.
      */
     bool can_be_preempted = options->priority > 0 && !has_short_wait && !options->once && !run->is_job;
     config.strategy = can_be_preempted ? ELECTION_PRIORITY : ELECTION_RACE;

@@ -18,7 +18,10 @@ struct leadership {
 
     pthread_mutex_t lock; /* guards all of the following members */
     pthread_cond_t changed;
-    /* Set while this host leads and libelection's on_start callback is blocked. Otherwise NULL. */
+    /*
+     * The argument of libelection's on_start callback, which blocks while this host leads. NULL at other
+     * times.
+     */
     struct election_context *context;
     int result;                       /* the return value for the on_start callback */
     bool is_retired;                  /* true after leadership_retire(); on_start no longer blocks */
@@ -35,15 +38,17 @@ void leadership_retire(struct leadership *l);
 void leadership_end(struct leadership *l);
 
 /*
- * Returns the context of the current leadership, or NULL if this node has not been elected. Valid until
- * leadership_release().
+ * Returns libelection's handle for the lease that this host has won, or NULL if this host has not been
+ * elected. The handle is valid until leadership_release().
  */
 struct election_context *leadership_context(struct leadership *l);
 
 /*
- * Unblocks libelection's on_start callback, which blocks while the supervisor uses the lease. With
- * `keeps_lease`, this host remains the leader. Otherwise it resigns and campaigns again after one renewal
- * interval.
+ * Lets libelection's on_start callback return. That callback blocks for as long as the supervisor uses the
+ * lease.
+ *
+ * If `keeps_lease` is true, this host remains the leader. If it is false, this host resigns, and campaigns
+ * again after one renewal interval.
  */
 void leadership_release(struct leadership *l, bool keeps_lease);
 

@@ -24,8 +24,9 @@ static time_t first_instant(int64_t local)
         return unchanged;
     }
     /*
-     * The UTC offset changed during the previous day. Binary search for the first instant whose local time is
-     * at least `local`. This works because the clock passes `local` only once.
+     * The UTC offset changed within a day before `local`. Use a binary search to find the first instant whose
+     * local time is at least `local`. The search is valid because a local time that occurs twice was handled
+     * above.
      */
     time_t low = day_before;
     time_t high = day_before + 2 * DAY_S;
@@ -45,8 +46,8 @@ struct period once_per_period(time_t now, int64_t length_s)
     int64_t local = local_s(now);
     if (length_s <= HOUR_S) {
         /*
-         * Align short periods to UTC, shifted only by the zone's fraction of an hour (30 minutes in India). A
-         * daylight saving change by whole hours then moves no period boundary.
+         * Align short periods to UTC, so that a daylight saving change by whole hours moves no period
+         * boundary. Apply only the minutes of the UTC offset, such as the 30 minutes of UTC+5:30.
          */
         int64_t utc = now - MONDAY_S;
         time_t start = now - (utc + (local - utc + DAY_S) % HOUR_S) % length_s;
@@ -54,7 +55,8 @@ struct period once_per_period(time_t now, int64_t length_s)
     }
     local -= local % length_s;
     /*
-     * If the clock was set back across a period boundary, stay in the later period, which has already begun.
+     * After the clock is set back, the local time can fall into a period that has already ended. Advance to
+     * the latest period that has begun.
      */
     while (first_instant(local + length_s) <= now) {
         local += length_s;

@@ -15,7 +15,8 @@ struct period {
  * Returns the period of `length_s` seconds that contains `now`. Periods are aligned to a Monday at midnight
  * in the local time zone, because cron uses local time.
  *
- * Periods of up to an hour always have the same length, so an hour that repeats at a daylight saving change
- * gets periods of its own. Longer periods follow the wall clock, so a day can have 23 or 25 hours.
+ * Periods of up to an hour always last exactly `length_s`. When daylight saving time ends, the repeated hour
+ * therefore contains additional periods. Longer periods follow the wall clock, so a one-day period can last
+ * 23 or 25 hours.
  */
 struct period once_per_period(time_t now, int64_t length_s);

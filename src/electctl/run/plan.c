@@ -12,11 +12,12 @@
 #define BACKOFF_MIN_MS INT64_C(1000)
 #define BACKOFF_MAX_MS INT64_C(600000)
 /*
- * The maximum backoff before an invocation's first attempt, after an earlier invocation failed. With a longer
- * one, invocations that cron starts every minute would pile up.
+ * A new invocation waits at most this long before it retries the failed attempt of an earlier invocation.
+ * With a longer wait, invocations that cron starts every minute would pile up.
  */
 #define FIRST_BACKOFF_MAX_MS INT64_C(10000)
-#define TEXT_CUT_BYTES       40 /* a schedule longer than this may be truncated in the job's record */
+/* a stored schedule longer than this might have been truncated, so it is compared as a prefix */
+#define TEXT_CUT_BYTES 40
 
 static int64_t min(int64_t a, int64_t b)
 {
@@ -57,8 +58,8 @@ static time_t halfway(time_t a, time_t b)
 }
 
 /*
- * Returns the period around times[1], given three consecutive scheduled times. It extends from halfway after
- * times[0] to halfway before times[2].
+ * Returns the period of the run at times[1], given three consecutive scheduled times. The period starts
+ * midway between times[0] and times[1], and ends midway between times[1] and times[2].
  */
 static struct plan_period scheduled_period(const time_t times[3])
 {
@@ -69,7 +70,8 @@ static struct plan_period scheduled_period(const time_t times[3])
 }
 
 /*
- * Stores the expression with normalized white space, because hosts compare it to detect different schedules.
+ * Stores the expression in plan->text, with each run of white space reduced to one space. Hosts compare this
+ * text to detect different schedules, and spacing must not count as a difference.
  */
 static void set_text(struct job_plan *plan, struct str expression)
 {
@@ -90,7 +92,7 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
                    const char *expression)
 {
     time_t now = invoked.us / SECOND_US;
-    time_t times[6]; /* the last three scheduled times, then the next three */
+    time_t times[6]; /* three scheduled times up to `now`, then three after `now`, in ascending order */
     for (int i = 0; i < 3; i++) {
         if (!cron_next(cron, i == 0 ? now : times[2 + i], &times[3 + i]) ||
             !cron_previous(cron, times[3 - i], &times[2 - i])) {
@@ -116,9 +118,11 @@ static bool contains(const struct plan_period *period, struct wall invoked)
 /* --- decisions --- */
 
 /*
- * Whether the recorded time `invoked` is too far in the future to trust. A host whose clock is slightly ahead
- * may legitimately be in the next period. A record from a badly wrong clock must be ignored, or it would
- * block the job.
+ * Whether `invoked`, a time from the job's record, is too far in the future to trust. Such a time comes from
+ * a host with a badly wrong clock. It must be ignored, or the job would not run until that time.
+ *
+ * A time that is only slightly ahead is trusted even if it lies in the next period, because small clock
+ * differences are normal.
  */
 static bool is_future(const struct job_plan *plan, struct wall invoked, struct wall now)
 {
@@ -144,8 +148,9 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
 }
 
 /*
- * Returns how much of the exponential backoff after a failed attempt remains. The backoff counts from the end
- * of the attempt, or from its start if its host died without recording an end.
+ * Returns the remaining time of the exponential backoff after a failed attempt. The backoff starts when the
+ * attempt ends. If the attempt has no recorded end because its host died, the backoff starts when the attempt
+ * began.
  */
 static int64_t remaining_backoff_ms(const struct job_plan *plan, const struct job_attempt *attempt,
                                     bool has_run, struct wall now)
@@ -181,8 +186,8 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
         decision.doubled = plan->is_once_per && plan->invoked.us - succeeded.us < plan->length_ms * 1000 / 4;
     } else {
         /*
-         * The previous period had no success. Warn about that, unless --grace is so long that the job does
-         * not become overdue in the current period.
+         * The previous period had no success. Warn only if the job becomes overdue before the current period
+         * ends. With a long --grace, it becomes overdue later than that.
          */
         decision.missed = record->due.us != 0 && record->due.us < end_us && !record->forgotten &&
                           !decision.future && !decision.mismatch;
@@ -208,14 +213,18 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
         record->success = (struct job_success){.host = ""};
     }
     /*
-     * Set the time at which the job becomes overdue, but only if the job is new, was retired with `jobs
-     * forget`, has a new schedule, or has a record dated in the future. Otherwise only a success moves that
-     * time, so that a job that keeps failing becomes overdue.
+     * record->due is the time at which the job becomes overdue. Normally only a success moves it, so that a
+     * job that keeps failing does become overdue. Set it here only in these cases:
+     *
+     *   - The job is new.
+     *   - The job was removed with `jobs forget`.
+     *   - The record is dated in the future.
+     *   - The schedule has changed.
      */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
         /*
-         * The default --grace includes the job's duration, which is not known yet. With --once-per,
-         * substitute the time from the start of the period to this invocation.
+         * The default --grace includes the job's duration, which is not known yet. With --schedule, use 0 in
+         * its place. With --once-per, use the time from the start of the period to this invocation.
          */
         int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
         record->due = due_time(plan, &plan->current, late_ms);

@@ -8,12 +8,15 @@
 #include "electctl/run/once_per.h"
 #include "jobs/record.h"
 
-/* One scheduled run of a job. All invocations that start within `span` belong to this run. */
+/*
+ * A period in which the job should succeed once. An invocation of `electctl run` belongs to the period whose
+ * `span` contains the invocation's start time.
+ */
 struct plan_period {
     time_t at; /* the scheduled time, or the start of a --once-per period */
     struct period span;
-    time_t expected;  /* when a success is expected; the job becomes overdue --grace later */
-    int64_t grace_ms; /* without --grace, the grace time is this plus the job's duration */
+    time_t expected;  /* the job is overdue if it has not succeeded by this time plus --grace */
+    int64_t grace_ms; /* the default for --grace is grace_ms plus the job's duration */
 };
 
 struct job_plan {
@@ -21,7 +24,7 @@ struct job_plan {
     struct plan_period previous;
     struct plan_period current;
     struct plan_period next;
-    int64_t length_ms; /* time from this period to the next */
+    int64_t length_ms; /* the --once-per length, or the time from current.at to next.at */
     bool is_once_per;
     char text[JOB_SCHEDULE_BYTES];
     /*
@@ -32,8 +35,9 @@ struct job_plan {
 };
 
 /*
- * These two functions initialize a plan for an invocation at the time `invoked`, in the process's time zone.
- * plan_schedule() returns false if it cannot find three scheduled times before and after `invoked`.
+ * These two functions initialize the plan for an invocation that started at `invoked`. They use the process's
+ * time zone. plan_schedule() needs three scheduled times on each side of `invoked`, and returns false if it
+ * finds fewer.
  */
 void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s);
 bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron *cron,
@@ -53,13 +57,14 @@ struct plan_decision {
     /* Conditions that the caller reports as warnings. */
     bool future;   /* the record has a time in the future, and is ignored */
     bool mismatch; /* the last attempt used another schedule or time zone */
-    bool doubled;  /* the last success was so recent that this run is probably a duplicate */
-    bool missed;   /* the previous period had no success */
+    /* With --once-per: the previous period's success was less than a quarter period ago. */
+    bool doubled;
+    bool missed; /* the previous period had no success */
 };
 
 /*
- * Decides what this invocation does. Pass a zeroed record if none is stored. `has_run` is true if this
- * invocation has already made an attempt.
+ * Decides from the job's record whether this invocation runs the command. Pass a zeroed record if none is
+ * stored. `has_run` is true if this invocation has already made an attempt.
  */
 struct plan_decision plan_decide(const struct job_plan *plan, const struct job_record *record, bool has_run,
                                  struct wall now);

@@ -107,7 +107,10 @@ static void mark_descendants(struct processes *processes, pid_t root)
     }
 }
 
-/* Whether this is the first live descendant in its process group. Used to signal each group only once. */
+/*
+ * Whether processes->all[at] is the first live descendant in its process group. The caller uses this to
+ * signal each group only once.
+ */
 static bool is_first_in_group(const struct processes *processes, size_t at)
 {
     for (size_t i = 0; i < at; i++) {
@@ -167,7 +170,8 @@ unsigned process_tree_signal(struct process_tree tree, int signal)
         }
     }
     mem_free(processes.all);
-    bool has_no_proc = processes.n == 0; /* without /proc, only the command's group can be checked */
+    /* If /proc is unavailable, count the command's process group as one process if the group still exists. */
+    bool has_no_proc = processes.n == 0;
     return has_no_proc && group > 0 && kill(-group, 0) == 0 ? 1 : living;
 }
 

@@ -17,15 +17,18 @@ struct process_tree {
 };
 
 /*
- * Signals the descendants that `tree` selects, and returns how many of them are alive. SIGKILL is sent to
- * each process, and any other signal once to each process group. A signal of 0 only counts them.
+ * Sends `signal` to the descendants that `tree` selects, and returns the number of live ones. SIGKILL is sent
+ * to each process individually. Other signals are sent once per process group. If `signal` is 0, the
+ * processes are only counted.
  */
 unsigned process_tree_signal(struct process_tree tree, int signal);
 
 /*
- * Gives a process (0 for this thread) real-time priority, if permitted, and returns whether it did. On a busy
- * host, this lets the supervisor meet its deadline and lets a killed process get the CPU time to exit.
+ * Tries to give `process` real-time priority, and returns true on success. 0 means the calling thread.
  * Children do not inherit the priority.
+ *
+ * On a busy host, the supervisor needs this priority to meet its deadline. A killed process needs it to get
+ * the CPU time to exit.
  */
 bool process_tree_boost(pid_t process);
 

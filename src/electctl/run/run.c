@@ -35,8 +35,8 @@
 #define ATTEMPTS_MAX        1000000
 #define GRACE_MAX_US        (720 * CONFIG_HOUR_US)
 /*
- * The default term with --schedule, unless the schedule is very frequent. It is long enough for a running job
- * to survive a database failover.
+ * With --schedule, the default term is the smaller of this and a quarter of the schedule's shortest interval.
+ * Two minutes lets a running job survive a database failover.
  */
 #define SCHEDULE_TERM_MS INT64_C(120000)
 
@@ -245,8 +245,8 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
 }
 
 /*
- * Plans a --once-per job. A time zone that cannot be loaded is only a warning, because rejecting it would
- * stop jobs that earlier versions ran.
+ * Plans a --once-per job. If TZ cannot be loaded, this logs a warning and uses UTC. Earlier releases accepted
+ * such a TZ, so an error would break existing jobs.
  */
 static void plan_periodic_job(struct run_state *run)
 {
@@ -306,8 +306,8 @@ static void free_command(char **command)
 /* --- starting the processes --- */
 
 /*
- * Changes the name and command line that ps shows for this process. `pkill electctl` then hits only the
- * original process, and the supervisor survives to stop the command gracefully.
+ * Changes the name and command line that ps shows for this process. `pkill electctl` then matches only the
+ * frontend, so the supervisor survives and can stop the command gracefully.
  */
 static void rename_process(const char *name)
 {
@@ -365,9 +365,11 @@ static int become_supervisor(struct run_state *run, int socket_fd)
 }
 
 /*
- * Kills this process with SIGINT, so that Ctrl-C also aborts a calling shell script. A shell aborts only if
- * it received SIGINT itself and its child died of SIGINT. So if Ctrl-C reached only the command, signal
- * electctl's whole process group, which includes that shell.
+ * Kills this process with SIGINT, so that Ctrl-C also aborts a shell script that called electctl.
+ *
+ * A shell aborts only if it receives SIGINT itself and its child dies of SIGINT. If the command was in the
+ * terminal's foreground, Ctrl-C did not reach the shell. In that case, this function signals electctl's whole
+ * process group, which includes the shell.
  */
 static void die_of_interrupt(const struct run_state *run)
 {

@@ -29,8 +29,8 @@
 #define RUN_CANDIDATE_BYTES 240 /* maximum length of --candidate; leaves space for the RUN_DONE suffix */
 
 /*
- * With --once, a leader whose command has succeeded hands the lease over to a placeholder: its own name plus
- * this suffix. While the placeholder holds the lease, other invocations skip the command.
+ * With --once, a leader whose command has succeeded hands the lease over to the name "CANDIDATE/done". No
+ * process runs under that name. Other invocations skip the command until that lease expires.
  */
 #define RUN_DONE "/done"
 
@@ -70,12 +70,12 @@ struct run_options {
 };
 
 /*
- * Memory that all processes of `electctl run` share, so that each can kill the command on time. The
- * supervisor writes it. `group` is the command's process group, 0 if no command is running, or
- * SPAWN_STARTING.
+ * Memory that all processes of `electctl run` share, so that each of them can kill the command on time. The
+ * supervisor writes it.
  */
 struct shared_state {
     _Atomic int64_t kill_at_us; /* when the command must be killed, by clock_mono() */
+    /* The command's process group. 0 if no command is running, and SPAWN_STARTING while it is starting. */
     _Atomic int32_t group;
     _Atomic bool interrupted;           /* true if SIGINT ended the run */
     _Atomic bool interrupted_by_ctrl_c; /* true if Ctrl-C sent SIGINT to the command but not to electctl */
@@ -89,8 +89,8 @@ struct run_state {
     bool is_job;                   /* true with --schedule or --once-per */
     struct job_plan plan;          /* the job's periods; valid only if is_job */
     /*
-     * When a job stops waiting for the lease: one period length after it was invoked. MONO_NEVER unless
-     * is_job is set.
+     * The time at which a job gives up waiting for the lease: its invocation time plus plan.length_ms.
+     * MONO_NEVER if is_job is false.
      */
     struct mono period_end;
     struct mono wait_end; /* when --wait expires; MONO_NEVER without it */

@@ -17,11 +17,21 @@ struct spawn {
     char *const *argv; /* the program is looked up in PATH */
     char *const *env;
     const sigset_t *mask;
-    int nice;   /* the program's nice value, set explicitly because a real-time parent's is not inherited */
+    /*
+     * The program's nice value. It is set explicitly, because the child of a real-time process does not
+     * inherit it.
+     */
+    int nice;
     bool quiet; /* redirect standard input and output to /dev/null */
-    /* Optional. Set to SPAWN_STARTING before the fork, and to the program's process group before the exec. */
+    /*
+     * Optional output. spawn_start() stores SPAWN_STARTING here before the fork. The child stores its process
+     * group here before the exec.
+     */
     _Atomic int32_t *group;
-    /* Optional. A deadline by clock_mono(). If it has passed after the fork, the program is not executed. */
+    /*
+     * Optional deadline, on the clock_mono() clock. The child checks it after the fork, and does not execute
+     * the program if it has passed.
+     */
     const _Atomic int64_t *kill_at_us;
 };
 
@@ -45,7 +55,8 @@ pid_t spawn_interrupt_probe(pid_t group);
 int spawn_check(const char *program);
 
 /*
- * Returns a copy of `env` without the variables named in `without`, and with the "NAME=value" entries of
- * `with`. Both lists end with NULL. The strings are not copied. Free the result with mem_free().
+ * Returns a modified copy of the array `env`. The variables named in `without` are removed, and the
+ * "NAME=value" entries in `with` are added. Both lists end with NULL. The strings are not copied. Free the
+ * result with mem_free().
  */
 char **spawn_env(char *const *env, const char *const *without, char *const *with);

@@ -35,7 +35,7 @@
 #define RESTART_INTERVAL_MS 1000 /* with --restart, the minimum time between starts */
 #define BACKOFF_MIN_MS      INT64_C(30000)
 #define BACKOFF_MAX_MS      INT64_C(3600000)
-#define STABLE_MS           600000 /* a command that runs this long resets the backoff after failures */
+#define STABLE_MS           600000 /* backoff_ms is reset once the command has run for this long */
 #define READMIT_MS          30000
 #define READMIT_POLL_MS     10
 
@@ -60,7 +60,10 @@ struct supervisor {
     struct mono started_at;
     struct mono kill_at; /* when to send SIGKILL so that the command dies before the lease expires */
     struct mono stopping_since;
-    /* While STOPPING: the end of --kill-after, or MONO_NEVER if no stop signal has been sent yet. */
+    /*
+     * In the STOPPING stage: the time of the stop signal plus --kill-after. MONO_NEVER until that signal is
+     * sent.
+     */
     struct mono grace_end;
     pid_t command;            /* the command's process ID, or 0 if it is not running */
     int code;                 /* the command's exit status, valid after it has exited */
@@ -78,8 +81,8 @@ struct supervisor {
 };
 
 /*
- * Recomputes when the command must be killed, from the current lease deadline, and shares that time with the
- * frontend. Returns false if the leadership has ended or it is time to send the stop signal.
+ * Recomputes kill_at from the current lease deadline, and stores it in shared memory for the frontend.
+ * Returns true if the command can keep running: this host still leads, and the stop signal is not due yet.
  */
 static bool refresh_deadline(struct supervisor *s, struct mono now)
 {
@@ -126,8 +129,11 @@ static void send_stop_signal(struct supervisor *s, struct mono now)
 }
 
 /*
- * Enters the STOPPING stage. If `reason` is not NULL, logs it and sends the stop signal now. NULL means that
- * the command exited by itself. Any processes that it left behind then get time to finish their output.
+ * Enters the STOPPING stage. To abort the command, pass a `reason`. It is logged, and the stop signal is sent
+ * immediately.
+ *
+ * Pass NULL if the command has exited by itself. Its remaining child processes then get LEFTOVER_GRACE_MS to
+ * finish their output.
  */
 static void begin_stopping(struct supervisor *s, struct mono now, const char *reason)
 {
@@ -268,15 +274,19 @@ static void on_command_exit(struct supervisor *s, bool exited, int status)
     if (s->probe != 0) {
         siginfo_t info = {.si_pid = 0};
         /*
-         * Stop the process that detects Ctrl-C. If SIGINT has already killed it, waitid() still reports
-         * SIGINT.
+         * Kill and reap the probe, the process that detects Ctrl-C. If Ctrl-C killed the probe first,
+         * waitid() reports SIGINT instead of SIGKILL, so the Ctrl-C is still detected.
          */
         (void)kill(s->probe, SIGKILL);
         (void)waitid(P_PID, (id_t)s->probe, &info, WEXITED);
         on_probe_exit(s, info.si_status);
     }
     if (!exited && s->abort_reason == NULL && s->exit_signal == 0 && (status == SIGHUP || status == SIGINT)) {
-        s->exit_signal = status; /* the terminal was closed, or the user pressed Ctrl-C */
+        /*
+         * Assume that the terminal sent the signal: it was closed, or the user pressed Ctrl-C. Do not restart
+         * the command.
+         */
+        s->exit_signal = status;
     }
 }
 
@@ -284,7 +294,10 @@ static void on_children(struct supervisor *s)
 {
     siginfo_t info = {.si_pid = 0};
     while (waitid(P_ALL, 0, &info, WEXITED | WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0) {
-        /* Read the child's session and name before reaping it (hence WNOWAIT), while they still exist. */
+        /*
+         * WNOWAIT has left the child unreaped. Read its session ID and name now, because reaping discards
+         * them.
+         */
         pid_t pid = info.si_pid;
         bool is_job = s->is_setsid && s->code == 0 && getsid(pid) == pid && pid != s->health.pid;
         if (pid == s->command) {
@@ -292,7 +305,7 @@ static void on_children(struct supervisor *s)
         }
         info.si_pid = 0;
         if (waitid(P_PID, (id_t)pid, &info, WEXITED | WSTOPPED | WNOHANG) != 0 || info.si_pid == 0) {
-            continue; /* the child was suspended and has been continued since */
+            continue; /* the first waitid() reported a suspension, but the child has already been resumed */
         }
         bool exited = info.si_code == CLD_EXITED;
         if (info.si_code == CLD_STOPPED) {
@@ -327,7 +340,7 @@ static void report_leader(struct supervisor *s)
     }
 }
 
-/* Returns true if the supervisor must exit with the status *code. */
+/* Handles the WAITING stage. Returns true if the supervisor must exit, and then *code is the exit status. */
 static bool step_waiting(struct supervisor *s, struct mono now, int *code)
 {
     *code = s->exit_signal != 0 ? 128 + s->exit_signal : 0;
@@ -337,8 +350,8 @@ static bool step_waiting(struct supervisor *s, struct mono now, int *code)
     int status = wait_check(&s->wait, now);
     if (status >= 0) {
         /*
-         * If this process has already run the command and it failed, exit with the command's status. That is
-         * more useful than wait_check()'s status, which only explains why there was no retry.
+         * If the command has already run and failed, exit with the command's status. The status from
+         * wait_check() is less useful, because it only explains why the command was not retried.
          */
         *code = status != 0 && s->code != 0 ? s->code : status;
         return true;
@@ -378,8 +391,8 @@ static void step_running(struct supervisor *s, struct mono now)
 {
     bool leads = refresh_deadline(s, now);
     /*
-     * The frontend sends SIGKILL to the command once kill_at has passed. If the command may have died of that
-     * SIGKILL, report a lost lease instead of a normal exit.
+     * The frontend kills the command when kill_at passes. `killed` is true if that could be why the command
+     * exited. The exit is then reported as a lost lease, not as the command's own result.
      */
     bool killed = !mono_before(now, s->kill_at) && (s->is_detached || s->code == 128 + SIGKILL);
     if (s->command == 0 && !killed && !(s->is_detached && has_detached_work(s))) {
@@ -413,8 +426,10 @@ static enum job_result job_result(const struct supervisor *s)
 }
 
 /*
- * Determines and records the exit status after the command has ended. With --restart and --priority, a
- * failure also stops this host from preempting others, for an exponentially growing time.
+ * Sets the final exit status after the command has ended. For a scheduled job, also records the result.
+ *
+ * With --restart and --priority, a host whose command failed does not preempt other hosts for backoff_ms.
+ * That time doubles with each failure.
  */
 static void finish_run(struct supervisor *s, struct mono now)
 {
@@ -448,8 +463,8 @@ static void step_stopping(struct supervisor *s, struct mono now)
     }
     if (signal_command(s, late ? SIGKILL : 0) == 0 && s->command == 0) {
         /*
-         * A job that setsid(1) forked may have exited while signal_command() was scanning /proc. Collect its
-         * exit status.
+         * If the command was setsid(1), the process that it forked may have exited while signal_command() was
+         * scanning /proc. Collect that process's exit status.
          */
         on_children(s);
         atomic_store(&s->run->shared->group, 0);
@@ -470,7 +485,7 @@ static void step_stopping(struct supervisor *s, struct mono now)
     }
 }
 
-/* Returns true if the supervisor must exit with the status *code. */
+/* Handles the FINISHED stage. Returns true if the supervisor must exit, and then *code is the exit status. */
 static bool step_finished(struct supervisor *s, struct mono now, int *code)
 {
     const struct run_options *options = s->run->options;
@@ -489,7 +504,8 @@ static bool step_finished(struct supervisor *s, struct mono now, int *code)
         return true;
     }
     if (!leads || mono_sub(now, s->started_at) >= RESTART_INTERVAL_MS * INT64_C(1000)) {
-        leadership_release(&s->leadership, false); /* lets a waiting host take over before the restart */
+        /* Release the lease before restarting the command, so that a waiting host can take over. */
+        leadership_release(&s->leadership, false);
         s->stage = WAITING;
     }
     return false;
@@ -533,8 +549,8 @@ static bool advance(struct supervisor *s, int *code)
 static struct mono next_wakeup(const struct supervisor *s, struct mono now)
 {
     /*
-     * Wake up halfway to the time of SIGKILL, to share any renewed deadline with the frontend before its
-     * timer fires.
+     * The frontend learns of a renewal only when refresh_deadline() updates the shared kill_at. Wake up
+     * halfway to kill_at, so that the update happens before the frontend's kill timer fires.
      */
     struct mono half = {now.us + (s->kill_at.us - now.us) / 2};
     struct mono stop_at = deadlines_stop_at(&s->run->deadlines, s->kill_at);
@@ -571,8 +587,8 @@ static void wait_for_events(struct supervisor *s)
     (void)!read(s->leadership.wakeup_fd, &ignored, sizeof ignored);
     if (fds[4].revents != 0 && !election_context_is_over(context)) {
         /*
-         * fds[4] signals the end of the leadership, but this wakeup is spurious: the lease's timer fired
-         * while a renewal was moving the deadline. Sleep briefly instead of spinning.
+         * The descriptor from election_context_fd() is readable, but this host still leads. This happens if
+         * libelection's expiry timer fires during a renewal. Sleep for 1 ms to avoid a busy loop.
          */
         (void)poll(NULL, 0, 1);
     }
@@ -583,8 +599,9 @@ static void wait_for_events(struct supervisor *s)
 /* --- startup and shutdown --- */
 
 /*
- * Delays the exit while this process is restoring active leases to a restarted Redis node, which takes
- * several seconds. Otherwise, if only short jobs use the store, the node would never rejoin the quorum.
+ * Delays the exit while this process is restoring active leases to a restarted Redis node. The node cannot
+ * rejoin the quorum until that finishes, which takes several seconds. If all users of the store were short
+ * jobs that exited immediately, the node would never rejoin.
  */
 static void finish_readmission(struct supervisor *s)
 {

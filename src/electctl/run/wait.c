@@ -69,7 +69,10 @@ static int on_record_error(struct wait *wait, enum err err, const char *what, co
                                                       : WAIT_CONTINUE;
 }
 
-/* Returns an exit status if the job's record leaves nothing to do, otherwise WAIT_CONTINUE. */
+/*
+ * Returns WAIT_CONTINUE if the decision is to run the job. For any other decision, returns electctl's exit
+ * status.
+ */
 static int apply_decision(const struct wait *wait)
 {
     const struct run_attempt *attempt = wait->attempt;
@@ -99,8 +102,8 @@ static int begin_attempt(struct wait *wait, uint64_t token, struct mono now)
         return WAIT_CONTINUE;
     }
     /*
-     * With --attempts, do not start unless the attempt was recorded. Other hosts would not count it, and
-     * could exceed the limit.
+     * With --attempts, start the command only if the attempt was recorded. Other hosts cannot count an
+     * unrecorded attempt, so they could exceed the limit.
      */
     if (err != EA_OK && run->plan.attempts_max > 0) {
         return on_record_error(wait, err, "cannot record the attempt", reason, now);
@@ -224,9 +227,9 @@ static void report_status(struct wait *wait, const struct job_status *status, st
 }
 
 /*
- * Postpones the end of --wait by the time since the last check, if a hold-off was active at that check or is
- * active now. Also restarts the time allowed for connecting (CONNECT_MS), so that a campaign can follow the
- * hold-off.
+ * Keeps time spent in a hold-off from counting toward --wait. If a hold-off is active now or was active at
+ * the last check, wait_end is extended by the time since that check. The CONNECT_MS allowance also restarts,
+ * which leaves time for a campaign after the hold-off.
  */
 static void discount_hold_off(struct wait *wait, const struct job_status *status, struct mono now)
 {

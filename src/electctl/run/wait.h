@@ -17,24 +17,32 @@ struct wait {
     struct mono healthy_at; /* when the store last worked */
     struct mono retry_at;   /* end of the backoff after a failed attempt */
     uint64_t read_token;    /* token of the lease under which the job's record was last read */
-    bool contended;         /* another process has led, or the command has run; ends the wait to connect */
-    bool outage;            /* an outage has been reported */
-    bool record_failed;     /* a failure to read or write the job's record has been reported */
+    /*
+     * True once another process has been seen leading, or the command has started. Either shows that the
+     * store is reachable, so the extra time for connecting (CONNECT_MS) no longer applies.
+     */
+    bool contended;
+    bool outage;        /* an outage has been reported */
+    bool record_failed; /* a failure to read or write the job's record has been reported */
     bool store_reported;
     enum election_block blocked; /* why no leader could be elected at the last check */
 };
 
-/* Results of wait_check() other than an exit status. */
+/* wait_check() returns one of these negative values, or an exit status. */
 enum { WAIT_CONTINUE = -1, WAIT_START = -2 };
 
 void wait_init(struct wait *wait, struct leadership *leadership, struct run_attempt *attempt,
                struct mono now);
 
 /*
- * Decides what to do next. Returns WAIT_CONTINUE to keep waiting, WAIT_START to start the command, or an exit
- * status after logging the reason. May block for a few seconds to access a job's record.
+ * Returns WAIT_CONTINUE to keep waiting, or WAIT_START to start the command. If electctl should exit instead,
+ * logs the reason and returns the exit status. Reading or writing a job's record can block this call for a
+ * few seconds.
  */
 int wait_check(struct wait *wait, struct mono now);
 
-/* Call this when the command starts. It cancels --wait, which limits only the first start. */
+/*
+ * Records that the command has started. After this call, --wait no longer applies, so a restart or retry is
+ * not limited by it.
+ */
 void wait_started(struct wait *wait);

@@ -7,13 +7,13 @@
 #include "base/error.h"
 
 /*
- * Returns EA_CONFIG unless `name`, a value of TZ, is a zone file or a POSIX rule. NULL means the system's
- * zone.
+ * Checks that `name`, a value of TZ, is a zone file or a POSIX rule. Returns EA_CONFIG if it is neither. NULL
+ * means the system's zone.
  */
 enum err zone_check(const char *name, struct error *error) EA_MUST_CHECK;
 
 /*
- * Calls `function` with `name` as the local time zone, then restores the previous zone. No other thread may
- * be running.
+ * Calls `function` with `name` as the local time zone, then restores the previous zone. The process must be
+ * single-threaded during this call.
  */
 void zone_call(const char *name, void (*function)(void *arg), void *arg);
