@@ -14,8 +14,9 @@
 #define STATUS_MAX         255
 
 /*
- * For how long after its start an attempt is never reported as lost. The leader and the record are read
- * separately, and an attempt that starts between the two reads appears to run without a leader.
+ * An attempt that started less than this long ago is never reported as lost. The caller reads the leader
+ * first and the record second. An attempt that starts between the two reads would appear to run without a
+ * leader.
  */
 #define START_RACE_US (2 * SECOND_US)
 
@@ -202,8 +203,8 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
 {
     enum job_result result = job_attempt_result(record, has_leader, now);
     /*
-     * A success far in the future was recorded by a host with a wrong clock. Its due time is equally wrong
-     * and would hide missed runs, so the job is reported as overdue.
+     * If the last success has a timestamp far in the future, the host that recorded it had a wrong clock. The
+     * due time is then too late as well, and would hide missed runs. Report such a job as overdue.
      */
     bool from_future = record->success.finished.us > now.us + CLOCK_AHEAD_MAX_US;
     if (record->due.us != 0 && (now.us > record->due.us || from_future)) {
@@ -213,8 +214,8 @@ enum job_state job_state(const struct job_record *record, bool has_leader, struc
         return JOB_FAILED;
     }
     /*
-     * Earlier versions of electctl record no attempts, so their jobs count as running while the election has
-     * a leader.
+     * Older electctl releases do not record attempts, so `result` is JOB_RESULT_NONE. Such a job counts as
+     * running while its election has a leader.
      */
     return result == JOB_RESULT_RUNNING || (result == JOB_RESULT_NONE && has_leader) ? JOB_RUNNING : JOB_OK;
 }

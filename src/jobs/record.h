@@ -1,13 +1,16 @@
 /*
- * The record of a scheduled job (`electctl run --schedule` or `--once-per`), which is stored as the
- * election's checkpoint. The top-level members describe the last success, and are absent if there is none:
+ * The record of a scheduled job (`electctl run --schedule` or `--once-per`). It is stored as JSON in the
+ * election's checkpoint:
  *
  *  {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,
  *   "job":{"schedule":…,"due_at":…,"forgotten":true,
  *          "attempt":{"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,"duration_ms":…}}}
  *
- * Earlier versions of electctl treat any top-level "invoked_at" as a success. They ignore "job", and drop it
- * when they write. Records are plain values that the caller owns, so any thread may use these functions.
+ * The first four members describe the last successful run. They are absent until the job has succeeded.
+ * Older electctl releases treat any top-level "invoked_at" as a success. Those releases ignore the
+ * member "job", and drop it when they write the record.
+ *
+ * Records are plain values that the caller owns. Any thread can use these functions.
  */
 #pragma once
 
@@ -36,7 +39,10 @@ enum job_result {
 enum job_state { JOB_OK, JOB_RUNNING, JOB_FAILED, JOB_OVERDUE };
 
 /*
- * In the job structs, a time of 0 means unknown. Strings are valid UTF-8 but can contain control characters.
+ * The job's last successful run.
+ *
+ * In this struct and the two below, a timestamp of 0 means that the time is unknown. Strings are valid UTF-8
+ * but can contain control characters.
  */
 struct job_success {
     struct wall invoked; /* 0 if the job has never succeeded */
@@ -47,8 +53,8 @@ struct job_success {
 
 struct job_attempt {
     enum job_result result;
-    int status;         /* exit status; 0 while running */
-    uint32_t number;    /* attempts in this period on all hosts, including this one */
+    int status;      /* exit status; 0 while running */
+    uint32_t number; /* 1 for the first attempt in `period`, 2 for the first retry on any host, and so on */
     struct wall period; /* the scheduled time, or the start of the --once-per period */
     struct wall invoked;
     struct wall started;
@@ -75,15 +81,17 @@ void job_record_format(const struct job_record *record, char out[JOB_RECORD_BYTE
 void job_text_set(char *field, size_t size, const char *text);
 
 /*
- * Returns the result to show for the last attempt. An attempt that is recorded as running is reported as lost
- * if the election has no leader. The caller must read the leader before the record, or both at once.
- * Otherwise a job that has just finished appears to be lost.
+ * Returns the result to show for the last attempt. Returns JOB_RESULT_LOST if the record shows a running
+ * attempt but the election has no leader.
+ *
+ * The caller must read the leader before the record, or both at once. In the opposite order, a job that
+ * finishes between the two reads would be reported as JOB_RESULT_LOST.
  */
 enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now);
 
 /*
- * Returns the job's overall state. JOB_OVERDUE takes precedence over the others, so a job that hangs or keeps
- * failing becomes overdue. A lost attempt counts as failed.
+ * Returns the job's overall state. A job that is past its due time is JOB_OVERDUE, even if it is still
+ * running or has failed. An attempt with JOB_RESULT_LOST counts as a failure.
  */
 enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now);
 

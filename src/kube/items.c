@@ -33,8 +33,8 @@ enum err kube_json_parse(struct str text, json_t **out, struct error *error)
 }
 
 /*
- * Appends bytes to the current item or, outside the array "items", to the envelope (the rest of the
- * document). Commas and spaces between items are discarded.
+ * Inside the array "items", appends the bytes to items->item, but discards the commas and spaces between
+ * elements. Outside that array, appends the bytes to items->envelope.
  */
 static enum err store_bytes(struct kube_items *items, const char *from, const char *to, struct error *error)
 {
@@ -94,7 +94,8 @@ static enum err finish_item(struct kube_items *items, bool (*on_item)(void *arg,
 }
 
 /*
- * Returns false if the bracket is too deep or not allowed here. Items must be objects, separated by commas.
+ * Handles an opening '{' or '['. Returns false if the nesting would exceed KUBE_DEPTH_MAX. Also returns false
+ * for an element of "items" that is not an object or lacks its separating comma.
  */
 static bool open_bracket(struct kube_items *items, char bracket)
 {

@@ -24,14 +24,14 @@
 
 struct kube_items {
     struct buf item;     /* The text received so far of the current item. */
-    struct buf envelope; /* The text of the document without its items. */
+    struct buf envelope; /* The document's text, except for the elements of the array "items". */
     unsigned depth;      /* The number of open braces and brackets. */
     bool in_items;       /* True inside the array "items". */
     bool after_item;     /* True after an item, where a comma must precede the next one. */
     bool in_string;
     bool in_escape;       /* True after a backslash in a string. */
-    bool after_items_key; /* True if the last string directly in the root object was "items". */
-    size_t string_at;     /* The offset in `envelope` of the last string directly in the root object. */
+    bool after_items_key; /* True if the root object's most recent key or string value was "items". */
+    size_t string_at;     /* The offset in `envelope` of the root object's most recent key or string value. */
     size_t n;             /* The number of items parsed so far. */
 };
 

@@ -36,8 +36,8 @@ struct kube_transfer;
 #define KUBE_NAMESPACE_BYTES_MAX 63
 
 /*
- * The source of the cluster configuration: a kubeconfig file, the pod's service account, or the service
- * account with a kubeconfig file as the fallback.
+ * Selects whether the cluster configuration comes from a kubeconfig file or from the pod's service account.
+ * KUBE_FROM_POD_OR_FILE tries the service account first.
  */
 enum kube_access_from { KUBE_FROM_FILE, KUBE_FROM_POD, KUBE_FROM_POD_OR_FILE };
 
@@ -70,8 +70,9 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
 void kube_close(struct kube *kube);
 
 /*
- * Returns the pod's namespace or that of the kubeconfig's context, which defaults to "default". Returns NULL
- * if the service account's volume has no namespace file.
+ * Returns the client's namespace. With a service account, this is the pod's namespace, or NULL if the volume
+ * has no `namespace` file. With a kubeconfig, it is the current context's namespace, or "default" if the
+ * context has none.
  */
 const char *kube_namespace(const struct kube *kube);
 
@@ -100,9 +101,11 @@ struct kube_request {
     struct mono deadline;      /* The deadline for all attempts together. May be MONO_NEVER. */
     bool no_retry;
     /*
-     * Optional. Receives the body of a 2xx response as it arrives, in which case `response` stays empty. The
-     * first call has no bytes and marks the end of the headers. It runs inside libcurl, so it must not call
-     * the client. To abort the request, it sets `err` and `error` and returns false.
+     * Optional. Receives the body of a 2xx response in pieces as it arrives. If on_body is set, `response`
+     * stays empty. The first call passes no bytes and signals that the headers have arrived.
+     *
+     * on_body runs inside libcurl, so it must not call the Kubernetes client. To abort the request, it sets
+     * `err` and `error` and returns false.
      */
     bool (*on_body)(struct kube_request *request, struct str bytes);
     void (*done)(struct kube_request *request);
@@ -132,8 +135,8 @@ struct kube_request {
     struct error error;
     struct str response; /* The body. Valid only during `done`. */
     /*
-     * True if some attempt of this write may have been applied although it did not report success. A final
-     * 409 or 404 may then be the result of that earlier attempt.
+     * True if an attempt of this write failed in a way that leaves its outcome unknown. The server may have
+     * applied that attempt, which can cause a retry to fail with 409 or 404.
      */
     bool maybe_applied;
 

@@ -12,8 +12,8 @@
 
 #define MARGIN_S 1
 /*
- * The annotation that records that MARGIN_S was added to the stored duration. Its value is the original
- * duration and the renewTime of that write: "15s from 2026-01-01T12:00:00.123456Z".
+ * The annotation that marks a stored duration as including MARGIN_S. Its value holds the duration without the
+ * margin, and the Lease's renewTime. Example: "15s from 2026-01-01T12:00:00.123456Z".
  */
 #define MARGIN_ANNOTATION "election-agent/holder-counts-on"
 #define MARGIN_BYTES      64
@@ -126,8 +126,9 @@ static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
 }
 
 /*
- * Subtracts the safety margin that add_margin() added to the stored duration. It does so only if the margin
- * annotation matches renewTime. Otherwise another program wrote the Lease last, and added no margin.
+ * Reverses add_margin() by subtracting MARGIN_S from the duration. MARGIN_ANNOTATION must match the Lease's
+ * duration and renewTime. A mismatch means that another program wrote the Lease last and added no margin, so
+ * the duration stays unchanged.
  */
 static void remove_margin(struct kube_lease *lease)
 {
@@ -164,8 +165,8 @@ static void add_margin(struct kube_lease *lease)
 /* --- from JSON --- */
 
 /*
- * Copies a string field. A missing field becomes an empty string. An embedded NUL becomes DEL, so that the
- * result is not truncated and cannot equal a valid name.
+ * Copies a string field to `out`. A missing field becomes an empty string. Each NUL byte in the value is
+ * replaced with 0x7f (DEL). A NUL would truncate the C string, which could then equal a valid name.
  */
 static bool get_text(const json_t *object, const char *key, char *out, size_t cap)
 {

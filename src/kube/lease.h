@@ -25,8 +25,8 @@ struct kube_lease {
     char version[KUBE_VERSION_BYTES]; /* resourceVersion. An update fails if the stored version differs. */
     char holder[KUBE_NAME_BYTES_MAX + 1]; /* spec.holderIdentity. Empty if the Lease has no holder. */
     /*
-     * leaseDurationSeconds, minus the one-second safety margin that is added on writing. 0 if the Lease does
-     * not expire.
+     * The lease duration, or 0 if the Lease does not expire. The stored leaseDurationSeconds is one second
+     * longer; see the top of this file.
      */
     int32_t duration_s;
     int64_t transitions;  /* spec.leaseTransitions, or 0 if absent. */
@@ -38,7 +38,10 @@ struct kube_lease {
 };
 
 void kube_lease_fini(struct kube_lease *lease);
-/* Makes a deep copy. `to` must be zeroed or hold a lease, which is released. */
+/*
+ * Makes a deep copy of `from`, and frees the previous contents of `to`. `to` must be zeroed or hold a valid
+ * lease.
+ */
 void kube_lease_copy(struct kube_lease *to, const struct kube_lease *from);
 
 /* Returns the annotation's value, or an empty string. The result is valid until the lease is modified. */
@@ -70,8 +73,8 @@ struct kube_lease_call {
     void *user;
 
     /*
-     * The result, as in struct kube_request. With EA_OK, `lease` is the stored Lease. It is valid only during
-     * `done`.
+     * The result fields, with the same meaning as in struct kube_request. If `err` is EA_OK, `lease` holds
+     * the Lease that the API server returned. `lease` is valid only during `done`.
      */
     enum err err;
     int status;
@@ -88,13 +91,13 @@ struct kube_lease_call {
 /* Reads a Lease. Fails with EA_NOT_FOUND if it does not exist. */
 void kube_lease_get(struct kube *kube, struct kube_lease_call *call, const char *ns, const char *name);
 /*
- * Creates a Lease. lease->version must be empty. Fails with EA_HELD if the Lease exists, and with
- * EA_NOT_FOUND if the namespace does not.
+ * Creates a Lease. lease->version must be empty. Fails with EA_HELD if the Lease already exists. Fails with
+ * EA_NOT_FOUND if the namespace does not exist.
  */
 void kube_lease_create(struct kube *kube, struct kube_lease_call *call, const struct kube_lease *lease);
 /*
- * Replaces a Lease if the stored one still has the version lease->version, which must be set. Fails with
- * EA_HELD otherwise.
+ * Replaces a Lease with a compare-and-swap. lease->version must be set. Fails with EA_HELD if the stored
+ * Lease has a different resourceVersion.
  */
 void kube_lease_update(struct kube *kube, struct kube_lease_call *call, const struct kube_lease *lease);
 /* Cancels the call without calling `done`. A write may already have been applied. */

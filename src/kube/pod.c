@@ -58,9 +58,13 @@ static struct str waiting_reason(const json_t *status)
 }
 
 /*
- * Returns the reason why a container is failing, or an empty string. A waiting container is failing unless it
- * is starting normally. A terminated container is failing unless it exited with 0 and `may_complete` is set,
- * which means that Kubernetes will not restart it. With restarts, even exit code 0 can be a crash loop.
+ * Returns the reason why a container is failing, or an empty string if it is not failing.
+ *
+ * A waiting container is failing, except for the normal startup reasons ContainerCreating and
+ * PodInitializing.
+ *
+ * A terminated container is normally failing even with exit code 0, because it may be in a restart loop. If
+ * `may_complete` is set, Kubernetes will not restart the container, so exit code 0 is a success.
  */
 static struct str failure_of(const json_t *status, bool may_complete)
 {

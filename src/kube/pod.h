@@ -20,16 +20,16 @@ struct kube_application {
 };
 
 /*
- * Derives the application's state from the named container, or from all regular containers if `container` is
- * NULL, empty or unknown. Init containers and native sidecars count only while they keep the application from
- * starting.
+ * Fills *out from the status of the container named `container`. If `container` is NULL, empty or not in the
+ * pod, uses all regular containers. Init containers and native sidecars affect the result only while they
+ * prevent the application from starting.
  */
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out);
 
 /* A GET request for one pod. The caller sets the first four members, and the others hold the result. */
 struct kube_pod_call {
     struct mono deadline;
-    const char *container; /* The application's container, or NULL to check all containers. */
+    const char *container; /* The name of the container to check, or NULL to check all containers. */
     void (*done)(struct kube_pod_call *call);
     void *user;
 

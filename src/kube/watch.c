@@ -1,12 +1,14 @@
 /*
  * The states of a watch:
  *
- *   LISTING    reads all pages. Next is STREAMING.
- *   STREAMING  reads one event per line. It reconnects when the stream ends, and lists again on 410 Gone.
- *   PAUSING    follows a failure. Next is STREAMING, or LISTING if the last list is no longer usable.
+ *  LISTING    The watch reads all pages of the collection, and then moves to STREAMING.
+ *  STREAMING  The watch reads one event per line, and reconnects when the stream ends. A 410 Gone leads
+ *             back to LISTING.
+ *  PAUSING    The watch waits after a failure. It then moves to STREAMING if it can resume from its last
+ *             resourceVersion, and otherwise to LISTING.
  *
- * Data is buffered inside libcurl's callback and delivered at the end of the loop iteration, so that on_event
- * can call any client function.
+ * libcurl's callback only buffers data. Events are delivered at the end of the loop iteration, outside
+ * libcurl, so that on_event can call any kube_*() function.
  */
 #include "kube/watch.h"
 
@@ -17,7 +19,8 @@
 #include "base/sm.h"
 #include "kube/client/internal.h"
 
-#define STREAM_S 300 /* The average timeoutSeconds of a stream. Each request varies it by up to 20%. */
+/* The timeoutSeconds parameter of a watch request. Each request randomly adds or subtracts up to 20%. */
+#define STREAM_S 300
 /* How long after timeoutSeconds the client still waits for the server to end the stream. */
 #define STREAM_GRACE_S 20
 #define LIST_MS        60000
@@ -28,8 +31,8 @@
 #define STREAM_MIN_MS 1000
 #define STATUS_GONE   410
 /*
- * The length of an outage after which the watch lists again instead of resuming. An outage this long may hide
- * a restore of etcd, which invalidates the last resourceVersion.
+ * If the watch has been failing for this long, it lists the collection again instead of resuming. etcd may
+ * have been restored from a backup in that time, which would invalidate the last resourceVersion.
  */
 #define RELIST_AFTER_MS 30000
 
@@ -54,7 +57,7 @@ struct kube_watch {
     struct loop_task free_task;
     struct loop_timer pause;
     struct mono opened; /* When the current stream's headers arrived, or 0. */
-    /* True if the stream's headers have arrived, and deliver_stream() has not handled that yet. */
+    /* Set when the stream's response headers arrive. deliver_stream() clears it on its next call. */
     bool open_pending;
     bool synced;
     bool broken; /* True if KUBE_BROKEN was reported and the watch has not recovered. */
@@ -160,7 +163,10 @@ static void on_list_done(struct kube_list *l)
     if (is_stopped(w)) {
         return;
     }
-    /* 410 Gone means that the list expired between two pages. The first time, restart it without a delay. */
+    /*
+     * 410 Gone means that the `continue` token expired between two pages. If this is the first failure in a
+     * row, list again without a backoff.
+     */
     if (l->status == STATUS_GONE && w->failures == 0) {
         w->failures = 1;
         start_list(w);
@@ -218,7 +224,7 @@ static bool set_version(struct kube_watch *w, const json_t *object)
     return true;
 }
 
-/* Converts an ERROR event, which contains a Status object and ends the stream. */
+/* Converts the Status object of an ERROR watch event to *error. Such an event ends the stream. */
 static enum err read_error_event(struct kube_watch *w, const json_t *status, struct error *error)
 {
     const char *message = json_string_value(json_object_get(status, "message"));
@@ -248,7 +254,10 @@ static enum err deliver_line(struct kube_watch *w, struct str line, struct error
         err = error_set(error, EA_PROTOCOL, "%s: an event without resourceVersion", w->options.what);
     } else {
         w->failures = 0;
-        /* Bookmarks and unknown event types only advance the version. */
+        /*
+         * BOOKMARK events and unknown event types are not passed to on_event. They only update the
+         * resourceVersion.
+         */
         for (size_t i = 0; i < ARRAY_LENGTH(events); i++) {
             if (strcmp(type, events[i].type) == 0) {
                 emit(w, events[i].event, object);
@@ -286,8 +295,8 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
         at = newline + 1;
     }
     /*
-     * Put an incomplete last line back for the next call. w->bytes is still empty, because libcurl cannot
-     * append to it while this function runs.
+     * If the last line is incomplete, save it in w->bytes for the next call. The order of the bytes is
+     * preserved, because libcurl cannot have appended to w->bytes while this function ran.
      */
     if (err == EA_OK && !is_stopped(w) && at < end) {
         buf_add(&w->bytes, at, (size_t)(end - at));
@@ -304,8 +313,8 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
         w->open_pending = true;
     }
     /*
-     * Limit the buffer's size. Complete lines are removed in every loop iteration, so it normally holds at
-     * most one partial event plus the data read in one iteration.
+     * Limit the size of w->bytes. Every loop iteration removes the complete lines, so the buffer normally
+     * holds at most one partial event plus one iteration's input.
      */
     if (bytes.n > 2 * KUBE_ITEM_BYTES_MAX - w->bytes.n) {
         request->err = error_set(&request->error, EA_TOO_LARGE, "%s: an event has more than %zu bytes",

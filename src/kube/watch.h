@@ -28,16 +28,18 @@ struct kube_list {
     bool no_retry;
     struct mono deadline;
     /*
-     * Receives each object, which is valid only during the call. It runs inside libcurl, so it must not call
-     * the Kubernetes client. To abort the list, it sets `error` and returns false.
+     * Called for each listed object. `object` is valid only during the call. The callback runs inside
+     * libcurl, so it must not call the Kubernetes client. To abort the list, the callback sets list->error
+     * and returns false.
      */
     bool (*item)(struct kube_list *list, json_t *object);
     void (*done)(struct kube_list *list);
     void *user;
 
     /*
-     * The result. Status 410 means that the list's version expired between two pages, and the caller must
-     * start again. EA_TOO_LARGE means that KUBE_LIST_ITEMS_MAX or KUBE_LIST_BYTES_MAX was exceeded.
+     * The result. If `status` is 410, the `continue` token expired between two pages, and the caller must
+     * restart the list. If `err` is EA_TOO_LARGE, the list exceeded KUBE_LIST_ITEMS_MAX or
+     * KUBE_LIST_BYTES_MAX.
      */
     enum err err;
     int status;
@@ -70,7 +72,7 @@ enum kube_event {
     /* A full list begins, and each listed object follows as KUBE_ADDED. The event has no object. */
     KUBE_LISTING,
     KUBE_ADDED,    /* An object was created or listed. It may have been reported before. */
-    KUBE_MODIFIED, /* An object has changed. This may be the first event for it. */
+    KUBE_MODIFIED, /* An object has changed. There may have been no KUBE_ADDED for it. */
     KUBE_DELETED,  /* An object was deleted. The event carries its last state. */
     /* The list is complete, so objects that it omitted no longer exist. The event has no object. */
     KUBE_SYNCED,
@@ -93,8 +95,11 @@ struct kube_watch_options {
 
 /*
  * Lists the collection, then watches it from the list's resourceVersion. When the stream ends, the watch
- * reconnects from the last version seen. It lists again after 410 Gone, and after an outage long enough that
- * etcd may have been restored. Failures are retried with backoff, respecting Retry-After.
+ * reconnects from the last resourceVersion that it received. Failures are retried with backoff, respecting
+ * Retry-After.
+ *
+ * The watch lists the collection again after a 410 Gone. It also does so after an outage of 30 s or more,
+ * because etcd may have been restored from a backup meanwhile.
  */
 struct kube_watch *kube_watch_start(struct kube *kube, const struct kube_watch_options *options);
 

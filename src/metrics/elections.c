@@ -15,8 +15,8 @@ struct tracked_election {
     const char *reason;
     uint64_t leaders;
     /*
-     * The number of new leaders in the window of METRICS_WINDOW_US that contains `last`, and in the window
-     * before it.
+     * Counts of new leaders per time window of METRICS_WINDOW_US. recent[0] covers the window that contains
+     * `last`. recent[1] covers the window before it.
      */
     uint32_t recent[2];
     bool is_job;

@@ -1,7 +1,9 @@
 /*
- * The state behind the metrics that have an election as a label. Clients choose the names, so both the memory
- * and the number of series are bounded, and the series that matter most to an operator are kept. struct
- * metrics owns this state. Any thread can call these functions.
+ * Tracks elections for the metrics that have the election's name as a label. Clients can create any number of
+ * elections, so memory use and the number of series are limited. Each metric reports only the worst cases,
+ * such as the longest vacancies.
+ *
+ * struct metrics owns this state. Any thread can call these functions.
  */
 #pragma once
 
@@ -17,13 +19,13 @@
 #define METRICS_TRACKED_MAX 10000 /* The maximum number of elections that are tracked for one metric. */
 
 /*
- * An election is reported as changing often once it has had this many new leaders in the current and the
- * previous time window of METRICS_WINDOW_US.
+ * metrics_elections_changing() lists an election only if it has had at least this many new leaders recently.
+ * The count is the sum over two time windows of METRICS_WINDOW_US, the current one and the previous one.
  */
 #define METRICS_RECENT_MIN 5
 #define METRICS_WINDOW_US  INT64_C(300000000)
 
-/* How long a vacancy is remembered after a candidate last reported it. */
+/* An election or group stays listed as vacant for this long after its vacancy was last recorded. */
 #define METRICS_WAITING_US INT64_C(30000000)
 
 struct metrics_elections;
@@ -43,18 +45,21 @@ void metrics_elections_new_leader(struct metrics_elections *elections, struct st
 void metrics_elections_mark_job(struct metrics_elections *elections, struct str kind, struct str election);
 
 /*
- * Records that a campaign found no leader but was not elected. `reason`, a string literal, is the cause of
- * the vacancy. NULL keeps the previous reason.
+ * Records that the election is vacant. Call it when a campaign fails although the election has no leader.
+ * `reason` is the cause of the vacancy and must be a string literal. If `reason` is NULL, the previous reason
+ * is kept.
  */
 void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
                               const char *reason, struct mono now);
 
-/* Records that the election has a leader. Takes no lock unless some election is vacant. */
+/*
+ * Records that the election has a leader. Takes a lock only if at least one election is recorded as vacant.
+ */
 void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election);
 
 /*
- * Records whether a shard group with members has a vacant shard. A vacancy is forgotten after
- * METRICS_WAITING_US without a report.
+ * Records whether a shard group has a shard without an owner. Call it only for a group that has members. A
+ * recorded vacancy expires METRICS_WAITING_US after the last call.
  */
 void metrics_elections_group(struct metrics_elections *elections, struct str kind, struct str group,
                              bool has_vacancy, struct mono now);
@@ -76,8 +81,9 @@ struct metrics_election_list {
 };
 
 /*
- * Lists the elections whose leader has recently changed most often, at least METRICS_RECENT_MIN times. A
- * row's value counts the election's new leaders, and resets after 2 * METRICS_WINDOW_US without a new leader.
+ * Lists the elections whose leader has changed most often in the last two time windows (see
+ * METRICS_RECENT_MIN). A row's value is a counter of the election's new leaders. The counter resets when the
+ * election has had no new leader for 2 * METRICS_WINDOW_US.
  */
 void metrics_elections_changing(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                 struct metrics_election_list *out);

@@ -24,7 +24,7 @@ extern const struct metrics_family metrics_families[METRICS_FAMILY_COUNT];
 const char *metrics_type_name(enum metrics_type type); /* For example, "counter". */
 
 /*
- * Appends a family's HELP, TYPE and UNIT lines. UNIT exists only in OpenMetrics, which also omits a counter's
- * _total suffix.
+ * Appends a family's HELP and TYPE lines. In the OpenMetrics format, also appends the UNIT line, and writes a
+ * counter's name without its _total suffix.
  */
 void metrics_family_head(const struct metrics_family *family, bool openmetrics, struct buf *out);

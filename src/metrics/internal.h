@@ -1,7 +1,8 @@
 /*
- * The counters behind struct metrics, which owns them. Private to src/metrics. Only a worker's own thread
- * writes its counters, while a scrape reads them from any thread, so they are relaxed atomics. Padding keeps
- * different workers off the same cache line.
+ * The definition of struct metrics and of the per-worker counters that it owns. Private to src/metrics.
+ *
+ * Each worker's counters are written only by that worker's thread. They are relaxed atomics because a scrape
+ * can read them from any thread. Padding keeps the counters of different workers in different cache lines.
  */
 #pragma once
 

@@ -22,7 +22,10 @@ static bool is_healthy(const struct metrics_job *job)
     return job->state != JOB_OVERDUE && job->failed_attempts == 0;
 }
 
-/* Returns a free row or, for an unhealthy job, a healthy job's row. Returns NULL if there is neither. */
+/*
+ * Returns the row in which to store `job`, or NULL if there is no room. When all rows are in use, an
+ * unhealthy job replaces a healthy one.
+ */
 static struct metrics_job *row_for(struct metrics_jobs *jobs, const struct metrics_job *job)
 {
     if (jobs->n < METRICS_JOBS_MAX) {
@@ -49,8 +52,8 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
         job.failed = (struct wall){attempt->started.us + attempt->duration_ms * 1000};
     } else if (result == JOB_RESULT_RUNNING && attempt->number > 0) {
         /*
-         * A retry is running. Keep reporting the earlier attempts as failed, so that an alert on them stays
-         * active until the job succeeds.
+         * The current attempt is still running, and all earlier attempts have failed. Keep reporting those
+         * failures, so that an alert stays active until the job succeeds.
          */
         job.failed_attempts = attempt->number - 1;
     }

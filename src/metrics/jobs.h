@@ -25,7 +25,10 @@ struct metrics_jobs {
     struct arena arena;
     struct metrics_job rows[METRICS_JOBS_MAX];
     size_t n;
-    /* The index from which to search for a healthy job's row to replace when `rows` is full. */
+    /*
+     * When `rows` is full, an unhealthy job replaces a healthy one. The search for a healthy row starts at
+     * this index.
+     */
     size_t healthy;
     uint64_t total[METRICS_JOB_STATES]; /* Jobs per state, including those beyond `rows`. */
 };

@@ -22,7 +22,10 @@ void kinds_fini(struct kinds *kinds)
     pthread_mutex_destroy(&kinds->add_lock);
 }
 
-/* Returns the kind's entry, or NULL with *slot set to the free slot for it. */
+/*
+ * Returns the entry for the kind `name`. If there is none, returns NULL and sets *slot to the index at which
+ * to insert it.
+ */
 static struct kinds_entry *find(struct kinds *kinds, struct str name, uint64_t hash, size_t *slot)
 {
     for (size_t i = hash & (KINDS_SLOTS - 1);; i = (i + 1) & (KINDS_SLOTS - 1)) {

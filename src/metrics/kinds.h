@@ -30,7 +30,7 @@ struct kinds {
 };
 
 void kinds_init(struct kinds *kinds);
-/* No other thread may still use the table. */
+/* Call kinds_fini() only after all other threads have stopped using the table. */
 void kinds_fini(struct kinds *kinds);
 
 /* Returns the kind's index, adding the kind if necessary. Returns KINDS_OTHER if the table is full. */

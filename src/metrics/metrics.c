@@ -32,8 +32,9 @@ static void set_bounds(struct metrics *metrics, const double *seconds, size_t n)
         assert(seconds[i] > 0 && (i == 0 || seconds[i] > seconds[i - 1]));
         metrics->bounds_s[i] = seconds[i];
         /*
-         * Convert the bound to whole microseconds, the unit of all durations. Adding 1e-3 keeps floor() from
-         * losing a microsecond when a bound such as 0.0025 is slightly smaller in floating point.
+         * Convert the bound to whole microseconds, the unit of all durations. Floating-point rounding can
+         * leave the product just below an integer, such as 2499.9999 instead of 2500. Adding 1e-3 corrects
+         * that before floor().
          */
         metrics->bounds_us[i] = (int64_t)floor(seconds[i] * 1e6 + 1e-3);
     }
@@ -173,8 +174,9 @@ static struct worker_series *add_series(struct metrics_worker *worker, unsigned 
 }
 
 /*
- * Finds or adds the series. The labels are few and long-lived, so they are compared by pointer. Equal strings
- * at different addresses get separate series, which the scrape merges.
+ * Returns the worker's series with these labels, adding it if necessary. The label strings are compared by
+ * pointer, which works because there are few of them and they outlive the metrics. Equal strings at different
+ * addresses create separate series, and metrics_render() merges those.
  */
 static struct worker_series *find_series(struct metrics_worker *worker, const char *node,
                                          const char *operation, bool success)

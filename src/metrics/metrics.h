@@ -96,19 +96,20 @@ void metrics_request_end(struct metrics_worker *worker, enum metrics_action acti
                          int64_t duration_us);
 void metrics_unavailable(struct metrics_worker *worker);
 /*
- * Counts a response stream as opened (`change` is 1) or closed (-1). The request that opened the stream is
- * measured separately, and ends with the first response.
+ * Updates the number of open response streams. `change` is 1 when a stream opens and -1 when it closes. The
+ * request metrics cover such a call only up to its first response.
  */
 void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
 /*
- * Adds `n` to the kind's count of reassigned shards. Passing 0 creates the series in advance, because
- * Prometheus cannot detect an increase in a series' first sample.
+ * Adds `n` to the kind's count of reassigned shards. Passing 0 creates the series with the value 0.
+ * Prometheus needs that earlier sample to detect the first increase.
  */
 void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
 /*
  * Records the latency of a store operation. `node` and `operation` are not copied and must outlive the
- * metrics. Combinations beyond METRICS_STORE_SERIES_MAX count as "other".
+ * metrics. Each combination of `node`, `operation` and `success` is a series. Once a worker has
+ * METRICS_STORE_SERIES_MAX series, new combinations are labeled "other".
  */
 void metrics_store_operation(struct metrics_worker *worker, const char *node, const char *operation,
                              bool success, int64_t duration_us);

@@ -174,7 +174,10 @@ static void samples_requests_in_flight(struct scrape *scrape)
     for (unsigned action = 0; action < METRICS_ACTION_COUNT; action++) {
         uint64_t in_flight = 0;
         for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
-            /* The worker updates both counters while they are read, so `ended` can exceed `begun`. */
+            /*
+             * The worker keeps updating its counters during the scrape, so the two values can be
+             * inconsistent. Use 0 if `ended` exceeds `begun`.
+             */
             uint64_t ended = count_ended(scrape->metrics->workers[i], action);
             uint64_t begun = worker_read(&scrape->metrics->workers[i]->begun[action]);
             in_flight += begun > ended ? begun - ended : 0;
@@ -215,8 +218,9 @@ static struct str kind_label(struct scrape *scrape, unsigned index)
 }
 
 /*
- * Returns true for a real kind named "other". That is also the label for kinds beyond METRICS_KINDS_MAX, so
- * their counters must be merged, or two series would have the same labels.
+ * Returns true if a client has named this kind "other". The label "other" is also used for all kinds beyond
+ * METRICS_KINDS_MAX. The caller must add up both sets of counters, because two series cannot have the same
+ * labels.
  */
 static bool is_named_other(struct scrape *scrape, unsigned index)
 {
@@ -258,7 +262,10 @@ static void samples_elections(struct scrape *scrape)
     }
 }
 
-/* Writes a sample for every reason, including zeros, if the kind has had any leader change. */
+/*
+ * Writes the kind's leader changes, as one sample per reason. A reason that never occurred gets the value 0.
+ * Writes nothing if all counts are 0.
+ */
 static void kind_changes(struct scrape *scrape, struct str kind, const uint64_t changes[ACTION_COUNT])
 {
     uint64_t any = 0;
@@ -306,8 +313,8 @@ static bool may_view(const struct scrape *scrape, struct str kind, struct str el
 }
 
 /*
- * Like begin_sample(), but also adds the labels `kind` and `election`. Returns false, and writes nothing, if
- * the client may not see this election.
+ * Like begin_sample(), but also adds the labels `kind` and `election`. If the scraping client lacks
+ * permission to view the election, writes nothing and returns false.
  */
 static bool begin_named(struct scrape *scrape, enum metrics_id id, struct str kind, struct str election)
 {
@@ -362,7 +369,10 @@ static void samples_shard_vacancy(struct scrape *scrape)
     }
 }
 
-/* Adds the kind's reassignments on all workers to *total. Returns whether the kind has had a shard group. */
+/*
+ * Adds every worker's count of reassigned shards for this kind to *total. Returns true if any worker has ever
+ * seen a shard group of this kind.
+ */
 static bool add_reassignments(const struct scrape *scrape, unsigned kind, uint64_t *total)
 {
     bool has_groups = false;

@@ -54,7 +54,10 @@ struct connect {
     struct dns_lookup *lookup; /* The DNS lookup in progress, or NULL. */
     struct addrinfo *resolved; /* The result of the lookup, or NULL. */
     struct addrinfo *next;     /* The next address to try. */
-    /* The only address to try if the host is an IP address or a Unix socket path, which needs no lookup. */
+    /*
+     * The address to connect to when no DNS lookup is needed. Used if `host` is an IP address or a Unix
+     * socket path.
+     */
     struct addrinfo literal;
     struct sockaddr_storage literal_address;
 

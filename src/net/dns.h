@@ -17,8 +17,8 @@
 struct dns_lookup;
 
 /*
- * Starts a lookup. Returns EA_NOMEM or EA_IO, and sets *out to NULL, if memory, a file descriptor or a thread
- * is not available.
+ * Starts a lookup. Starting needs memory, a file descriptor and a thread. If one of them is unavailable, sets
+ * *out to NULL and returns EA_NOMEM or EA_IO.
  */
 enum err dns_lookup_open(struct dns_lookup **out, const char *host, struct error *error) EA_MUST_CHECK;
 

@@ -50,7 +50,10 @@ struct listener {
     void *user;
     int fd;
     bool closing;
-    /* True if the socket came from a parent process, which keeps it and its queue open after we exit. */
+    /*
+     * True if the socket was inherited from the parent process. The parent keeps the socket open, so queued
+     * connections survive when this process exits.
+     */
     bool inherited;
     struct loop_timer pause;
     struct mono next_shortage_log;
@@ -97,8 +100,8 @@ static enum err parse_address(struct listener *l, const struct listener_options 
                           error);
     }
     /*
-     * "localhost" is the only host name accepted. Clients that resolve it always try 127.0.0.1, so no lookup
-     * is needed.
+     * Treat "localhost" as 127.0.0.1, without a DNS lookup. Every client that connects to "localhost" tries
+     * that address. No other host name is accepted.
      */
     if (str_eq_nocase(address, STR("localhost"))) {
         address = STR("127.0.0.1");

@@ -17,16 +17,18 @@ struct listener_options {
     struct str address; /* "::" (dual stack), "0.0.0.0", "127.0.0.1" or "localhost", "::1", or "unix:/path" */
     uint16_t port;      /* If 0, the kernel chooses a port; see listener_port(). Unused for a Unix socket. */
     /*
-     * The descriptor of a listening socket that this process inherited, or 0 to open a new socket. An
-     * inherited socket is duplicated, and `address` and `port` are ignored. Its connections stay in the
-     * kernel's queue until listener_start().
+     * The descriptor of an inherited listening socket, or 0 to open a new socket. If it is set, the listener
+     * duplicates the descriptor and ignores `address` and `port`. Connections then wait in the kernel's queue
+     * until listener_start() is called.
      */
     int inherited_fd;
     struct tls_identity *tls; /* NULL for plaintext. Must outlive the listener. */
     /*
-     * A listener of another loop with which to share an address, instead of using `address` and `port`. It
-     * must stay open until listener_open() returns. NULL for the first listener on an address, which fails to
-     * open if any other socket uses that address, even with SO_REUSEPORT.
+     * Optional. An open listener on another loop. The new listener shares the sibling's address, and ignores
+     * `address` and `port`. The sibling must stay open until listener_open() returns.
+     *
+     * Pass NULL for the first listener on an address. listener_open() then fails if any other socket uses
+     * that address, even a socket with SO_REUSEPORT.
      */
     const struct listener *sibling;
     /*
@@ -43,8 +45,9 @@ struct listener_options {
 };
 
 /*
- * Opens a listener. Replaces a stale Unix socket file on which no process accepts connections. Returns
- * EA_BUSY if the address is in use, EA_CONFIG if it is invalid or not local, and EA_IO for other failures.
+ * Opens a listener. An existing Unix socket file is replaced if no process is listening on it. Returns
+ * EA_BUSY if the address is in use. Returns EA_CONFIG if the address is invalid or not assigned to this host.
+ * Returns EA_IO for other failures.
  */
 enum err listener_open(struct listener **out, struct loop *loop, const struct listener_options *options,
                        struct error *error) EA_MUST_CHECK;
@@ -55,8 +58,8 @@ void listener_start(struct listener *listener);
 uint16_t listener_port(const struct listener *listener); /* Returns 0 for a Unix socket. */
 
 /*
- * The buffer size for listener_host(), which writes the IP address that the socket is bound to, or "unix".
- * For an inherited socket, the result can differ from the address in the options.
+ * listener_host() writes the IP address that the socket is bound to, or "unix" for a Unix socket. For an
+ * inherited socket, this can differ from `address` in the listener's options.
  */
 #define LISTENER_HOST_BYTES 46
 void listener_host(const struct listener *listener, char out[LISTENER_HOST_BYTES]);

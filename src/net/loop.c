@@ -1,12 +1,13 @@
 /*
- * How one loop iteration maps to libuv's phases:
+ * One loop iteration runs in these libuv phases:
  *
- *   prepare  Runs the stages again if close callbacks queued tasks, and decides how long to sleep.
- *   poll     Reads ready sockets. The first loop_enter() reads the clock.
- *   check    Runs the start tasks, the due timers and the stages.
- *   close    Runs libuv's close callbacks.
+ *  prepare  Runs any tasks that close callbacks queued with loop_at_end(). Decides how long to sleep.
+ *  poll     Reads ready sockets. The first call of loop_enter() reads the clock.
+ *  check    Runs the loop_at_start() tasks, then the due timers, then the loop_at_end() tasks.
+ *  close    Runs libuv's close callbacks.
  *
- * Our timers are kept in a timer wheel. A single uv_timer wakes the loop when the earliest one is due.
+ * Every struct loop_timer is kept in a timer wheel. A single uv_timer wakes the loop when the earliest one is
+ * due.
  */
 #include "net/loop.h"
 
@@ -26,8 +27,8 @@
  */
 #define TIMERS_PER_ITERATION 256
 /*
- * The number of tasks that timers may queue in one iteration before the remaining timers must wait. Tasks are
- * limited separately because one, such as writing a response, costs more than firing a timer.
+ * Once timer callbacks have queued this many tasks, the remaining timers wait for the next iteration. Tasks
+ * have their own limit because running a task, such as writing a response, costs more than firing a timer.
  */
 #define TIMER_TASKS_MAX 4
 
@@ -57,14 +58,18 @@ struct loop {
     uint64_t uv_began_ms;    /* uv_now() at the start of this iteration. */
     struct mono last_poll;   /* When sockets were last polled. */
     struct mono stall_ended; /* When polling last resumed after a gap of LOOP_STALL_MS or more. */
-    bool poll_pending; /* Set just before libuv polls, so that the next iteration updates `last_poll`. */
+    /* Set just before libuv polls. If it is set, the next iteration updates `last_poll`. */
+    bool poll_pending;
 
     struct wheel wheel;
     struct mono sleep_until; /* When the `sleep` timer fires, or MONO_NEVER if it is not running. */
 
     /* When the next iteration should start at the latest. Used to detect pauses of the process. */
     struct mono expected_start;
-    /* How late this iteration started, if that must still be reported to `pause_watchers`. Otherwise 0. */
+    /*
+     * The delay to report to `pause_watchers`, measured from `expected_start`. 0 if there is nothing to
+     * report.
+     */
     int64_t late_us;
     struct loop_pause_watcher *pause_watchers;
 
@@ -161,7 +166,10 @@ struct wall loop_wall(const struct loop *loop)
 
 struct mono loop_refresh(struct loop *loop)
 {
-    /* Begin the iteration if necessary, so that a pause of the process is still detected. */
+    /*
+     * loop_now() begins the iteration if that has not happened yet. Do not skip this call, because beginning
+     * an iteration is what detects a pause of the process.
+     */
     (void)loop_now(loop);
     loop->now = clock_mono(loop->clock);
     loop->wall_known = false;
@@ -169,8 +177,8 @@ struct mono loop_refresh(struct loop *loop)
 }
 
 /*
- * The time budget per iteration for one batch of background work, such as accepting connections. It grows to
- * a quarter of the iteration's elapsed time if that is longer, so that this work still progresses under load.
+ * The minimum time that loop_time_budget() grants. Long iterations get a larger budget, so that background
+ * work such as accepting connections still progresses under load.
  */
 #define TIME_BUDGET_US 50
 
@@ -360,8 +368,8 @@ void loop_post(struct loop *loop, struct loop_message *message)
     } while (!atomic_compare_exchange_weak_explicit(&loop->posted, &newest, message, memory_order_release,
                                                     memory_order_relaxed));
     /*
-     * If the list was not empty, an earlier message has already requested a wakeup, which delivers this one
-     * too.
+     * Wake the loop only if the list was empty. Otherwise a wakeup is already pending, and it delivers all
+     * messages in the list.
      */
     if (newest == NULL) {
         (void)uv_async_send(&loop->wake);

@@ -51,8 +51,8 @@ void loop_stop(struct loop *loop);
 bool loop_step(struct loop *loop);
 
 /*
- * Returns when the next timer or task is due, or MONO_NEVER if there is none. The caller of loop_step() must
- * not sleep past this time.
+ * Returns the time at which the next timer or task is due, or MONO_NEVER if there is none. A program that
+ * uses loop_step() must call it again by that time.
  */
 struct mono loop_next(const struct loop *loop);
 
@@ -63,17 +63,19 @@ struct wall loop_wall(const struct loop *loop);
 
 /*
  * loop_was_stalled() returns true if the loop recently went at least LOOP_STALL_MS without polling its
- * sockets, because it was idle or the process was paused. Input that is read now may have been waiting for
- * that long. The result stays true for several iterations, because a connection is accepted in one iteration
- * and read in a later one.
+ * sockets. This happens when the loop is idle or the process is paused. Input that is read after such a gap
+ * may be as old as the gap.
+ *
+ * The result stays true for several iterations, because a new connection is accepted in one iteration and
+ * read in a later one.
  */
 #define LOOP_STALL_MS 100
 bool loop_was_stalled(const struct loop *loop);
 
 /*
- * Begins the loop iteration if this is its first callback: reads the clock and calls the loop_watch_pauses()
- * watchers. Every libuv callback outside net/, such as those for signals and libcurl's sockets, must call
- * this function first.
+ * Every libuv callback outside net/, such as a signal callback, must call loop_enter() first. The first call
+ * in a loop iteration reads the clock. If the process was paused, that call also notifies the
+ * loop_watch_pauses() watchers.
  */
 void loop_enter(struct loop *loop);
 
@@ -104,8 +106,8 @@ void loop_timer_start(struct loop *loop, struct loop_timer *timer, struct mono a
 void loop_timer_stop(struct loop *loop, struct loop_timer *timer);
 
 /*
- * Returns true if more timers were due than this iteration could fire. A store uses this to delay sending its
- * batch briefly, so that the batch includes the requests that the remaining timers will make.
+ * Returns true if some due timers had to wait for the next iteration. In that case a store briefly delays
+ * sending its batch of requests, so that the requests from those timers can join the batch.
  */
 bool loop_has_due_timers(const struct loop *loop);
 
@@ -129,15 +131,15 @@ struct loop_task {
 };
 
 /*
- * Runs the task in the given stage of this iteration, or of the next iteration if that stage has passed. A
- * task that queues itself while running runs again in the next iteration, and the loop does not sleep in
- * between.
+ * Queues the task for `stage` of the current iteration. If that stage has already run, the task runs in the
+ * next iteration. A task that queues itself from its own callback also runs in the next iteration. The loop
+ * does not sleep while a task is queued.
  */
 void loop_at_end(struct loop *loop, enum loop_stage stage, struct loop_task *task);
 
 /*
- * Runs the task the next time the loop has polled for input, before timers fire. Use it for work that must
- * not run inside the calling function.
+ * Queues the task to run after the loop's next poll for input, and before timers fire. Use this for work that
+ * must not run inside the calling function.
  */
 void loop_at_start(struct loop *loop, struct loop_task *task);
 
@@ -177,13 +179,14 @@ void loop_chunk_return(struct loop *loop, void *chunk);
 /* --- detecting pauses --- */
 
 /*
- * How late an iteration must start for the loop to call the watchers registered with loop_watch_pauses(). Such a
- * delay occurs when the process is suspended or its virtual machine is migrated. The watchers are called
- * before any input of that iteration is read.
+ * If an iteration starts more than LOOP_LATE_MS late, the loop calls the watchers registered with
+ * loop_watch_pauses(). It calls them before reading any input. Such a delay occurs when the process is
+ * suspended or its virtual machine is migrated.
  *
- * Under loop_run(), a loop with watchers wakes at least every LOOP_LATE_MS / 2, so an idle loop detects
- * pauses too. Under loop_step(), only a late timer reveals a pause. The caller allocates each watcher, which
- * stays registered until the loop is freed.
+ * If there are watchers, loop_run() wakes at least every LOOP_LATE_MS / 2, so that an idle loop detects
+ * pauses too. loop_step() detects a pause only if a timer is overdue.
+ *
+ * The caller allocates each watcher. A watcher stays registered until the loop is freed.
  */
 #define LOOP_LATE_MS 1000
 struct loop_pause_watcher {

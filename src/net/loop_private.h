@@ -13,8 +13,8 @@ struct read_fairness;
 struct chunk_pool *loop_chunks(struct loop *loop);
 
 /*
- * Returns a scratch buffer of LOOP_CHUNK_BYTES. stream_reserve() returns it on a closed stream, so that the
- * output is discarded.
+ * Returns a scratch buffer of LOOP_CHUNK_BYTES whose contents are never sent. stream_reserve() uses this
+ * buffer to discard writes to a closed stream.
  */
 uint8_t *loop_scratch(struct loop *loop);
 
@@ -24,22 +24,23 @@ struct slab *loop_stream_slab(struct loop *loop, size_t object_bytes);
 struct read_fairness *loop_read_fairness(struct loop *loop);
 
 /*
- * Returns the deadline for one batch of background work, such as accepting or closing connections. The batch
- * gets 50 µs, or a quarter of the time that the iteration has taken so far if that is longer. The remaining
- * work waits for the next iteration, so that a burst does not delay requests. Callers always process at least
- * one item.
+ * Returns the deadline for one batch of background work, such as accepting or closing connections. The budget
+ * is a quarter of the time that this iteration has taken so far, but at least 50 µs.
+ *
+ * Callers always process at least one item. After the deadline they leave the remaining items for the next
+ * iteration, so that a burst does not delay requests.
  */
 struct mono loop_time_budget(const struct loop *loop);
 bool loop_time_budget_is_spent(const struct loop *loop, struct mono end);
 
 /*
- * Limits the CPU time that TLS handshakes take in one loop iteration. A step processes one read of handshake
- * input, and `steps` counts them in the current iteration.
+ * Limits the CPU time that TLS handshakes take in one loop iteration. A handshake step is the processing of
+ * the input from one read. `steps` is the number of steps so far in this iteration.
  */
 struct loop_handshake_budget {
     unsigned steps;
-    struct mono end;  /* When this iteration's time for handshakes runs out. Set by its first step. */
-    unsigned waiting; /* The number of connections whose step is postponed to a later iteration. */
+    struct mono end;  /* The deadline for handshake steps in this iteration. Set when the first step runs. */
+    unsigned waiting; /* The number of connections whose handshake is postponed to a later iteration. */
 };
 struct loop_handshake_budget *loop_handshake_budget(struct loop *loop);
 

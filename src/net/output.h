@@ -25,13 +25,17 @@ struct chunk_pool {
     struct chunk *idle;
     size_t n;    /* The number of idle chunks. */
     size_t lent; /* The number of chunks in use. */
-    /* The minimum of `n` since the last trim, which is the number of chunks that stayed idle throughout. */
+    /*
+     * The number of chunks that have stayed idle since the last chunk_pool_trim(). This is the lowest value
+     * of `n` in that time.
+     */
     size_t unused;
 };
 
-/* The number of idle chunks that chunk_pool_trim() always keeps, and the maximum number of idle chunks. */
+/* chunk_pool_trim() does not shrink the pool below this many idle chunks. */
 #define CHUNK_POOL_KEEP ((size_t)8)
-#define CHUNK_POOL_MAX  ((size_t)256)
+/* The maximum number of idle chunks. */
+#define CHUNK_POOL_MAX ((size_t)256)
 
 struct chunk *chunk_pool_get(struct chunk_pool *pool) __attribute__((returns_nonnull));
 void chunk_pool_put(struct chunk_pool *pool, struct chunk *chunk);

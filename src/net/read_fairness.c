@@ -1,17 +1,16 @@
 #include "net/read_fairness.h"
 
 /*
- * How long a loop iteration should take when it reads a busy connection (one whose client sends faster than
- * we read). A longer iteration halves the read size for such connections, and a shorter one increases it by
- * STEP_BYTES.
+ * The target duration of a loop iteration that reads a busy connection (see read_fairness.h). If the
+ * iteration exceeds the target, busy_read_bytes is halved. Otherwise busy_read_bytes grows by STEP_BYTES.
  */
 #define ITERATION_TARGET_US 100
 #define BUSY_READ_MIN_BYTES ((size_t)512)
 #define STEP_BYTES          ((size_t)128)
 
 /*
- * If no other connection has been read for this long, busy connections get the full read size again. Small
- * reads are less efficient, and help only when other connections are waiting.
+ * If only busy connections have been read for this long, they get the full read size again. Small reads are
+ * less efficient, and help only when other connections are waiting.
  */
 #define UNCONTENDED_AFTER_US 100000
 

@@ -1,10 +1,10 @@
 /*
- * Keeps busy connections from delaying all others. A connection is busy if its client sends faster than the
- * agent reads.
+ * Keeps busy connections from delaying the other connections. A connection is busy if its client sends faster
+ * than the agent reads.
  *
- * Each loop iteration reads only one busy connection, in round-robin order, so the other connections wait for
- * at most one such read. While those other connections have traffic, the size of that read adapts to keep
- * iterations short.
+ * Each loop iteration reads from only one busy connection, chosen round-robin. The other connections
+ * therefore wait for at most one large read. While the other connections have traffic, the read size for busy
+ * connections is adjusted to keep iterations short.
  *
  * Each loop embeds one struct read_fairness, used only on its thread.
  */
@@ -24,10 +24,13 @@
 struct read_fairness {
     unsigned n_busy;        /* The number of readable busy connections so far in this iteration. */
     unsigned n_busy_before; /* The number of readable busy connections in the previous iteration. */
-    /* Which readable busy connection is read in this iteration, counting from 0 in polling order. */
+    /*
+     * The index of the busy connection to read in this iteration. Busy connections are numbered from 0 in the
+     * order in which libuv reports them as readable.
+     */
     unsigned next;
     bool has_read_busy;     /* A busy connection was read in this iteration. */
-    size_t busy_read_bytes; /* The number of bytes to read from a busy connection. */
+    size_t busy_read_bytes; /* The current size limit for one read from a busy connection. */
     struct mono iteration_start;
     struct mono last_normal_read; /* When a connection that is not busy was last read. */
 };
@@ -41,7 +44,7 @@ void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono n
 void read_fairness_end_iteration(struct read_fairness *fairness, struct mono now);
 
 /*
- * Call this for each busy connection that is readable. Returns true for the one that may be read in this
- * iteration.
+ * Call this once for each busy connection that is readable. Returns true if the caller should read that
+ * connection now. At most one call per iteration returns true.
  */
 bool read_fairness_may_read(struct read_fairness *fairness);

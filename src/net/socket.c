@@ -1,10 +1,10 @@
 /*
- * This file polls sockets with uv_poll and does its own I/O instead of using libuv's streams. That way a
- * request costs one recv() and one send(), a write to a dead peer raises no SIGPIPE, and an idle connection
- * holds no buffers.
+ * This file polls sockets with uv_poll and does its own I/O instead of using libuv's streams. As a result, a
+ * request costs one recv() and one send(), writes never raise SIGPIPE, and an idle connection holds no
+ * buffers.
  *
- * The states are described in net/stream_ops.h. A DEAD stream calls on_closed and frees itself from libuv's
- * close callback, or from its task if that is still queued.
+ * net/stream_ops.h describes the states. In STREAM_DEAD, libuv's close callback calls on_closed and frees the
+ * stream. If the stream's `task` is still queued at that point, the task does both instead.
  */
 #include "net/socket.h"
 
@@ -25,11 +25,12 @@
 #include "net/stream_ops.h"
 
 /*
- * The maximum number of write calls for one connection per loop iteration, and of buffers per call. They keep
- * one connection from starving the others.
+ * The maximum number of write calls for one connection per loop iteration. This keeps one connection from
+ * starving the others.
  */
 #define WRITES_PER_ITERATION 4
-#define CHUNKS_PER_WRITE     16U
+/* The maximum number of buffers in one write call. */
+#define CHUNKS_PER_WRITE 16U
 
 /*
  * The number of consecutive short reads after which a connection no longer counts as busy. A connection
@@ -60,7 +61,10 @@ struct socket_stream {
     bool poll_closed;    /* libuv's close callback has run. */
     bool
         throttles_reads; /* True for client connections, whose reads are throttled as read_fairness.h describes. */
-    /* The number of short reads still needed before the connection stops counting as busy. */
+    /*
+     * The connection is busy while this is nonzero. A read that fills the buffer sets it to
+     * BUSY_COOLDOWN_READS. Every other read decrements it.
+     */
     uint8_t busy_cooldown;
 };
 
@@ -356,16 +360,16 @@ static size_t read_limit(const struct socket_stream *sock)
         return LOOP_READ_BYTES;
     }
     /*
-     * A client that sends faster than we read stays throttled even after the loop has stalled. Unthrottled
-     * reads from all such clients would take long enough to cause another stall.
+     * Throttle a busy connection even if loop_was_stalled() is true. Full-size reads from all busy
+     * connections would take long enough to stall the loop again.
      */
     if (sock->busy_cooldown > 0) {
         return fairness->busy_read_bytes;
     }
     if (loop_was_stalled(sock->stream.loop)) {
         /*
-         * While the loop was stalled, a client may have sent a request and then canceled it. A large read
-         * gets both, so the cancellation is seen together with the request.
+         * While the loop was not polling, a client may have sent a request and then its cancellation. Use a
+         * large read to receive both together, so that the agent knows that the request is already canceled.
          */
         return LOOP_READ_BYTES;
     }
@@ -426,8 +430,8 @@ static void on_socket_error(struct socket_stream *sock)
 }
 
 /*
- * Returns false if this is a busy connection that must wait for its turn (read_fairness.h). No input is lost:
- * libuv reports the socket as readable again in the next iteration.
+ * Returns true if the socket should be read in this iteration. Busy connections take turns (read_fairness.h).
+ * Skipping a read loses no input, because libuv reports the socket as readable again in the next iteration.
  */
 static bool may_read_now(const struct socket_stream *sock)
 {
@@ -456,8 +460,9 @@ static void on_poll(uv_poll_t *handle, int status, int events)
     if (events & UV_READABLE) {
         if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
             /*
-             * Input is not wanted now, so stop polling for it. Doing this here instead of in socket_pause()
-             * saves two system calls for most pauses, which end before any input arrives.
+             * The stream is paused or its input has ended, so stop polling for input. socket_pause() does not
+             * stop polling, because most pauses end before any input arrives. Those pauses then cost no
+             * system calls.
              */
             update_poll(sock);
         } else if (may_read_now(sock)) {

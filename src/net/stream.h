@@ -1,12 +1,14 @@
 /*
  * A bidirectional byte stream. Sockets, TLS and the tests' in-memory streams all implement this interface.
  *
- * Input is pushed to the handler, which must consume all of it. Pause the stream to stop further input.
- * Output is collected in buffers borrowed from the loop and written at the end of the iteration, so an idle
- * stream holds no buffer.
+ * The stream passes input to the handler's on_data, which must consume all of it. stream_pause() stops
+ * further input.
  *
- * Closing is asynchronous. on_closed is the last callback, and the stream frees itself when it returns. Use a
- * stream only on its loop's thread.
+ * Output is collected in buffers borrowed from the loop, and is written at the end of the loop iteration. An
+ * idle stream holds no buffer.
+ *
+ * Closing is asynchronous. on_closed is the last callback, and the stream frees itself after on_closed
+ * returns. Use a stream only on its loop's thread.
  */
 #pragma once
 
@@ -31,8 +33,8 @@ struct stream_handler {
      */
     void (*on_end)(struct stream *stream);
     /*
-     * Optional. Called at the end of the iteration after stream_flush_later(), so that the handler can
-     * produce output.
+     * Optional. Lets the handler add output just before the stream writes. Called at the end of the loop
+     * iteration, if stream_flush_later() requested it.
      */
     void (*on_flush)(struct stream *stream);
     /*
@@ -67,22 +69,22 @@ struct stream {
 void stream_start(struct stream *stream, const struct stream_handler *handler, void *user);
 
 /*
- * Returns a contiguous output buffer of at least `min` bytes (at most 16 KiB), and sets *capacity to its
- * size. Fill it and call stream_commit() before any other call on the stream. After stream_close(), the
- * output is discarded.
+ * Returns a contiguous output buffer of at least `min` bytes, and sets *capacity to its size. `min` must not
+ * exceed 16 KiB. Fill the buffer and call stream_commit() before any other call on the stream. Output that is
+ * added after stream_close() is discarded.
  */
 uint8_t *stream_reserve(struct stream *stream, size_t min, size_t *capacity) __attribute__((returns_nonnull));
 void stream_commit(struct stream *stream, size_t n);
 
-/* Copies any number of bytes to the output. */
+/* Appends `n` bytes to the output. Unlike stream_reserve(), this has no size limit. */
 void stream_write(struct stream *stream, const void *bytes, size_t n);
 
-/* Returns the number of committed bytes that the kernel has not accepted yet. */
+/* Returns the number of output bytes that are still waiting to be written to the kernel. */
 size_t stream_backlog(const struct stream *stream);
 
 /*
- * Requests an on_flush call at the end of this iteration, before output is written. Output that is already
- * committed is sent without this request.
+ * Requests a call of on_flush at the end of this loop iteration, before output is written. Output from
+ * stream_write() or stream_commit() is sent automatically and does not need this function.
  */
 void stream_flush_later(struct stream *stream);
 
@@ -94,8 +96,8 @@ void stream_pause(struct stream *stream);
 void stream_resume(struct stream *stream);
 
 /*
- * stream_close() writes the committed output and then closes the sending side (FIN or close_notify). The
- * stream closes fully when the peer does the same, or after STREAM_LINGER_MS.
+ * stream_close() writes all pending output and then closes the sending side (FIN or close_notify). The stream
+ * then waits up to STREAM_LINGER_MS for the peer to close its side.
  */
 #define STREAM_LINGER_MS 2000
 void stream_close(struct stream *stream);
@@ -104,8 +106,8 @@ void stream_close(struct stream *stream);
 void stream_abort(struct stream *stream);
 
 /*
- * Returns true if the next read would report end of file or a reset, even though on_end has not been called
- * yet. Returns false if unread data comes first. Costs one system call.
+ * Checks whether the peer has disconnected, without waiting for on_end. Returns true if the next read would
+ * report end of file or a reset. Returns false while there is unread data. Costs one system call.
  */
 bool stream_has_ended(const struct stream *stream);
 

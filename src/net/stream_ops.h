@@ -23,8 +23,9 @@ struct stream_ops {
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);
     /*
-     * Requests on_drain once the backlog is at most STREAM_LOW_BYTES, even if it never exceeded
-     * STREAM_HIGH_BYTES. TLS calls this on its underlying stream.
+     * Requests a call of on_drain when the backlog is STREAM_LOW_BYTES or less. Without this request,
+     * on_drain is called only after the backlog has exceeded STREAM_HIGH_BYTES. A TLS stream calls this on
+     * its underlying stream.
      */
     void (*expect_drain)(struct stream *stream);
     bool tls;

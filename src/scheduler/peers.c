@@ -53,7 +53,8 @@ static uint64_t hash_handover(const struct scheduler *scheduler, const struct pe
 }
 
 /*
- * Returns whether this agent handed the lease to the message's candidate after that candidate began to wait.
+ * Returns true if this agent recently handed the lease message->token over to message->candidate. A handover
+ * counts only if the candidate was already waiting when it happened.
  */
 static bool was_handed_over(const struct scheduler *scheduler, const struct peer_message *message,
                             struct mono now)
@@ -94,16 +95,18 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 }
 
 /*
- * Returns whether to send `message`, this waiter's request that the leader step down, to the other agents. If
- * the leader is at this agent or will not be preempted, the message becomes PEER_WAITING, which only reports
- * the candidate. The caller holds the lock.
+ * Returns true if `message` should be sent to the other agents. The caller holds the lock.
+ *
+ * On entry, `message` is the waiter's PEER_STEP_DOWN. This function changes it to PEER_WAITING if the leader
+ * is connected to this agent, or if the waiter will not preempt the leader. PEER_WAITING only reports that
+ * the candidate is waiting.
  */
 static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, struct peer_message *message,
                                  struct mono now)
 {
     /*
-     * This waiter is a handover request, not a candidate. With a drain, it is broadcast even if the leader is
-     * at this agent, because every agent must block the leader's renewals.
+     * A handover request is announced only if it has a drain timeout. It is then announced even if the leader
+     * is connected to this agent, because every agent must block the leader's renewals.
      */
     if (waiter->is_handover) {
         return waiter->drain_ms > 0;
@@ -135,9 +138,11 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     struct peer_message query = step_down;
     bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
     /*
-     * If the leader has the same name as a candidate waiting at this agent (a namesake), a handover may have
-     * created the lease for that candidate, so query the other agents. The first waiter does this for the
-     * whole queue, because only it polls the store.
+     * A namesake is a candidate that waits at this agent and has the same name as the lease's leader. A
+     * handover may have created the lease for the namesake. To find out, send a PEER_STEP_DOWN in its name:
+     * the agent that performed the handover replies with PEER_TAKE_OVER.
+     *
+     * The first waiter checks on behalf of the whole queue, because only the first waiter polls the store.
      */
     bool checks_namesakes = wait_queue_is_first(&waiter->entry) || str_eq(step_down.candidate, lease->leader);
     struct waiter *namesake =
@@ -166,9 +171,11 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
 void peers_retract(const struct waiter *waiter, bool elected)
 {
     /*
-     * Notify other agents only if this candidate or handover was announced to them. An elected candidate
-     * needs no message, because they receive the store's event. The fencing token 1 is a placeholder:
-     * receivers ignore the value, but reject 0.
+     * Send a message only if this candidate or handover was announced earlier. An elected candidate needs no
+     * message, because the store notifies the other agents of the new leader.
+     *
+     * The fencing token 1 is a placeholder. Receivers do not use the value, but reject a message with the
+     * token 0.
      */
     if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
         struct peer_message message = peers_message_of(
@@ -193,9 +200,11 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
     (void)remote_remove(table, message->kind, message->election, STR(""),
                         message->by_handover ? UINT64_MAX : message->token);
     /*
-     * An agent also receives its own messages, which do not identify their sender. Treat a message as our own
-     * if it names a candidate that we announced, unless its priority is better than that of every candidate
-     * waiting here.
+     * An agent also receives its own messages, and a message does not identify its sender. Assume that this
+     * agent sent the message if both conditions hold:
+     *
+     *  - The message's candidate waits at this agent, and this agent has announced it.
+     *  - The first waiter at this agent has the message's priority or a better one.
      */
     bool is_echo = local != NULL && local->work->announced_token >= message->token &&
                    first->entry.priority <= message->priority;
@@ -216,9 +225,11 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
 }
 
 /*
- * Handles a request for the leader to step down, and returns true if `reply` should be sent. The reply is
- * PEER_TAKE_OVER if the lease was handed over to the requesting candidate, or PEER_LEADER_PRIORITY if that
- * candidate's priority is not better than the leader's.
+ * Handles a PEER_STEP_DOWN from a waiting candidate. Returns true if the caller should send `reply`, which is
+ * one of:
+ *
+ *  PEER_TAKE_OVER        This agent has already handed the lease over to that candidate.
+ *  PEER_LEADER_PRIORITY  The leader stays, because its priority is at least as good as the candidate's.
  */
 static bool on_step_down(struct scheduler *scheduler, const struct peer_message *message, struct mono now,
                          struct peer_message *reply)
@@ -272,8 +283,8 @@ static void on_take_over(struct scheduler *scheduler, const struct peer_message 
 }
 
 /*
- * Handles the message that a leader has resumed its lease on another Hold stream. Notifies the leader's older
- * streams at this agent.
+ * Handles PEER_STREAM_MOVED, which means that a leader has reconnected and now holds its lease on a new Hold
+ * stream. Notifies any previous Hold stream of that leader at this agent.
  */
 static void on_stream_moved(struct scheduler *scheduler, const struct peer_message *message)
 {

@@ -1,11 +1,14 @@
 /*
- * Sends and receives the peer messages (core/peer_message.h) with which agents on one store coordinate
- * preemption and handover. DESIGN.md describes each message. Private to src/scheduler.
+ * Sends and receives the messages that agents on one store exchange to coordinate preemption and handover.
+ * core/peer_message.h defines the messages, and DESIGN.md describes them. Private to src/scheduler.
  *
- *     the candidate's agent                the leader's agent
- *     ── PEER_STEP_DOWN ─────────────────► asks the leader to stop, or replies PEER_LEADER_PRIORITY
- *     ◄─ PEER_TAKE_OVER ────────────────── the leader has stopped
- *     takes the lease in the store, under a new fencing token
+ * A preemption across two agents has these steps:
+ *
+ *  1. The candidate's agent sends PEER_STEP_DOWN.
+ *  2. The leader's agent notifies the leader that it must stop. If the candidate's priority is not good
+ *     enough, the agent replies with PEER_LEADER_PRIORITY instead, and the leader stays.
+ *  3. When the leader has stopped, its agent sends PEER_TAKE_OVER.
+ *  4. The candidate's agent takes the lease in the store, with a new fencing token.
  *
  * Call these functions on the thread of the given worker or waiter, without holding the scheduler's lock. A
  * message and its strings belong to the caller, and are needed only during the call.
@@ -14,7 +17,10 @@
 
 #include "scheduler/queue.h"
 
-/* Returns a message about this candidacy. `token` is the fencing token of the lease that it refers to. */
+/*
+ * Builds a message with the candidacy's election, candidate and priority. `token` is the fencing token of the
+ * lease that the message refers to.
+ */
 
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
                                      uint64_t token);
@@ -22,18 +28,20 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
 void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
 /*
- * Call after the waiter has read the current lease. Notifies other agents that the candidate is waiting, or
- * asks the leader to step down for it. If the lease is in the name of a candidate that waits at this agent,
- * also checks whether a handover created it for that candidate.
+ * Notifies the other agents that the waiter's candidate is waiting, or that the leader should step down for
+ * that candidate. Call this after the waiter has read `lease` from the store.
+ *
+ * lease->leader can itself be a candidate that still waits at this agent. In that case, this function also
+ * checks whether a handover gave the lease to that candidate.
  */
 void peers_announce(struct waiter *waiter, const struct election_lease *lease);
 /*
- * Call after the waiter has left its queue. Notifies other agents that the candidate no longer waits, or that
- * the handover has ended.
+ * Notifies the other agents that the waiter has left its queue. For a candidate, the message is
+ * PEER_WITHDRAWN. For a handover request, it is PEER_HANDOVER_DONE.
  */
 void peers_retract(const struct waiter *waiter, bool elected);
 /*
- * Sends the PEER_TAKE_OVER of a completed handover, and records it so that it can be repeated for a target
- * that missed it.
+ * Sends PEER_TAKE_OVER to notify the target of a handover that it now has the lease. Also records the
+ * handover, so that this agent can send the message again if the target missed it.
  */
 void peers_send_handover(const struct scheduler_worker *worker, const struct peer_message *message);

@@ -3,11 +3,14 @@
 #include "base/mem.h"
 
 /*
- * How long local waiters leave a vacant election to another candidate. YIELD_MS applies to a preferred
- * candidate at another agent. YIELD_HANDOVER_MS applies to the target of a handover whose agent has gone
- * silent, and exceeds the one second between a live handover's messages.
+ * When an election becomes vacant, waiters at this agent delay their campaign by this long if a candidate
+ * with a better priority waits at another agent.
  */
-#define YIELD_MS          250
+#define YIELD_MS 250
+/*
+ * Replaces YIELD_MS if another agent started a handover and then stopped sending messages. The delay lets the
+ * handover's target campaign first. It must exceed 1 s, the normal interval between a handover's messages.
+ */
 #define YIELD_HANDOVER_MS 1500
 
 static struct waiter *waiter_at(struct queue_entry *entry)
@@ -39,9 +42,7 @@ struct waiter *queue_handover_target(struct waiter *handover)
     return target != NULL ? target : handover;
 }
 
-/*
- * A leader that was elected by a handover is not preempted by the candidates that were already waiting then.
- */
+/* If a handover elected the leader, only candidates that began to wait after the handover can preempt it. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since)
 {
     return leader->is_shutting_down || (priority < leader->candidacy.priority &&
@@ -126,8 +127,8 @@ void queue_join(struct waiter *waiter)
 }
 
 /*
- * Call when the waiter leaves without taking the lease that was offered to it. Notifies the leader, which
- * must find another successor.
+ * Call this when a waiter was chosen as the leader's successor, but leaves the queue without taking the
+ * lease. Notifies the leader, so that another successor is chosen.
  */
 static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 {
@@ -142,8 +143,9 @@ static void decline_offer(struct scheduler *scheduler, struct waiter *waiter)
 }
 
 /*
- * Call when `target` has left the queue. Wakes the waiter that represents a handover to it, if any. That
- * waiter either finds that the target leads, or must now take the lease in the target's name.
+ * Call this when `target` has left the queue. If a handover request to `target` is first in the queue, wakes
+ * that request. If `target` was elected, the handover is then complete. Otherwise the request must acquire
+ * the lease on behalf of `target`.
  */
 static void wake_handover(const struct scheduler *scheduler, const struct waiter *target)
 {
@@ -187,9 +189,13 @@ void queue_set_successor(struct waiter *waiter, uint64_t token)
 /* --- Choosing the next store operation --- */
 
 /*
- * If the election has a handover whose target waits at this agent, lets the target campaign without being
- * first in the queue. The handover must be local, or from an agent that has stopped sending messages. Returns
- * true if a waiter other than `first` will campaign.
+ * Lets the target of a handover campaign even if it is not first in the queue. The target must be waiting at
+ * this agent. There are two cases:
+ *
+ *  - `first` is the handover request.
+ *  - Another agent started the handover and then stopped sending messages.
+ *
+ * Returns true if the target will campaign instead of `first`.
  */
 static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first)
 {
@@ -210,7 +216,10 @@ static bool delegate_to_target(struct scheduler *scheduler, struct waiter *first
     return target != first;
 }
 
-/* Returns the candidate at another agent that should fill a vacancy before this waiter, or NULL. */
+/*
+ * Returns the candidate at another agent that should be elected in preference to this waiter, or NULL. That
+ * is a handover's target, or a candidate with a better priority.
+ */
 static struct remote_candidate *find_preferred_remote(const struct waiter *waiter)
 {
     const struct scheduler *scheduler = scheduler_of(waiter);
@@ -322,7 +331,10 @@ struct queue_status queue_get_status(struct waiter *waiter)
     return status;
 }
 
-/* Returns the earliest arrival among the waiters that specify options, or NULL. The caller holds the lock. */
+/*
+ * Among the waiters that specify election options, returns the one that arrived first. Returns NULL if no
+ * waiter specifies any. The caller holds the lock.
+ */
 static const struct waiter *first_with_options(const struct waiter *first)
 {
     const struct waiter *found = NULL;
@@ -335,15 +347,18 @@ static const struct waiter *first_with_options(const struct waiter *first)
     return found;
 }
 
-/* Only the first waiter of a queue may campaign, so it submits the options on behalf of the other waiters. */
+/*
+ * Election options are stored by a campaign, and only the first waiter in a queue campaigns. The first waiter
+ * therefore also submits the options that other waiters specify.
+ */
 bool queue_propose_options(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     struct election_request *request = waiter->request;
     const struct waiter *source = NULL;
     /*
-     * Do not propose options once the election has had some: if an operator clears them, they must stay
-     * cleared.
+     * Once this waiter has seen options on the election, it never proposes any. Otherwise it would set the
+     * options again after an operator has cleared them.
      */
     waiter->work->proposed_options |= election_options_are_set(&request->lease.options);
     if (waiter->work->proposed_options || waiter->is_handover) {

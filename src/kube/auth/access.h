@@ -41,12 +41,19 @@ struct kube_access {
     char *key_file;
     struct buf key;
     char *token;
-    /* The path of a token file. It overrides `token` if it is readable, and is reloaded when it changes. */
+    /*
+     * The path of a token file. If the file is readable, its contents override `token`. The client reloads
+     * the file when it changes.
+     */
     char *token_file;
     char *user; /* For HTTP basic authentication. */
     char *password;
     struct kube_plugin *plugin;
-    json_t *exec_config; /* The cluster's extension data for credential plugins. */
+    /*
+     * Settings from the cluster's `extensions` list in the kubeconfig. The client passes them to the
+     * credential plugin.
+     */
+    json_t *exec_config;
 };
 
 /*

@@ -1,6 +1,9 @@
 /*
- * Keeps the client's credential current. It comes from the kubeconfig, from a token file that is reloaded
- * when it changes, or from a plugin that runs again when its credential expires or is rejected.
+ * Loads and refreshes the client's credential, which has one of three sources:
+ *
+ *  - The kubeconfig.
+ *  - A token file. The client reloads the file when it changes.
+ *  - A plugin. The client runs it again when the credential expires or the API server rejects it.
  */
 #include <jansson.h>
 #include <string.h>
@@ -13,8 +16,8 @@
 #include "kube/timestamp.h"
 
 /*
- * How long before its expiry a credential is refreshed. A credential that is valid for at most twice this
- * long is used until it expires.
+ * The client refreshes a plugin's credential this long before it expires. A short-lived credential, valid for
+ * at most 2 * EXPIRY_MARGIN_US, is instead used until it expires.
  */
 #define EXPIRY_MARGIN_US INT64_C(10000000)
 /* The minimum time for which a credential is used, so that the plugin does not run for every request. */

@@ -1,7 +1,7 @@
 /*
- * Runs a credential plugin as a child process, with limits on its run time and output. The plugin prints the
- * credential on stdout and errors on stderr. The state is freed when its three libuv handles (the process and
- * two pipes) have closed.
+ * Runs a credential plugin as a child process, with limits on its run time and output size. The plugin prints
+ * the credential on stdout and errors on stderr. A struct kube_exec is freed after its three libuv handles
+ * (the process and two pipes) have closed.
  */
 #include <openssl/evp.h>
 #include <signal.h>
@@ -23,12 +23,19 @@ struct plugin_stream {
 };
 
 struct kube_exec {
-    struct kube *kube; /* NULL once the result has been reported or the run was canceled. */
+    /*
+     * The client that waits for the plugin's result. Set to NULL when the result is reported, or by
+     * kube_exec_cancel().
+     */
+    struct kube *kube;
     struct loop *loop;
     uv_process_t process;
     struct plugin_stream streams[STREAMS]; /* stdout and stderr. */
     struct loop_timer timer;
-    /* Defers reporting that the plugin could not start until kube_exec_start() has returned. */
+    /*
+     * Reports that the plugin could not be started. This is a task so that the report never comes from inside
+     * kube_exec_start().
+     */
     struct loop_task spawn_failed;
     int open_handles;
     bool exited;
@@ -158,7 +165,7 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
 static void on_spawn_failed(struct loop *loop, struct loop_task *task)
 {
     struct kube_exec *exec = CONTAINER_OF(task, struct kube_exec, spawn_failed);
-    exec->exited = true; /* There is no process to wait for. */
+    exec->exited = true; /* The process never started, so no exit callback will come. */
     finish(exec, EA_UNAUTHENTICATED);
 }
 
@@ -184,7 +191,7 @@ static void add_ca(const struct kube_access *access, struct buf *out)
     }
     if (pem.n > 0) {
         buf_format(out, ",\"certificate-authority-data\":\"");
-        /* The size is that of the base64 text, plus the NUL that EVP_EncodeBlock() appends. */
+        /* Reserve space for the base64 text and for the NUL that EVP_EncodeBlock() appends. */
         char *dest = buf_reserve(out, pem.n / 3 * 4 + 5);
         out->n += (size_t)EVP_EncodeBlock((unsigned char *)dest, (const unsigned char *)pem.p, (int)pem.n);
         buf_format(out, "\"");
@@ -227,8 +234,9 @@ static bool same_name(const char *a, const char *b)
 }
 
 /*
- * Returns the environment for the plugin: that of this process, overridden by the plugin's variables and by
- * `info` (KUBERNETES_EXEC_INFO=...). The caller frees the array but not its strings.
+ * Builds the plugin's environment from kube->env, the variables in the kubeconfig's `exec` section, and
+ * `info` (KUBERNETES_EXEC_INFO=...). The last two override kube->env. The caller frees the array but not its
+ * strings.
  */
 static char **make_env(const struct kube *kube, char *info)
 {

@@ -26,8 +26,9 @@ struct kubeconfig_map {
 /* --- values --- */
 
 /*
- * Reads a string. *out is NULL if it is absent, empty or `null`. Fails with EA_CONFIG if the value is not a
- * string or contains control characters, which could inject an HTTP header.
+ * Copies the string value of `key` to *out. Sets *out to NULL if the value is absent, empty or `null`.
+ * Returns EA_CONFIG if the value is not a string. Also rejects control characters, because they could be used
+ * to inject an HTTP header.
  */
 static enum err get_text(const struct kubeconfig_map *map, const char *key, char **out, struct error *error)
 {
@@ -93,8 +94,9 @@ static enum err get_bool(const struct kubeconfig_map *map, const char *key, bool
 /* --- contexts and clusters --- */
 
 /*
- * Finds the entry called `name` in a top-level list such as "clusters", and stores the entry's mapping
- * `inner`, such as "cluster", in *out. The first file with a match is used. Returns false if there is none.
+ * Looks up a named entry in a top-level list of the kubeconfig. For example, with `list` "clusters" and
+ * `inner` "cluster", finds the cluster called `name` and stores its "cluster" mapping in *out. Searches the
+ * files in order and uses the first match. Returns false if nothing matches.
  */
 static bool find_named(struct kubeconfig_docs *docs, const char *list, struct str name, const char *inner,
                        struct kubeconfig_map *out)
@@ -144,7 +146,10 @@ static enum err check_server(struct kube_access *access, const struct kubeconfig
     return EA_OK;
 }
 
-/* Saves the cluster's extension data for credential plugins, without interpreting it. */
+/*
+ * Finds the entry named EXEC_EXTENSION in the cluster's `extensions` list, and saves its value as JSON. Only
+ * the credential plugin interprets that value.
+ */
 static void read_exec_config(struct kube_access *access, const struct kubeconfig_map *map)
 {
     yaml_node_t *all = kube_yaml_child(map->doc, map->node, "extensions");

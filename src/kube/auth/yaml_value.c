@@ -7,8 +7,8 @@
 #define DOCUMENTS_MAX 16
 #define DEPTH_MAX     16
 /*
- * The maximum number of values that kube_yaml_json() produces. YAML aliases can expand a short text into very
- * many.
+ * The maximum number of JSON values that kube_yaml_json() produces. Without a limit, YAML aliases could
+ * expand a short document into a huge one.
  */
 #define JSON_VALUES_MAX 4096
 
@@ -85,7 +85,7 @@ static yaml_node_t *find_merged_child(yaml_document_t *doc, yaml_node_t *node, c
     if (node == NULL || depth == 0) {
         return NULL;
     }
-    /* A merge key can list several mappings. The first match applies. */
+    /* The value of a merge key (<<) can be a list of mappings. Use the first mapping that contains `key`. */
     if (node->type == YAML_SEQUENCE_NODE && depth < DEPTH_MAX) {
         yaml_node_t *found = NULL;
         for (yaml_node_item_t *p = node->data.sequence.items.start;

@@ -1,7 +1,9 @@
 /*
- * Opens and closes the client, and runs libcurl's multi interface on the event loop with uv_poll handles and
- * a uv_timer. Only the callbacks that receive response bytes (easy.c) run inside libcurl. All others run
- * outside it, and can therefore send and cancel requests.
+ * Opens and closes the client. Runs libcurl's multi interface on the event loop, with uv_poll handles and a
+ * uv_timer.
+ *
+ * Only the callbacks that receive response bytes (easy.c) run inside a libcurl call. Other callbacks, such as
+ * `done`, run after libcurl has returned, so they can send and cancel requests.
  */
 #include <assert.h>
 #include <string.h>

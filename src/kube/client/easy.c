@@ -173,8 +173,8 @@ static bool set_lists(struct easy_setter *s, struct kube_transfer *t)
     bool ok = append_line(&t->headers, "Accept: application/json") && append_line(&t->headers, "Expect:") &&
               (t->body.n == 0 || append_line(&t->headers, type));
     /*
-     * With tls-server-name, the URL contains that name instead of the API server's host, so set the Host
-     * header explicitly.
+     * If the kubeconfig sets tls-server-name, that name replaces the host in the request's URL. Set the Host
+     * header explicitly, so that it still contains the API server's real host.
      */
     if (kube->access.server_name != NULL) {
         const char *host = strstr(kube->access.server, "://") + 3;

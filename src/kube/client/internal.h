@@ -32,7 +32,11 @@ struct kube_resolver {
     uint16_t port;
     char *base;       /* The prefix of every URL. Its host is replaced by tls-server-name if that is set. */
     char *entry_name; /* The host name in `entry`: tls-server-name if that is set, otherwise `host`. */
-    struct buf entry; /* The value for CURLOPT_RESOLVE, NUL-terminated. Empty until resolved. */
+    /*
+     * The resolved addresses as a NUL-terminated string for CURLOPT_RESOLVE. Empty until a DNS lookup
+     * succeeds.
+     */
+    struct buf entry;
     struct mono expires;
     struct dns_lookup *lookup; /* The DNS lookup in progress, or NULL. */
     uv_poll_t poll;            /* Waits for `lookup` to complete. */
@@ -70,7 +74,7 @@ struct kube_transfer {
     struct loop_timer deadline;
     struct loop_task begin; /* Defers the first attempt, so that `done` never runs inside kube_send(). */
     unsigned attempts;
-    unsigned sends; /* How often libcurl has sent the request during the current attempt. */
+    unsigned sends; /* The number of times that libcurl has sent the request in the current attempt. */
     /* True if the request was already retried with a new credential after a 401. */
     bool credential_refreshed;
     char curl_error[CURL_ERROR_SIZE];
@@ -98,9 +102,9 @@ bool kube_easy_set_up(struct kube_transfer *transfer);
 /* --- ../auth/credential.c --- */
 
 /*
- * Makes sure that kube->credential is current, and returns EA_OK if it is. EA_AGAIN means that a plugin is
- * running and that kube_transfers_resume() or kube_transfers_fail() will be called. Any other result is a
- * failure.
+ * Loads or refreshes kube->credential if necessary. Returns EA_OK if the credential is ready to use. Returns
+ * EA_AGAIN while the plugin is running. When the plugin finishes, kube_transfers_resume() or
+ * kube_transfers_fail() is called. Any other result is a failure.
  */
 enum err kube_credential_get(struct kube *kube, struct error *error) EA_MUST_CHECK;
 /* Call this after a 401, so that the next kube_credential_get() reloads the credential. */
@@ -128,8 +132,8 @@ void kube_exec_cancel(struct kube_exec *exec);
 /* --- resolve.c --- */
 
 /*
- * Determines the host to connect to: the kubeconfig's proxy, the environment's proxy, or the API server.
- * Returns EA_CONFIG if a URL is invalid.
+ * Determines the host to connect to. A proxy in the kubeconfig overrides a proxy in the environment. Without
+ * a proxy, the host is the API server. Returns EA_CONFIG if a URL is invalid.
  */
 enum err kube_resolver_init(struct kube *kube, const struct kube_options *options,
                             struct error *error) EA_MUST_CHECK;
@@ -154,7 +158,7 @@ char *kube_proxy_from_env(const struct kube_options *options, struct str scheme,
 
 /* --- client.c --- */
 
-/* Counts one libuv handle as closed. After kube_close(), the last one frees the client. */
+/* Decrements kube->handles. Frees the client if kube_close() was called and no handle remains open. */
 void kube_release(struct kube *kube);
 /* A uv_close() callback that calls kube_release(). The handle's `data` must point to the struct kube. */
 void kube_handle_closed(uv_handle_t *handle);
@@ -171,9 +175,12 @@ struct kube_status_class kube_classify_status(long status);
 void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body);
 
 /*
- * Returns the delay before the next attempt. If retry_after_us is positive, the delay is that value plus up
- * to 12.5% of jitter. Otherwise it starts at 100 ms and doubles with each attempt up to 10 s, and jitter
- * shortens it by up to half.
+ * Returns the delay before the next attempt.
+ *
+ * If retry_after_us is positive, the delay is retry_after_us plus a random 0 to 12.5%.
+ *
+ * Otherwise the delay starts at 100 ms and doubles with each attempt, up to 10 s. It is then reduced by a
+ * random 0 to 50%.
  */
 int64_t kube_backoff_us(unsigned attempts, int64_t retry_after_us, struct rng *rng);
 /* Converts the seconds of a Retry-After header to microseconds, limited to one minute. */

@@ -74,8 +74,8 @@ static bool is_in_domain(struct str domain, struct str host)
 }
 
 /*
- * Removes the port, and the brackets of an IPv6 address, from a NO_PROXY entry. Returns false if the entry
- * specifies a different port.
+ * Reduces a NO_PROXY entry to its host, without the port or IPv6 brackets. Returns true if the entry is valid
+ * and either has no port or has the port `port`.
  */
 static bool strip_matching_port(struct str *entry, uint16_t port)
 {

@@ -174,8 +174,8 @@ static void store_addresses(struct kube *kube, struct error *error)
 }
 
 /*
- * Completes the DNS lookup. This must wait until libuv has stopped polling, because it closes the lookup's
- * descriptor.
+ * Collects the result of the DNS lookup and closes the lookup's descriptor. This runs in the poll handle's
+ * close callback, because the descriptor must stay open while libuv polls it.
  */
 static void on_poll_closed(uv_handle_t *handle)
 {

@@ -1,10 +1,12 @@
 /*
- * The life cycle of one request, including its retries:
+ * Runs one request, including its retries. The states of a transfer:
  *
- *   WAITING   for a credential and an address. Next is RUNNING, or PAUSING if either is unavailable.
- *   RUNNING   in libcurl. Next is PAUSING after a retryable failure, or WAITING after the first 401.
- *   PAUSING   until the retry delay has passed. Next is WAITING.
- *   FINISHED  follows any state, on a final result, the deadline or kube_cancel().
+ *  WAITING   The transfer waits for a credential and the server's address. It moves to RUNNING when it
+ *            has both, or to PAUSING if it fails to get one.
+ *  RUNNING   libcurl performs the request. A retryable failure leads to PAUSING. The first 401 response
+ *            leads to WAITING, to get a new credential.
+ *  PAUSING   The transfer waits for the retry delay, and then moves to WAITING.
+ *  FINISHED  The request has a final result, has timed out or was canceled. Any state can lead here.
  */
 #include <assert.h>
 #include <string.h>
@@ -144,8 +146,8 @@ static void fail_attempt(struct kube_transfer *t, const struct error *error)
 }
 
 /*
- * Starts an attempt if a credential and the server's address are available, or fails the attempt if they
- * cannot be obtained. Returns false if the transfer must keep waiting for them.
+ * Gets a credential and the server's address, and starts an attempt. If getting either one fails, the attempt
+ * fails. Returns false only while the credential plugin or the DNS lookup is still running.
  */
 static bool start_when_ready(struct kube_transfer *t)
 {
@@ -163,9 +165,9 @@ static bool start_when_ready(struct kube_transfer *t)
 }
 
 /*
- * Returns the first transfer that is waiting for a credential or an address, or NULL. Callers repeat this
- * search instead of iterating, because callbacks can add and remove transfers. The list has at most a few
- * hundred entries.
+ * Returns the first transfer that is waiting for a credential or an address, or NULL. Callbacks can add and
+ * remove transfers, so callers search from the head of the list each time. That is cheap, because the list
+ * has at most a few hundred entries.
  */
 static struct kube_transfer *first_waiting(struct kube *kube)
 {
@@ -211,8 +213,8 @@ static void handle_response(struct kube_transfer *t, long status)
     }
     kube_set_status_error(request, result.err, status, buf_str(&t->response));
     /*
-     * A failed write may still have been applied: after a 5xx, or if libcurl sent it twice, which it does
-     * silently when a reused connection closes.
+     * The server may have applied a failed write in two cases. Either the status is 5xx, or libcurl sent the
+     * request more than once. libcurl silently resends a request when a reused connection closes.
      */
     request->maybe_applied = request->maybe_applied || (is_write(request) && (t->sends > 1 || status >= 500));
     if (status == 401 && !t->credential_refreshed) {
@@ -242,8 +244,8 @@ static void handle_transport_error(struct kube_transfer *t, CURLcode code)
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && t->sends > 0);
     /*
-     * Retry if nothing was sent. A GET can also be retried, unless on_body may already have received part of
-     * its body.
+     * Any request can be retried if nothing was sent. A GET without on_body can always be retried. With
+     * on_body, a retry could deliver the same bytes twice.
      */
     retry_or_finish(t, EA_IO, sent == 0 || (!is_write(request) && request->on_body == NULL));
 }

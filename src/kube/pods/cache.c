@@ -18,7 +18,8 @@ struct resource_cache {
     struct kube_watch *watch;
     struct namespace_cache *ns_cache;
     json_t *objects; /* Maps names to objects, as reduced by workload_trim(). */
-    json_t *listing; /* The objects of a list in progress. They replace `objects` when it is complete. */
+    /* Collects the objects while the watch lists the collection. Replaces `objects` on KUBE_SYNCED. */
+    json_t *listing;
     bool is_synced;
 };
 

@@ -1,12 +1,13 @@
 /*
  * Without the cache, a query sends these requests in order:
  *
- *   1. If it names a pod: get the pod, then its ReplicaSet, whose owner is the Deployment.
- *   2. Get the Deployment.
- *   3. List the pods that match the Deployment's selector.
- *   4. Get each ReplicaSet that owns one of those pods.
+ *  1. If the query specifies a pod, get the pod and then its ReplicaSet. The ReplicaSet's owner is the
+ *     Deployment.
+ *  2. Get the Deployment.
+ *  3. List the pods that match the Deployment's selector.
+ *  4. Get each ReplicaSet that owns one of those pods.
  *
- * It therefore needs only the permissions get (pods, replicasets, deployments) and list (pods).
+ * These requests need only the RBAC verbs `get` on pods, replicasets and deployments, and `list` on pods.
  */
 #include "kube/pods/pods.h"
 
@@ -23,8 +24,8 @@
 #define STATUS_GONE 410
 #define LISTS_MAX   5
 /*
- * The number of pods converted per loop iteration. Converting thousands at once would delay election
- * requests.
+ * The maximum number of pods converted from JSON to struct kube_pod per loop iteration. Converting thousands
+ * at once would delay election requests.
  */
 #define PODS_PER_ITERATION 128
 
@@ -33,7 +34,7 @@ struct kube_pods {
     struct kube_request request;
     void (*on_result)(struct kube_pods *state, json_t *object);
     struct kube_list list;
-    struct loop_task task; /* Runs the start of the query, and later each batch of convert_batch(). */
+    struct loop_task task; /* Calls run_start() first. It is later reused for each call of convert_batch(). */
     struct buf list_path;
     struct buf selector;
     json_t *deployment;
@@ -362,8 +363,8 @@ static void run_start(struct loop *loop, struct loop_task *task)
     const char *name;
     json_t *pod;
     /*
-     * Copy the references to the pods, because the cache can change while they are converted over several
-     * loop iterations. The pod objects themselves are immutable.
+     * Take a snapshot of the cached pods. Building the result takes several loop iterations, and the cache
+     * can change meanwhile. Copying the references is enough, because the pod objects are immutable.
      */
     s->pods = json_array();
     json_object_foreach(view.objects[WORKLOAD_POD], name, pod)

@@ -40,8 +40,8 @@ struct kube_pods;
 struct kube_cache;
 
 /*
- * A GetPods request and its result. Zero it before use, and keep it valid until `done` is called. That
- * happens once, and never from inside kube_pods_find().
+ * A GetPods request and its result. Zero the struct before use, and keep it valid until `done` is called.
+ * `done` is called once, and never from inside kube_pods_find().
  */
 struct kube_pods_query {
     struct kube *kube;
@@ -73,9 +73,12 @@ void kube_pods_find(struct kube_pods_query *query);
 void kube_pods_cancel(struct kube_pods_query *query);
 
 /*
- * Creates a cache that watches the pods, ReplicaSets and Deployments of each queried namespace. While its
- * watches are in sync, a query sends no request. Queries go to the API server before the first sync, while a
- * watch is broken, and if the permission to watch is missing.
+ * Creates a cache that watches the pods, ReplicaSets and Deployments of each queried namespace. Queries are
+ * normally served from the cache, without a request. They go to the API server in these cases:
+ *
+ *  - The watches have not finished their first list.
+ *  - A watch has failed and has not recovered yet.
+ *  - The client lacks the permission to watch.
  */
 struct kube_cache *kube_cache_new(struct kube *kube);
 void kube_cache_free(struct kube_cache *cache);

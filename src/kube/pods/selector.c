@@ -19,8 +19,8 @@ static enum operator operator_of(const json_t *expression)
 }
 
 /*
- * Accepts only the characters of label keys and values. Others could change the meaning of the selector's
- * text.
+ * Returns true if `text` has only characters that are valid in a label key or value. Other characters, such
+ * as a comma, could change the meaning of the formatted selector.
  */
 static bool is_plain(const json_t *text, bool key)
 {

@@ -12,8 +12,8 @@
 #define SELECTOR_TERMS_MAX 256
 
 /*
- * Appends the selector to *out as text, such as "app=web,tier in (a,b),!old", followed by a NUL. Returns
- * EA_PROTOCOL if the selector is invalid or empty, which a Deployment does not allow.
+ * Appends the selector to *out as NUL-terminated text, such as "app=web,tier in (a,b),!old". Returns
+ * EA_PROTOCOL if the selector is invalid. An empty selector is invalid, because a Deployment cannot have one.
  */
 enum err selector_text(const json_t *selector, struct buf *out, struct error *error) EA_MUST_CHECK;
 

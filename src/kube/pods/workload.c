@@ -119,7 +119,10 @@ void workload_read_pod(const json_t *pod, struct kube_pod *out)
         .containers_ready = condition(pod, "ContainersReady"),
         .replica_set = str_of(workload_owner(pod, "ReplicaSet")),
     };
-    /* Like kubectl, do not report a deleted pod as terminating if its node is lost. */
+    /*
+     * A pod with a deletion timestamp is terminating. As in kubectl, the exception is a pod with the reason
+     * NodeLost, whose node is unreachable.
+     */
     out->terminating =
         text(at(pod, "metadata", "deletionTimestamp")).n > 0 && !str_eq(out->reason, STR("NodeLost"));
 }

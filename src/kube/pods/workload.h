@@ -15,8 +15,8 @@ enum workload { WORKLOAD_POD, WORKLOAD_REPLICA_SET, WORKLOAD_DEPLOYMENT, WORKLOA
 json_t *workload_trim(enum workload what, const json_t *object);
 
 /*
- * These functions return the name of the object, or of its owner of the given kind, or NULL. The string
- * points into the object.
+ * workload_name() returns the object's name. workload_owner() returns the name of the object's owner of the
+ * Kubernetes kind `kind`. Both return a pointer into `object`, or NULL if there is no such name.
  */
 const char *workload_name(const json_t *object);
 const char *workload_owner(const json_t *object, const char *kind);

@@ -106,8 +106,9 @@ static const char *diagnose_certificate(struct str text)
 }
 
 /*
- * Explains common mistakes in certificate and key files, which OpenSSL reports only as "no start line" or
- * "unsupported". Returns a static string, or NULL if the file's format looks valid. Does not allocate memory.
+ * Checks a certificate or key file for common mistakes, because OpenSSL's own errors ("no start line",
+ * "unsupported") are unhelpful. Returns a static description of the mistake, or NULL if none is found. Does
+ * not allocate memory.
  */
 static const char *diagnose_file(enum tls_file type, const char *path)
 {
@@ -242,8 +243,9 @@ static bool is_expired(const X509 *certificate)
 }
 
 /*
- * Verifies a client certificate, but tolerates a missing or outdated certificate revocation list (CRL). An
- * outdated list still revokes the certificates in it, without locking out all other clients.
+ * OpenSSL's verification callback for client certificates. It ignores errors about a missing or outdated
+ * certificate revocation list (CRL), because they would lock out every client. Certificates in an outdated
+ * CRL are still rejected.
  */
 static int verify_client(int valid, X509_STORE_CTX *store)
 {

@@ -21,9 +21,10 @@ enum err tls_identity_new(struct tls_identity **out, const struct tls_options *o
 void tls_identity_free(struct tls_identity *identity); /* Accepts NULL. */
 
 /*
- * Returns a context for a new connection, which the caller must release. Reloads the files first if they have
- * changed. If that fails, for example because a file is half written, logs one warning and returns the
- * previous context.
+ * Returns the TLS context to use for a new connection. The caller must call tls_context_release() on it.
+ *
+ * If the files have changed, they are reloaded first. Reloading can fail, for example while a file is half
+ * written. The function then logs one warning and returns the previous context.
  */
 struct tls_context *tls_identity_acquire(struct tls_identity *identity);
 

@@ -39,7 +39,7 @@ struct tls {
     struct output buffered_input; /* Buffered ciphertext from earlier reads. It is decrypted before `in`. */
     const uint8_t *in;            /* Ciphertext from the current read that OpenSSL has not consumed yet. */
     size_t in_n;
-    uint8_t *postponed;         /* A heap copy of the input while a handshake step is postponed, or NULL. */
+    uint8_t *postponed;         /* The input that tls_postpone_handshake() copied to the heap, or NULL. */
     char *names;                /* The cached result of tls_stream_names(), or NULL before the first call. */
     struct output out;          /* Plaintext waiting to be encrypted. */
     struct loop_task write;     /* Encrypts `out`, in LOOP_STAGE_STREAM. */
@@ -54,8 +54,8 @@ struct tls {
     bool peer_ended; /* The peer's close_notify has arrived. */
     bool drain_wanted;
     bool flush_wanted;
-    bool rejected;   /* True if this is a server whose handshake failed, other than by a disconnect. */
-    bool input_seen; /* The peer has sent at least one byte. */
+    bool rejected;   /* The result of tls_stream_was_rejected(). */
+    bool input_seen; /* True once any input has arrived from the peer. */
 };
 
 /* Allocates the method table of the BIO in tls.c. Returns NULL if out of memory. */
@@ -85,16 +85,16 @@ void tls_report_rejection(struct tls *t);
 bool tls_reject_plaintext(struct tls *t);
 
 /*
- * Returns true if this connection's handshake must wait for a later loop iteration, because handshakes have
- * used up their time in this one. In that case, the input at t->in is copied for later.
+ * Returns true if this loop iteration's budget for TLS handshakes is spent, so that this handshake must
+ * continue in a later iteration. In that case, the input at t->in is copied to t->postponed.
  */
 bool tls_postpone_handshake(struct tls *t);
 
-/* Frees the input saved by tls_postpone_handshake(), once the step has run or the stream is closing. */
+/* Frees t->postponed. Call this after that input has been processed, or when the stream closes. */
 void tls_free_postponed_input(struct tls *t);
 
 /*
  * Sets the host name or IP address that the server's certificate must contain. Returns false if the name is
- * invalid or memory ran out, in which case the caller must not let the handshake succeed.
+ * invalid or an allocation fails. The caller must then make the handshake fail.
  */
 bool tls_expect_name(SSL *ssl, struct str server_name);

@@ -1,20 +1,22 @@
 /*
  * Implements struct stream as TLS on top of another stream, the inner stream. A custom OpenSSL BIO reads
- * ciphertext directly from the inner stream's input and writes records directly to its output.
+ * ciphertext directly from the inner stream's input, and writes TLS records directly to the inner stream's
+ * output.
  *
- *   NEW ──start──► HANDSHAKE ──done──► OPEN ──close──► CLOSING ──all written──► ENDING ──► freed
- *    │                 │ │               │                │                        ▲
- *    │                 │ └────close──────┼───────────────►│                        │
- *    └─────────────────┴─────────────────┴────────────────┴── failure, abort, inner stream closed
+ *  NEW ──start──► HANDSHAKE ──done──► OPEN ──close──► CLOSING ──all written──► ENDING ──► freed
+ *   │                 │ │               │                │                        ▲
+ *   │                 │ └────close──────┼───────────────►│                        │
+ *   └─────────────────┴─────────────────┴────────────────┴── failure, abort, inner stream closed
  *
- * ENDING waits for the inner stream's on_closed. Our own on_closed follows at the end of that iteration.
+ * In ENDING, the TLS stream waits for the inner stream's on_closed. It calls its own on_closed at the end of
+ * that loop iteration.
  *
- * Memory use is bounded. Plaintext is encrypted only while the inner backlog is at most STREAM_HIGH_BYTES. If
- * ciphertext cannot be decrypted yet, because the stream is paused or its backlog is too large, at most one
- * read buffer of it is kept and the inner stream is paused.
+ * Memory use is bounded. Plaintext is encrypted only while the inner stream's backlog is at most
+ * STREAM_HIGH_BYTES. Decryption stops while the TLS stream is paused or has too much unsent output. The TLS
+ * stream then keeps at most one read buffer of ciphertext, and pauses the inner stream.
  *
- * A server performs only a few handshake steps per loop iteration. Other connections keep their input and
- * continue in arrival order.
+ * A server advances only a few handshakes per loop iteration. The remaining handshakes save their input, and
+ * continue in later iterations in order of arrival.
  */
 #include "net/tls/tls.h"
 
@@ -39,8 +41,8 @@ static const struct sm_state states[TLS_STATES] = {
 };
 
 /*
- * The amount of unsent output above which input is no longer decrypted. Input can make OpenSSL write key
- * updates and alerts, so a peer that never reads could otherwise grow the output without limit.
+ * Decryption stops while the unsent output exceeds this size. Input can make OpenSSL write key updates and
+ * alerts. Without this limit, a peer that sends but never reads could make the output grow indefinitely.
  */
 #define BACKLOG_MAX_BYTES (2 * STREAM_HIGH_BYTES)
 
@@ -114,8 +116,8 @@ static long bio_ctrl(BIO *bio, int command, long number, void *pointer)
 BIO_METHOD *tls_bio_method(void)
 {
     /*
-     * The BIO gets no unique type from BIO_get_new_index(). A process has only 127 of those, and nothing
-     * looks up this BIO by type.
+     * Use the generic BIO type, because nothing looks up this BIO by type. BIO_get_new_index() would allocate
+     * a unique type, but can do so only 127 times per process.
      */
     BIO_METHOD *method = BIO_meth_new(BIO_TYPE_SOURCE_SINK, "stream");
 
@@ -552,8 +554,8 @@ static void tls_expect_drain(struct stream *stream)
 /* --- closing --- */
 
 /*
- * Starts the underlying stream if the TLS stream is closed before it was started. Without a handler, the
- * underlying stream could not report that it has closed.
+ * Prepares for closing a TLS stream that was never started. The inner stream must be started first, because
+ * it needs a handler to report on_closed.
  */
 static void start_inner_if_new(struct tls *t)
 {

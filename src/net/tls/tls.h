@@ -16,8 +16,8 @@ struct tls_options {
     const char *cert_file; /* A PEM certificate chain. Required for a server. */
     const char *key_file;
     /*
-     * A PEM file with trusted CAs. A server requires clients to present a certificate signed by one of them.
-     * A client uses them instead of the system's CAs.
+     * A PEM file with trusted CA certificates. In a server context, clients must present a certificate signed
+     * by one of these CAs. In a client context, these CAs replace the system's trust store.
      */
     const char *ca_file;
     bool ca_optional; /* Server only: also accept clients that present no certificate. */
@@ -51,8 +51,9 @@ void tls_context_hold(struct tls_context *context);
 void tls_context_release(struct tls_context *context);
 
 /*
- * Wraps `inner` in TLS and takes ownership of it. `inner` must not have been started. A client sends
- * `server_name` as SNI and verifies it. A server passes an empty string.
+ * Wraps `inner` in TLS and takes ownership of it. `inner` must not have been started. With a client context,
+ * `server_name` is sent as SNI and must match the server's certificate. With a server context, pass an empty
+ * `server_name`.
  */
 struct stream *tls_stream(struct stream *inner, struct tls_context *context, struct str server_name);
 
@@ -63,16 +64,18 @@ struct stream *tls_stream(struct stream *inner, struct tls_context *context, str
 struct ssl_st *tls_client_new(struct tls_context *context, struct str server_name);
 
 /*
- * Returns the cause of a TLS failure, such as "self-signed certificate", or an empty string if there was
- * none. It can be called from on_closed. After a TLS failure, on_closed receives EA_UNAUTHENTICATED if the
- * peer's certificate was rejected, EA_CLOSED if the connection ended without close_notify, and EA_PROTOCOL
- * otherwise.
+ * Returns the cause of a TLS failure, such as "self-signed certificate", or an empty string if TLS did not
+ * fail. Can be called from on_closed. After a TLS failure, on_closed receives one of these reasons:
+ *
+ *  EA_UNAUTHENTICATED  The peer's certificate was rejected.
+ *  EA_CLOSED           The connection ended without close_notify.
+ *  EA_PROTOCOL         Any other failure.
  */
 const char *tls_stream_failure(const struct stream *stream);
 
 /*
- * Returns true for a server-side TLS stream whose handshake failed for a reason other than a disconnect.
- * Valid in on_closed.
+ * Returns true if this is a server-side TLS stream and its handshake failed. A client that just disconnects
+ * during the handshake does not count as a failure. Can be called from on_closed.
  */
 bool tls_stream_was_rejected(const struct stream *stream);
 
