@@ -13,9 +13,10 @@
  * Validation: callers must check names, terms and numbers first (core/names.h). Stores only assert that they
  * are valid.
  *
- * Versions: every response that confirms a leader carries a new version of its lease. A resignation with an
- * older version has no effect, whichever agent issued the newer one. An agent can therefore safely release a
- * grant that it could not deliver, however late the resignation arrives.
+ * Lease versions: every response that grants or renews a lease contains a new version, which identifies that
+ * write. A resignation can specify a version. It has no effect if any agent has since issued a newer one. An
+ * agent can therefore safely resign a lease that it could not deliver to its client, however late the
+ * resignation arrives.
  */
 #pragma once
 
@@ -73,13 +74,14 @@ struct store_options {
     bool read_only;      /* The caller only reads, so a store that does not exist yet is not created. */
     /*
      * Optional. Called for each change of leader, on the worker that owns the election. The events of one
-     * election arrive in order, and each is valid only during the call. A shared store may omit the changes
-     * that other processes make, unless the caller has passed STORE_EVENTS to store_subscribe().
+     * election arrive in order. `event` is valid only during the call. On a shared store, pass STORE_EVENTS
+     * to store_subscribe() to be sure to receive the changes that other processes make.
      */
     void (*on_event)(void *user, unsigned worker, const struct election_event *event);
     /*
-     * Optional. Called on worker 0 when observers must read an election again, because events were missed or
-     * a lease that was reported as ended has turned out to be active. An empty `kind` means all elections.
+     * Optional. Called on worker 0 when the events passed to on_event are unreliable, so observers must read
+     * the election again. Either events were missed, or a lease that was reported as ended is in fact still
+     * active. An empty `kind` means all elections.
      */
     void (*on_lagged)(void *user, struct str kind, struct str election);
     /*
@@ -231,8 +233,10 @@ void store_note_candidate(struct store *store, unsigned worker, const struct ele
 
 /*
  * Records a candidate's heartbeat and reports the live candidates. The struct is copied, and its strings are
- * needed only during the call. `seen` is called on the worker's thread for each candidate in each server's
- * response. `done` follows, at the latest in store_close(). If the store keeps no heartbeats, only those sent
- * through this process are reported.
+ * needed only during the call.
+ *
+ * `seen` is called on the worker's thread for each live candidate. A candidate is reported once by each store
+ * server that lists it. `done` is called afterward, at the latest in store_close(). If the store does not
+ * persist heartbeats, `seen` reports only the candidates that sent theirs through this process.
  */
 void store_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);

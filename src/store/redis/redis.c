@@ -343,8 +343,9 @@ static enum err check_options(const struct store_options *options, struct error 
 static void find_layout(struct redis_store *self)
 {
     /*
-     * With these configured key layouts, the workers can start without reading the layout that Redis stores.
-     * With REDIS_FLAT, each connection's handshake still rejects a server that uses the `kind` layout.
+     * In two configurations, the workers start without first reading the key layout from Redis: REDIS_KIND,
+     * and REDIS_FLAT outside cluster mode. With REDIS_FLAT, each connection's handshake still rejects a
+     * server that is set up for `redis.key_layout: kind`.
      */
     if ((self->redis.layout == REDIS_FLAT && self->redis.mode != REDIS_CLUSTER) ||
         self->redis.layout == REDIS_KIND) {

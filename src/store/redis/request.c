@@ -1,9 +1,9 @@
 /*
- * Takes a request through the Redis store. The table `steps` at the end of this file lists the steps in order,
- * with the operations that each one applies to.
+ * Takes a request through the Redis store. The table `steps` at the end of this file lists the steps in
+ * order, with the operations that each one applies to.
  *
- * The steps work on a copy of the request, whose callback resumes the list. The caller's request is not modified
- * until finish() copies the result back.
+ * The steps work on a copy of the request. When an asynchronous step completes, the copy's `done` callback
+ * runs the next step. The caller's request is not modified until finish() copies the result back.
  */
 #include "store/redis/request.h"
 
@@ -183,9 +183,10 @@ static enum step_result add_cached_options(struct redis_request *self)
 }
 
 /*
- * Adds the leader's metadata and the election's current options to the result, which can take a round trip. A
- * winning campaign skips this, because a new grant already returns the options. A campaign that only renewed
- * its lease does not skip it if the election has options, because they may have changed.
+ * Adds the leader's metadata and the election's current options to the result. This can take a round trip.
+ * The step is skipped for most winning campaigns, because Redis returns the options with a new lease. The
+ * exception is a campaign that only renewed its existing lease in an election with options, because the
+ * options may have changed.
  */
 static enum step_result add_leader_metadata(struct redis_request *self)
 {
@@ -216,10 +217,13 @@ static enum step_result track_leader(struct redis_request *self)
 /*
  * --- Lock delay ---
  *
- * The Redis scripts do not enforce lock_delay, so these steps check the election's history for a lease that
- * expired recently. They check before the campaign if a delay is known or requested. They check again after a new
- * grant, because only the grant returns the stored options, and because a lease may have expired in between. A
- * grant that came too early is resigned, and the candidate is reported as not elected.
+ * The Redis scripts do not enforce lock_delay. The following steps enforce it by searching the election's
+ * history for a lease that expired recently.
+ *
+ * If a lock delay is cached for the election or specified in the request, the history is checked before the
+ * campaign. It is also checked after a new lease is granted, because only that reply contains the stored
+ * options, and because a lease may have expired since the first check. If the new lease was granted during
+ * the delay, the store resigns it and reports the candidate as not elected.
  *
  * A campaign by the successor that a handover named is exempt (E10).
  */
@@ -296,8 +300,8 @@ static enum step_result reject_early_campaign(struct redis_request *self)
         return STEP_NEXT;
     }
     /*
-     * Replace the cached options with the request's own, because the cached ones may have been cleared in
-     * Redis. is_locked() then applies any that Redis still stores.
+     * The cached options may have been cleared in Redis, so start again from the request's options. If Redis
+     * still stores options, is_locked() uses those instead.
      */
     self->options = self->copy.options;
     bool locked = is_locked(self);
@@ -315,8 +319,8 @@ static enum step_result read_history_after_grant(struct redis_request *self)
         return STEP_FINISH;
     }
     /*
-     * The leader's name points into the quorum's memory, which is valid only during its callback. Use the
-     * candidate's equal name instead.
+     * lease.leader points into the quorum's memory, which is valid only during the quorum's callback. The
+     * candidate has won, so point to its name in the request instead.
      */
     campaign->lease.leader = campaign->candidate;
     return submit_subrequest(self, OP_INFO);

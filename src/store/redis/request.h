@@ -14,7 +14,7 @@ void redis_requests_fini(struct redis_worker *worker);
 void redis_request_submit(struct redis_worker *worker, struct election_request *request);
 
 /*
- * Restarts the requests that were put on hold until the store has subscribed to leader changes. If the store
- * is closing, they fail.
+ * Restarts the requests in worker->deferred, which were waiting for the store to subscribe to leader changes.
+ * If the store is closing, the requests fail.
  */
 void redis_requests_restart_deferred(struct redis_worker *worker);

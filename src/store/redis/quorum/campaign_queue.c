@@ -1,7 +1,10 @@
 /*
- * Runs the campaigns for one election in order, within one worker thread. Only the head of the queue sends
- * commands. A waiting campaign that arrived before those commands were sent shares the head's loss, or its
- * win if both have the same candidate.
+ * Runs the campaigns for one election in order, within one worker thread. Only the first campaign in the
+ * queue (the head) sends commands.
+ *
+ * A campaign that arrived before the head sent any command can reuse the head's result. If the head loses,
+ * that campaign loses too. If the head wins, that campaign wins too, provided that both have the same
+ * candidate.
  */
 #include "store/redis/quorum/internal.h"
 

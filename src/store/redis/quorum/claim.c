@@ -1,7 +1,8 @@
 /*
- * The rules for claiming a new token when the candidate may already have a grant on some nodes. A claim must
- * not replace a grant that has a majority (I5), or one that a concurrent attempt may still complete (I8).
- * Campaigns and renewals both use these rules.
+ * Decides when a campaign or renewal may write a new fencing token (a claim) although some nodes already
+ * store a token for the same candidate. The new token must not replace a token that a majority of nodes
+ * stores (I5). It must also not replace a token that a concurrent attempt could still write to a majority
+ * (I8).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -12,16 +13,17 @@ static bool may_accept_token(const struct attempt_slot *s, uint64_t token)
         return true;
     }
     /*
-     * Another candidate's lease blocks the claim only if it has a token. A lease without one may be undone
-     * before the claim arrives.
+     * A node rejects the claim if another candidate holds the lease there. Rely on that only if the other
+     * lease has a token. A lease without a token could be rolled back before the claim arrives.
      */
     bool held_by_other = s->name_hash != 0 && !s->has_own_lease && s->committed;
     return !held_by_other && !s->was_recovering && s->fence < token;
 }
 
 /*
- * The candidate's existing token on this node is on a minority, but a concurrent attempt may still be
- * claiming it on other nodes. It may be replaced only once too few nodes can accept it for a majority (I8).
+ * Only a minority of nodes reported the candidate's existing token, but a concurrent attempt could still be
+ * writing that token to more nodes. Wait while the nodes that have it or could accept it form a majority
+ * (I8).
  */
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
@@ -87,9 +89,9 @@ bool claim_is_allowed(const struct quorum *q, const struct attempt *a)
     for (unsigned i = 0; i < q->n; i++) {
         const struct attempt_slot *s = &a->slots[i];
         /*
-         * A token other than a->expected_token may belong to a concurrent claim, which can still win if it
-         * reached the other nodes after they replied to this attempt (I8). The claim for a->expected_token
-         * has already finished.
+         * The attempt that wrote a->expected_token has finished. Any other token could belong to a concurrent
+         * attempt. That attempt can still win, because its writes may have reached the other nodes after they
+         * replied to this attempt (I8).
          */
         bool is_unexpected =
             slot_is_current(a, s) && s->result == QUORUM_OK && s->expect.token != a->expected_token;

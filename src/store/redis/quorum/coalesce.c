@@ -1,7 +1,7 @@
 /*
- * Serves identical reads or renewals with one attempt. A request is attached to an identical one whose
- * commands have not been sent yet. The shared result then reflects a moment after both requests arrived, and
- * a renewed term covers both. One RENEW round writes one operation ID for all of the requests (I3).
+ * Serves several identical reads or renewals with one attempt. A new request can join an attempt only before
+ * the attempt has sent any command. Redis therefore executes the commands after all of the requests arrived,
+ * so the result is current for each of them. Joined renewals share one RENEW round and one operation ID (I3).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -14,8 +14,8 @@ static uint64_t coalesce_hash(const struct quorum *q, const struct election_requ
 }
 
 /*
- * Returns true if a new request may still join the attempt, which must not have sent its first round yet. A
- * later round does not qualify, because it may count a write from before the new request arrived.
+ * Returns true if the attempt is in its first round and has sent no command yet. A new request must not join
+ * in a later round, because the result could then depend on a write from before the request arrived.
  */
 static bool can_share_result(const struct quorum *q, const struct attempt *a)
 {
@@ -56,7 +56,10 @@ bool coalesce_request(struct quorum *q, struct election_request *request)
             coalesce_close(q, a);
             return false;
         }
-        /* The attempt's deadline must not be later than this request's, or much earlier. */
+        /*
+         * Join only if the attempt's deadline is earlier than this request's deadline, by at most
+         * DEADLINE_DIFFERENCE_MAX_US.
+         */
         struct mono latest = mono_add_ms(q->now.mono, q->options.operation_timeout_ms);
         int64_t later_us = mono_sub(mono_min(request->deadline, latest), a->deadline) - QUORUM_TIMER_US;
         if (later_us < 0 || later_us > DEADLINE_DIFFERENCE_MAX_US) {

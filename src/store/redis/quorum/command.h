@@ -29,10 +29,12 @@
 #include "base/str.h"
 
 /*
- * Identifies one operation of one agent. A node stores the greatest owner that has written a lease, so that a
- * delayed undo from an older operation cannot remove it. Owners are ordered by (clock, agent), like their
- * stored form "%016llu.%016llx". `clock` is below 2^53, `agent` is a nonzero random ID, and {0, 0} means no
- * owner.
+ * The ID of one operation of one agent. Of all operations that have written a lease, a node stores the
+ * highest ID, which is called the lease's owner. An undo must match that ID, so a delayed undo from an older
+ * operation cannot remove the lease.
+ *
+ * IDs are ordered by (clock, agent), like their stored form "%016llu.%016llx". `clock` is below 2^53, and
+ * `agent` is a nonzero random number. {0, 0} means no operation.
  */
 struct quorum_owner {
     uint64_t clock;
@@ -52,20 +54,25 @@ static inline int quorum_owner_cmp(struct quorum_owner a, struct quorum_owner b)
     return a.agent == b.agent ? 0 : a.agent < b.agent ? -1 : 1;
 }
 
-/* A fencing token, and the owner that wrote it or is about to. Tokens are below 2^53, and 0 means none. */
+/*
+ * A fencing token, with the ID of the operation that writes it. Tokens are below 2^53, and 0 means no token.
+ */
 struct quorum_claim {
     uint64_t token;
     struct quorum_owner owner;
 };
 
 /*
- * A marker is a value on each node (in cluster mode, each slot) that names the server process whose data is
- * trusted. A missing marker, or one for another process, reveals data loss. The marker has a nonzero `nonce`
- * while the node recovers, and is "final" when the nonce is 0.
+ * A marker is a value that agents store on each node (in cluster mode, in each slot) to detect data loss. It
+ * holds the IDs of the Redis process to which it was written. If the marker is missing or has the IDs of
+ * another process, the node may have lost data.
  *
- * `blank` is set only during recovery. It means that the node had no quorum state at all when recovery
- * started, so it may simply be new. The stored form is one line of printable ASCII. A marker that cannot be
- * parsed is reported as existing, with empty IDs.
+ * While the node is recovering, `nonce` is the random, nonzero ID of that recovery. A marker with nonce 0 is
+ * called final, and means that the recovery has finished. `blank` is set only during recovery. It means that
+ * the node had no quorum state when recovery started, so the node could be new.
+ *
+ * The stored form is one line of printable ASCII. A marker that cannot be parsed is reported as existing,
+ * with empty IDs.
  */
 #define QUORUM_ID_BYTES 41 /* 40 characters and a terminator */
 
@@ -80,8 +87,8 @@ struct quorum_marker {
 bool quorum_marker_equal(const struct quorum_marker *a, const struct quorum_marker *b);
 
 /*
- * Returns true if the marker exists and has this run ID and nonce. Pass a nonce of 0 to test for a final
- * marker.
+ * Returns true if the marker exists and has this run ID and nonce. Pass a nonce of 0 to test whether the node
+ * has finished recovering.
  */
 bool quorum_marker_matches(const struct quorum_marker *marker, const char *run_id, uint64_t nonce);
 
@@ -90,17 +97,16 @@ bool quorum_marker_matches(const struct quorum_marker *marker, const char *run_i
  * leases are held off (holdoff.c). Times are on the node's clock.
  */
 struct quorum_holdoff {
-    uint64_t nonce;    /* the nonce of the recovery after this loss, or 0 if no loss is recorded */
+    uint64_t nonce;    /* the ID of the recovery that the data loss started, or 0 if the record is empty */
     int64_t start_ms;  /* when the hold-off starts; the loss happened earlier */
     int64_t synced_ms; /* the time up to which the node's data is known to be complete */
-    int64_t term_ms;   /* the lease duration that every election must wait out, at least */
+    int64_t term_ms;   /* the minimum term from which each election's wait is computed */
     int64_t factor;    /* how many terms to wait: 2 after a promotion, otherwise 1 */
 };
 
 /*
  * The names that an operation refers to. Their lengths are limited by KIND_BYTES_MAX and NAME_BYTES_MAX
- * (core/names.h). `hash` covers the kind and the election. It selects the shard in sharding mode, so it must
- * be the same in every agent and release.
+ * (core/names.h). `hash` is a hash of the kind and the election, for lookups within this process.
  */
 struct quorum_names {
     struct str kind;
@@ -279,7 +285,7 @@ struct quorum_command {
     enum quorum_verb verb;
     unsigned node;
     struct mono deadline; /* the command is dropped if still unsent at this time; may be MONO_NEVER */
-    bool sent;            /* set by the sender */
+    bool sent;            /* true once the command is in the connection's output buffer */
     const struct quorum_names *names; /* NULL for the NODE_ commands */
 
     /*
@@ -289,14 +295,18 @@ struct quorum_command {
     union {
         struct {
             /*
-             * The lease's TTL for CLAIM, RENEW, REPAIR and HANDOVER. For SET and UNDO, the short TTL of a
-             * lease that has no token yet.
+             * CLAIM, RENEW, REPAIR, HANDOVER: the TTL of the lease. SET, UNDO: the shorter TTL that a
+             * campaign gives its lease until it has written a token.
              */
             int64_t term_ms;
             uint64_t token; /* used by CLAIM, REPAIR, RESIGN, HANDOVER, UNDO_HANDOVER and UNDO_RENEW */
-            struct quorum_owner owner;  /* used by RENEW, and by every command that uses `token` */
-            struct quorum_claim expect; /* CLAIM, HANDOVER: the grant that the node must currently have */
-            /* REPAIR: ignore the node's floor. RESIGN: raise the fence even if no lease matches. */
+            struct quorum_owner owner; /* used by RENEW, and by every command that uses `token` */
+            /* CLAIM, HANDOVER: the token and operation ID that the node is expected to store */
+            struct quorum_claim expect;
+            /*
+             * REPAIR: write the token even if it is below the minimum that recovery set (the floor). RESIGN:
+             * make the node reject the token in the future, even if the node has no matching lease.
+             */
             bool force;
             bool exact;         /* READ, RENEW: also check whether the node is recovering */
             uint64_t nonce;     /* REPAIR, UNDO: the nonce of a recovering node's marker, or 0 */

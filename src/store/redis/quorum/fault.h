@@ -28,15 +28,15 @@ struct quorum;
     FAULT(fresh_when_quorum)   /* bug: any majority of empty nodes counts as a new deployment */     \
     FAULT(claim_all_at_once)   /* bug: a claim replaces a grant that may still reach a majority */   \
     FAULT(undo_before_reply)   /* bug: the undo for an unresponsive node is dropped */               \
-    FAULT(refill_unchecked)    /* bug: a renewal refills nodes that have seen a higher token */      \
+    FAULT(refill_unchecked)    /* bug: a renewal rewrites a missing lease despite a higher token */  \
     FAULT(holdoff_one_term)    /* bug: the hold-off after a failover lasts one term, not two */      \
-    FAULT(holdoff_adopts)      /* bug: a campaign can reuse its old lease during a hold-off */       \
+    FAULT(holdoff_adopts)      /* bug: a former leader's campaign can win during a hold-off */       \
     FAULT(holdoff_no_request)  /* bug: the hold-off ignores the requested term */                    \
     FAULT(holdoff_no_election) /* bug: the hold-off ignores the election's stored term */            \
-    FAULT(holdoff_no_recent)   /* bug: the hold-off ignores the terms of other elections */          \
+    FAULT(holdoff_no_recent)   /* bug: the hold-off length ignores other elections' terms */         \
     FAULT(holdoff_no_setting)  /* bug: store.holdoff is ignored */                                   \
     FAULT(holdoff_uncapped)    /* bug: one long term delays all elections */                         \
-    FAULT(holdoff_stale_terms) /* bug: terms that have expired still count */                        \
+    FAULT(holdoff_stale_terms) /* bug: the terms of long-expired leases lengthen the hold-off */     \
     FAULT(holdoff_restarts)    /* bug: each agent starts the hold-off again */                       \
     FAULT(holdoff_not_carried) /* bug: a second loss discards the running hold-off */                \
     FAULT(count_recovering)    /* bug: recovering nodes count like ready ones */

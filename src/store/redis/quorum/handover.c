@@ -20,8 +20,8 @@ static const char *const reason_timeout =
     "handover rolled back: timed out waiting for a majority of Redis nodes";
 
 /*
- * Chooses the new token and starts the round. This runs again after the attempt was blocked, and for the
- * retry with a higher token.
+ * Chooses the successor's token and sends HANDOVER to the nodes. Also called when a blocked attempt resumes,
+ * and to retry after a node rejected the token as too low.
  */
 static void handover_start(struct quorum *q, struct attempt *a)
 {
@@ -65,8 +65,8 @@ static void handover_send(struct quorum *q, struct attempt *a, struct attempt_sl
         return;
     }
     /*
-     * If the first try may have written to this node, roll it back before retrying. Otherwise the retry would
-     * find the successor there instead of the leader that it must replace.
+     * Before a retry, roll back any write that the first HANDOVER made on this node. Otherwise the retry
+     * would find the successor's lease instead of the old leader's.
      */
     if (s->written != WRITE_NONE) {
         roll_back(q, a, s);
@@ -113,8 +113,8 @@ static void handover_record(struct quorum *q, struct attempt *a, struct attempt_
 }
 
 /*
- * Returns true if the election had a leader before the handover. Any two majorities overlap, so in that case
- * at least one of the accepting nodes reported the old leader's token.
+ * Returns true if the election had a leader before the handover. The old leader's lease was on a majority,
+ * and a majority accepted the handover. At least one node is in both, and its reply contains the old token.
  */
 static bool had_leader(const struct quorum *q, const struct attempt *a)
 {
@@ -156,8 +156,8 @@ static void succeed(struct quorum *q, struct attempt *a, struct str replaced)
 }
 
 /*
- * Fails the handover with EA_HELD, because a majority of nodes does not have the leader, token or version
- * that the request specified.
+ * Fails the handover with EA_HELD. Called when a majority of nodes replied that the current lease differs
+ * from the one that the request specified, in its leader, token or lease version.
  */
 static void fail_condition(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                            const struct quorum_reply *reply)

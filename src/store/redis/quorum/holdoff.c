@@ -1,16 +1,21 @@
 /*
- * The hold-off (I27). When the only node may have lost leases, no other node can list them, so campaigns and
- * handovers wait until any lost lease has expired. Renewals continue.
+ * The hold-off (I27), which applies to deployments with a single Redis node. If that node loses data, there
+ * is no other node from which to restore its leases. Campaigns and handovers therefore wait until every lost
+ * lease has expired. Renewals continue.
  *
- * The node stays in recovery for the wait that applies to all elections. An election with a longer term waits
- * beyond that. The node stores the start of the wait, so all agents share it and a restart does not repeat it.
+ * All elections wait for a common minimum time, during which the node is in the recovering state. An election
+ * with a longer term continues to wait after that. The start time is stored on the node, so all agents use
+ * the same start, and restarting an agent does not restart the wait.
  */
 #include <inttypes.h>
 
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
 
-/* The longest term that all elections must wait out. A longer term delays only the election that uses it. */
+/*
+ * The upper limit for the term that determines the wait common to all elections. If an election uses a longer
+ * term, only that election waits longer.
+ */
 #define SHARED_TERM_MAX_MS INT64_C(60000)
 
 /* Returns a lower bound for the current time on the node's clock. */
@@ -42,8 +47,9 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
         term_ms = 0;
     }
     /*
-     * Capping the wait that applies to all elections is safe only because each election also waits for its
-     * own stored term. An eviction may have removed that term, so there is no cap after an eviction.
+     * Limit the wait common to all elections to SHARED_TERM_MAX_MS. That is safe because Redis stores each
+     * election's own term, and the election waits for that term too. An eviction may have deleted those
+     * stored terms, so the limit does not apply after an eviction.
      */
     bool capped = !q->nodes[0].evicted && !q->faults.holdoff_uncapped;
     if (term_ms > SHARED_TERM_MAX_MS && capped) {
@@ -75,9 +81,9 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
         }
     }
     /*
-     * Enforce a minimum wait. For one operation timeout, an agent may still count a reply from before the
-     * data loss. The clock, from which new tokens are taken, must also pass the lost tokens, which can be
-     * QUORUM_AHEAD_US ahead (I23).
+     * The wait has a minimum length, for two reasons. An operation can use a reply from before the data loss
+     * for up to one operation timeout. Also, new tokens are timestamps and must exceed the lost tokens, which
+     * can be up to QUORUM_AHEAD_US ahead of the clock (I23).
      */
     int64_t shortest_ms = max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
     next.term_ms = max_i64(next.term_ms, shortest_ms / next.factor);
@@ -85,8 +91,8 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
 }
 
 /*
- * Returns the stored hold-off, extended by any longer term that this agent knows. If the current data loss
- * has no record yet, returns a new one.
+ * Returns the hold-off record in effect. That is the record on the node, or a new record if the current data
+ * loss has none yet. During a hold-off, its term is raised if this agent knows of a longer recent term.
  */
 static struct quorum_holdoff current_holdoff(const struct quorum *q)
 {
@@ -149,8 +155,8 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
 }
 
 /*
- * Returns true if the election's stored term could lengthen the wait, and has not been read during this
- * hold-off.
+ * Returns true if the attempt must first read the election's last term from Redis. The read is needed once
+ * per hold-off, and only if that term could require a longer wait than the requested term does.
  */
 static bool needs_term(const struct quorum *q, const struct attempt *a)
 {
@@ -205,8 +211,8 @@ void holdoff_record_term(struct quorum *q, struct attempt *a, const struct quoru
         reply->expires_ms >= 0 && reply->expires_ms < holdoff.synced_ms && !q->faults.holdoff_stale_terms;
     a->holdoff_nonce = holdoff.nonce;
     /*
-     * The stored term is that of the original grant. A renewal may have used a longer one, so also consider
-     * the time until the lease expires.
+     * Redis stores the term with which the lease was first granted. A renewal may have used a longer term, so
+     * use the lease's remaining time if that is longer.
      */
     int64_t term_ms = max_i64(reply->max_term_ms, reply->expires_ms - node_now_ms(q));
     a->stored_term_ms = expired || q->faults.holdoff_no_election ? 0 : term_ms;

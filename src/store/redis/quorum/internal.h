@@ -48,9 +48,10 @@
 #define QUORUM_RECOVERY_POLL_MS 100
 
 /*
- * Tokens are timestamps. Nodes store an upper bound for them (the ceiling), which is set this far ahead of
- * the clock. A recovering node rejects all tokens up to the other nodes' ceiling. A recovery takes longer
- * than this interval, so new tokens have passed that ceiling when the node rejoins (I23).
+ * Tokens are timestamps. Each node stores an upper bound for tokens (the ceiling), and agents set it this far
+ * ahead of the clock. After data loss, a node rejects all tokens up to the other nodes' ceiling. A recovery
+ * takes longer than this interval. When the node rejoins, new tokens are therefore high enough for it to
+ * accept them (I23).
  */
 #define QUORUM_AHEAD_US INT64_C(2500000)
 
@@ -87,7 +88,8 @@ struct node {
     struct quorum_command cmd;
     bool in_flight;
     bool needs_read;
-    bool replication_id_differs; /* the marker, as last read, does not have the server's replication ID */
+    /* true if the last read found different replication IDs in the marker and on the server */
+    bool replication_id_differs;
     /* `cmd` was sent before the cluster slot moved to another server, so its reply is ignored */
     bool cmd_is_stale;
     struct mono sent_at;
@@ -115,34 +117,41 @@ struct node {
      */
     bool has_bounds;
     bool is_resynced;
-    /* true if a poll found a majority of the nodes, including this one, recovering at once */
+    /* true if this node and enough others to form a majority were recovering at the same time */
     bool in_majority_loss;
     bool wrote_nonce;
     bool delay_reported; /* a slow recovery has already been logged */
     uint64_t own_nonce;  /* the random ID of the last recovery that this agent started on the node */
     int64_t wait_ms;
-    /* how long this agent waits before it restores leases for a recovery that another agent started */
+    /*
+     * If another agent started the recovery, this agent waits this much longer before it restores the leases
+     * itself.
+     */
     int64_t takeover_delay_us;
-    uint64_t resync_nonce; /* the ID (nonce) of the recovery that the current resync serves, or 0 */
+    /*
+     * the ID (nonce) of the node's recovery when the current resync started, or 0 if the resync is not for
+     * this node
+     */
+    uint64_t resync_nonce;
 
     /*
-     * The upper bounds for tokens and terms that the node has confirmed storing (bounds.c). They are reset if
-     * the node may have lost data. has_verified is true once a second read has shown that it still stores
-     * them.
+     * The upper bounds for tokens and terms that the node has reported storing (bounds.c). Both are reset to
+     * 0 if the node may have lost data. has_verified is set when a second read finds the bounds still on the
+     * node.
      */
     uint64_t confirmed_ceiling;
     int64_t confirmed_term_ms;
     bool has_verified;
     uint64_t cmd_seq;
     /*
-     * the cmd_seq of the last completed command, or 0 if that was a NODE_RAISE, which does not count as a
-     * read
+     * The cmd_seq of the last completed NODE_READ or NODE_MARK. A completed NODE_RAISE resets it to 0, so
+     * that bounds.c does not take that reply for the verifying read.
      */
     uint64_t last_read_seq;
 
     /*
-     * A sample of the node's clock, used to detect jumps. It showed clock_us at some local time between
-     * clock_earliest and clock_latest. clock_us is 0 if there is no sample.
+     * A sample of the node's clock, used to detect jumps. clock_us is the node's time, or 0 if there is no
+     * sample. The sample was taken between clock_earliest and clock_latest on this agent's clock.
      */
     int64_t clock_us;
     struct mono clock_earliest;
@@ -221,8 +230,8 @@ struct quorum {
     uint64_t poll_number;
     struct mono poll_started_at;
     /*
-     * When a node last connected. If the connected nodes are all empty, the others get one operation timeout
-     * from this time to connect before the deployment is treated as new.
+     * When a node last connected. If all connected nodes are empty, the deployment could be new. Before
+     * assuming so, the agent waits one operation timeout from this time for the remaining nodes to connect.
      */
     struct mono reachable_since;
     bool memory_was_lost;
@@ -235,11 +244,14 @@ struct quorum {
     struct quorum_holdoff holdoff; /* storage for the hold-off record of the NODE_MARK command in flight */
     /* the longest term that was recently in use; it sets the length of a single node's hold-off */
     int64_t recent_term_ms;
-    struct mono holdoff_until; /* the latest end of a hold-off that was reported to a client */
+    struct mono holdoff_until; /* the latest retry time that a request received when a hold-off rejected it */
     /*
-     * The upper bounds for tokens (the ceiling) and terms, in three stages (bounds.c). wanted_* are being
-     * written to the nodes. verifying_* are being read back, by commands numbered above verifying_seq.
-     * verified_* are stored on a majority, so tokens and terms up to them may be used.
+     * The upper bounds for tokens (the ceiling) and for terms. A new bound passes through three stages
+     * (bounds.c):
+     *
+     *  wanted_*     The bound is being written to the nodes.
+     *  verifying_*  The bound is being read back. Only commands numbered above verifying_seq count.
+     *  verified_*   A majority stores the bound, so tokens and terms up to it can be used.
      */
     uint64_t wanted_ceiling;
     int64_t wanted_term_ms;
@@ -296,9 +308,9 @@ static inline struct str copy_name(char **at, struct str name)
  */
 bool quorum_observe(struct quorum *q, uint64_t value);
 /*
- * Returns false if a token from a node is out of range. Unlike quorum_observe(), this does not advance the
- * clock. Use it for a value that may be a recovered node's minimum token (floor), which is a future timestamp
- * (I23).
+ * Returns true if a token from a node is in the valid range. Unlike quorum_observe(), this function does not
+ * advance the hybrid clock. Use it for values that can include a node's floor, the minimum token set by
+ * recovery. The floor is a future timestamp, and would move the clock ahead of real time (I23).
  */
 bool quorum_is_in_range(uint64_t value);
 /* Returns false if a token from a client is too far in the future to have been issued. */
@@ -310,15 +322,21 @@ struct quorum_owner quorum_owner_new(struct quorum *q);
 void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *s);
 void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot *s,
                         const struct quorum_reply *reply);
-/* Returns how many nodes hold the lease with this token and record this attempt as its owner. */
+/*
+ * Returns the number of nodes on which this attempt has renewed the lease with `token`. A node counts only if
+ * it stores this attempt's operation ID with the lease.
+ */
 unsigned renew_round_count(const struct quorum *q, const struct attempt *a, uint64_t token);
 /* Returns the token with the highest renew_round_count(), and sets *count to that count. */
 uint64_t renew_round_best_token(const struct quorum *q, const struct attempt *a, unsigned *count);
-/* Returns true if a node reported that a newer operation has taken ownership of the grant. */
+/*
+ * Returns true if a node reported that an operation with a higher ID than this attempt's has written the
+ * lease.
+ */
 bool renew_round_saw_newer_owner(const struct quorum *q, const struct attempt *a);
 /*
- * Repeats the RENEW round under a new owner ID, which outranks all that were read. Returns false if the round
- * was already repeated or the token range is exhausted.
+ * Repeats the RENEW round with a new operation ID, which is higher than every ID read from the nodes. Returns
+ * false if the round was already repeated or the token range is exhausted.
  */
 bool renew_round_repeat(struct quorum *q, struct attempt *a);
 /* Undoes this attempt's RENEW on one node, by restoring the lease's previous expiry. */
@@ -338,9 +356,9 @@ void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct
 /* Whether the replies show that a given lease holder is the leader (I26). */
 enum leader_status {
     LEADER_NO_MAJORITY,  /* fewer than a majority of nodes report this name */
-    LEADER_UNSETTLED,    /* the holder may be a campaign that has not won yet; read again shortly */
-    LEADER_PENDING,      /* a reply that is still outstanding may decide */
-    LEADER_UNVERIFIABLE, /* too few nodes have the token; the result is unknown until the lease expires */
+    LEADER_UNSETTLED,    /* the holder may still be campaigning, or replies are stale; read again shortly */
+    LEADER_PENDING,      /* the result depends on a node that has not replied yet */
+    LEADER_UNVERIFIABLE, /* too few nodes have the token to confirm a leader; retry after the lease expires */
     LEADER_CONFIRMED,    /* the holder leads; its token is 0 if another implementation granted the lease */
 };
 extern const char leader_reason_unknown[];
@@ -348,7 +366,8 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
                                    uint64_t *token);
 
 /*
- * Returns when the lease that `s` reported will no longer be on a majority of nodes, or 0 if that is unknown.
+ * Returns the time at which the lease reported in `s` will have expired on so many nodes that it loses its
+ * majority. Returns 0 if that time is unknown.
  */
 struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
@@ -368,30 +387,32 @@ void campaign_queue_leave(struct quorum *q, struct attempt *a);
 /* --- claim.c --- */
 
 /*
- * Whether a token is proven not to have a majority. That requires a majority of ready nodes that replied
- * without it (I5).
+ * The state of the proof that a token is not stored on a majority of nodes. The proof is complete once a
+ * majority of nodes, all of them ready, has replied without that token (I5).
  */
 enum absence_proof { PROOF_COMPLETE, PROOF_PENDING, PROOF_IMPOSSIBLE };
 
 /*
  * Checks whether the replies prove that none of the candidate's existing tokens is on a majority. Tokens that
- * the client has resigned are ignored. With several tokens, returns the least conclusive result.
+ * the client has resigned are ignored. Returns PROOF_IMPOSSIBLE if that is the result for any token, and
+ * otherwise PROOF_PENDING if that is the result for any token.
  */
 enum absence_proof claim_prove_grants_absent(const struct quorum *q, const struct attempt *a);
 /*
- * Returns how many ready nodes could accept a new token from this attempt. They hold the candidate's lease,
- * either without a token or with this attempt as its owner.
+ * Returns how many ready nodes could accept a new token from this attempt. A node qualifies if it holds the
+ * candidate's lease, and that lease either has no token or was last written by this attempt.
  */
 unsigned claim_count_eligible(const struct quorum *q, const struct attempt *a);
 /*
- * Returns true if the candidate's token on this node must not be replaced yet, because a concurrent attempt
- * may still get that token onto a majority (I8).
+ * Returns true if this attempt must wait before it replaces the candidate's existing token on this node. The
+ * wait is needed while a concurrent attempt could still write that token to a majority of nodes (I8).
  */
 bool claim_must_wait(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s);
 
 /*
- * Returns true if the replies to RENEW allow claiming a new token: a majority of ready nodes holds the
- * candidate's lease, and none of the candidate's existing tokens can have a majority (I5).
+ * Returns true if the replies to RENEW allow this attempt to write a new token. A majority of nodes must be
+ * ready and hold the candidate's lease. The replies must also prove that none of the candidate's existing
+ * tokens is on a majority (I5).
  */
 bool claim_is_allowed(const struct quorum *q, const struct attempt *a);
 
@@ -487,15 +508,16 @@ void node_poll(struct quorum *q);
 /* --- bounds.c --- */
 
 /*
- * These return true if the token or term may be used, because a majority of nodes is verified to store an
- * upper bound that covers it. Otherwise they start raising that bound and return false, and the caller must
- * block the attempt.
+ * Both functions return true if the token or term can be used now. That requires a verified upper bound,
+ * stored on a majority of nodes, that is at least as high. Otherwise they start raising the bound and return
+ * false. The caller must then block the attempt.
  */
 bool bounds_cover_token(struct quorum *q, uint64_t token);
 bool bounds_cover_term(struct quorum *q, int64_t term_ms);
 /*
- * Returns true if a majority of nodes, including recovering ones, last reported a longest term of at least
- * `term_ms`. This is weaker than bounds_cover_term(), but sufficient for renewals.
+ * Returns true if a majority of nodes reported a `max_term_ms` of at least `term_ms` when last read.
+ * Recovering nodes count too, and no second read is required. This check is weaker than bounds_cover_term(),
+ * but sufficient for renewals.
  */
 bool bounds_nodes_store_term(const struct quorum *q, int64_t term_ms);
 void bounds_raise_ahead(struct quorum *q);
@@ -508,11 +530,20 @@ void bounds_reset(struct quorum *q);
 
 /* --- holdoff.c --- */
 
-/* Returns true if the only node is recovering and the deployment is not new. */
+/*
+ * Returns true if the deployment has a single node, and that node is recovering from possible data loss. The
+ * initial recovery of a new, empty node does not count.
+ */
 bool holdoff_is_active(const struct quorum *q);
-/* Returns the time left of the part of the hold-off that applies to all elections. */
+/*
+ * Returns the remaining time of the hold-off that is common to all elections. An election with a long term
+ * can have to wait longer.
+ */
 int64_t holdoff_left_ms(const struct quorum *q);
-/* Returns true if the only node may have lost a lease with this term that has not expired yet. */
+/*
+ * Returns true if a hold-off currently applies to an election with this term. A lease that the node lost
+ * could then still be valid.
+ */
 bool holdoff_covers(const struct quorum *q, int64_t term_ms);
 /* Returns the hold-off record that the recovering node must store, or NULL if its record is up to date. */
 const struct quorum_holdoff *holdoff_update(struct quorum *q);

@@ -1,9 +1,12 @@
 /*
- * The unexpired leases that this agent has granted or renewed. They let a leader's campaign skip its first
- * round, track which nodes lack each lease, and allow a restore after a majority has lost data.
+ * A table of the unexpired leases that this agent has granted or renewed. It has three uses:
  *
- * An entry may be outdated, because the lease can end through another agent. It is only a hint until the
- * nodes have been read.
+ *  - A campaign by the current leader can skip its first round.
+ *  - Each entry records which nodes lack the lease.
+ *  - A lease can be restored from its entry after a majority of nodes has lost data.
+ *
+ * An entry can be outdated, for example if the leader resigned at another agent. Confirm it by reading the
+ * nodes before relying on it.
  */
 #include <string.h>
 
@@ -109,8 +112,10 @@ void known_leases_put(struct quorum *q, const struct quorum_names *names, struct
     struct known_lease *lease = known_leases_find(q, names);
     if (lease != NULL && lease->claim.token == claim.token) { /* a renewal never shortens the deadline */
         lease->claim = claim;
-        lease->valid_until = mono_max(lease->valid_until,
-                                      valid_until); /* known_leases_sweep() moves the timer when it fires */
+        /*
+         * The timer keeps its old time. When it fires, known_leases_sweep() restarts it for the new deadline.
+         */
+        lease->valid_until = mono_max(lease->valid_until, valid_until);
         return;
     }
     known_leases_remove(q, names, (struct str){NULL, 0});

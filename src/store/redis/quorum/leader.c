@@ -1,10 +1,11 @@
 /*
- * Decides whether the nodes' replies show a leader, for reads and for requests that find another candidate's
- * lease.
+ * Decides from the nodes' replies whether an election has a leader. Used by reads, and by requests that find
+ * another candidate's lease.
  *
- * The same name on a majority is not enough, because a campaign sets its name before it commits and may still
- * lose (I26). A leader must have the same token on a majority. Another implementation that shares the lease
- * keys writes no tokens, so its leader is recognized by a TTL that no campaign would set.
+ * A candidate is the leader if a majority of nodes stores its name with the same token. The name alone is not
+ * enough, because a campaign writes the name first and can still lose before it writes a token (I26).
+ * Third-party election agents that share the lease keys write no tokens. Their leaders are recognized by a
+ * TTL that none of our campaigns would set.
  */
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
@@ -55,10 +56,12 @@ void leader_track_expiry(const struct quorum *q, const struct attempt *a, struct
 }
 
 /*
- * Returns true if a lease without a token could belong to a campaign in progress, rather than to a leader
- * from another implementation. A campaign sets a TTL of at most one operation timeout, and never extends it.
- * An apparent extension is ignored unless another implementation is configured, because a campaign that
- * undoes its lease and sets it again looks the same.
+ * Returns true if a lease without a token could belong to an unfinished campaign, rather than to the leader
+ * of a third-party election agent. A campaign sets a TTL of at most one operation timeout and never extends
+ * it. A longer or extended TTL therefore rules out a campaign.
+ *
+ * Extensions are considered only if has_foreign_agents is set, because a campaign that deletes its lease and
+ * sets it again also looks like an extension.
  */
 static bool may_be_from_campaign(const struct quorum *q, const struct attempt *a,
                                  const struct attempt_slot *s)
@@ -116,8 +119,10 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
     if (names < q->majority) {
         return LEADER_NO_MAJORITY;
     }
-    if (a->stale_rereads < STALE_REREADS_MAX &&
-        is_stale(q, a, s)) { /* The rereads are limited, because a distant node always replies late. */
+    /*
+     * Limit the number of repeated reads. With a distant node, the other replies would look stale every time.
+     */
+    if (a->stale_rereads < STALE_REREADS_MAX && is_stale(q, a, s)) {
         a->stale_rereads++;
         return LEADER_UNSETTLED;
     }
@@ -126,8 +131,8 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         return LEADER_CONFIRMED;
     }
     /*
-     * There is no leader yet if the nodes are split between competing tokens, or if the lease may belong to a
-     * campaign in progress.
+     * The result is still open in two cases: the nodes store different tokens and none can have a majority,
+     * or an unfinished campaign could have set the lease.
      */
     if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
         return LEADER_UNSETTLED;

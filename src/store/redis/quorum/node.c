@@ -134,8 +134,8 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
     node->hello = *hello;
     if (!same_server) {
         /*
-         * Discard the old server's clock sample. For the same server it is kept, to detect a jump during the
-         * disconnection.
+         * This is a different server process, so the previous clock sample does not apply. After a reconnect
+         * to the same process, the sample is kept to detect a clock jump while it was disconnected.
          */
         node->clock_us = 0;
         known_leases_mark_lost(q, node);
@@ -153,9 +153,9 @@ void node_up(struct quorum *q, struct node *node, const struct quorum_hello *hel
 }
 
 /*
- * Handles the move of a cluster slot to another server. Either server may reply to the commands in flight,
- * and the new one may lack the data. Those replies are therefore treated as coming from a recovering node
- * (I4), which is safe for both servers.
+ * Handles the move of a cluster slot to another server. A command in flight can be executed by the old server
+ * or by the new one, and the new one may lack the slot's data. The replies to those commands are therefore
+ * treated like replies from a recovering node (I4), which is safe in both cases.
  */
 void node_moved(struct quorum *q, struct node *node, const struct quorum_hello *hello)
 {

@@ -50,7 +50,8 @@ struct quorum_owner quorum_owner_new(struct quorum *q)
 {
     uint64_t clock = q->faults.owner_clock_frozen ? 1 : quorum_clock_next(q);
     /*
-     * I3: a new operation ID uses the clock's latest value, so that it exceeds every ID read from the nodes.
+     * I3: the hybrid clock has advanced past every operation ID read from the nodes. The new ID must use the
+     * clock's latest value, so that it is higher than all of them.
      */
     HOLDS(q, I3, clock == 0 || clock == q->hlc.last);
     return clock != 0 ? (struct quorum_owner){clock, q->options.agent} : (struct quorum_owner){0};
@@ -75,7 +76,11 @@ struct quorum *quorum_new(const struct quorum_options *options, struct quorum_no
     map_init(&q->queue_heads);
     map_init(&q->coalescable);
     list_init(&q->restores);
-    q->poll_number = 1; /* Nodes start with poll number 0, so none counts as read yet. */
+    /*
+     * Each node's poll_number starts at 0. Start at 1, so that no node appears to have replied to the current
+     * poll.
+     */
+    q->poll_number = 1;
     known_leases_init(q);
     for (unsigned i = 0; i < q->n; i++) {
         node_init(q, i);

@@ -73,9 +73,9 @@ struct quorum_hello {
     /* the policy evicts only keys with an expiry; the Lua scripts detect such evictions */
     bool evicts_volatile;
     /*
-     * True if the server was never promoted from a replica (master_replid2 is zero). A change of its
-     * replication ID then does not mean data loss. The ID also changes when the first replica or backup
-     * attaches, and long after the last one has left.
+     * True if the server was never promoted from a replica (master_replid2 is zero). On such a server, a new
+     * replication ID does not indicate data loss. Redis also generates a new ID when the first replica or
+     * backup connects, and some time after the last one disconnects.
      */
     bool never_promoted;
     /* When the connection to the server became ready, which can be before this quorum was created. */
@@ -147,10 +147,11 @@ void quorum_stop(struct quorum *quorum, struct quorum_now now);
 bool quorum_idle(const struct quorum *quorum);
 
 /*
- * Starts an OP_CAMPAIGN, OP_RENEW, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO request, whose arguments the
- * caller has validated. OP_INFO is an OP_GET that also reports the exact expiry. The quorum uses the
- * request's `next`, `decided` and `scratch` fields until it calls `done`. That happens by request->deadline,
- * and within the operation timeout.
+ * Starts an OP_CAMPAIGN, OP_RENEW, OP_RESIGN, OP_HANDOVER, OP_GET or OP_INFO request. The caller must have
+ * validated its arguments. OP_INFO is an OP_GET that also reports the exact expiry.
+ *
+ * The quorum calls `done` by request->deadline or after one operation timeout, whichever comes first. Until
+ * then, it uses the request's `next`, `decided` and `scratch` fields.
  */
 void quorum_submit(struct quorum *quorum, struct quorum_now now, struct election_request *request);
 
@@ -159,8 +160,8 @@ void quorum_reply(struct quorum *quorum, struct quorum_now now, struct quorum_co
                   const struct quorum_reply *reply);
 
 /*
- * Reports that a node's connection is ready: it is authenticated, the database is selected, and the previous
- * connection has been killed.
+ * Reports that a node's connection is ready for commands. The caller must have authenticated, selected the
+ * database, and tried to close the previous connection on the server (CLIENT KILL).
  */
 void quorum_node_up(struct quorum *quorum, struct quorum_now now, unsigned index,
                     const struct quorum_hello *hello);
@@ -186,8 +187,8 @@ void quorum_node_update_replication_id(struct quorum *quorum, struct quorum_now 
 void quorum_node_down(struct quorum *quorum, struct quorum_now now, unsigned index);
 
 /*
- * Set this while a majority of nodes rejects writes. Campaigns then fail without retrying, with the message
- * from hooks.explain.
+ * Tells the quorum whether a majority of nodes currently rejects writes. While `rejecting` is true, campaigns
+ * fail without retrying, and hooks.explain supplies the error message.
  */
 void quorum_set_rejecting(struct quorum *quorum, bool rejecting);
 
@@ -207,8 +208,9 @@ struct quorum_status {
     unsigned nodes;
     unsigned ready;
     unsigned recovering;
-    unsigned quorum;      /* the number of nodes that form a majority */
-    bool holding_off;     /* true during a hold-off, when the only node renews leases but grants none */
+    unsigned quorum; /* the number of nodes that form a majority */
+    /* true while a single-node deployment is in a hold-off: it renews leases but grants none */
+    bool holding_off;
     bool memory_was_lost; /* true if a majority of nodes has ever lost data at the same time */
     uint64_t attempts;    /* operations in progress, including failed ones that are still rolling back */
     uint64_t undos;       /* failed operations whose rollback is not confirmed yet */

@@ -62,8 +62,8 @@ static unsigned count_name(const struct quorum *q, const struct attempt *a, uint
 }
 
 /*
- * Returns true if no candidate can have a majority, even if it holds every node that is recovering or has not
- * replied.
+ * Returns true if the replies prove that there is no leader. A node that is recovering or has not replied
+ * could hold any candidate's lease, so it is counted in favor of every candidate.
  */
 static bool has_no_leader(const struct quorum *q, const struct attempt *a)
 {

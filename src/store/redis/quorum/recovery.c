@@ -67,9 +67,9 @@ static struct quorum_marker make_marker(const struct node *node, uint64_t nonce,
 }
 
 /*
- * Replaces the node's data-loss marker with `next`, provided that the marker is unchanged since the last
- * read. The same command raises the node's bounds for tokens (floor and ceiling) and terms. A value of 0
- * leaves a bound unchanged.
+ * Replaces the node's data-loss marker with `next`, if the marker has not changed since the last read. The
+ * same command raises three values on the node: its minimum token (`floor`), its maximum token (`ceiling`)
+ * and its maximum term. Pass 0 to leave a value unchanged.
  */
 static void write_marker(struct quorum *q, struct node *node, struct quorum_marker next, uint64_t floor,
                          uint64_t ceiling, int64_t max_term_ms)
@@ -84,22 +84,24 @@ static void write_marker(struct quorum *q, struct node *node, struct quorum_mark
 }
 
 /*
- * Puts the node in recovery for all agents, by writing a marker with a new random nonce. The node is not used
- * until that write is confirmed.
+ * Starts a recovery of the node, by storing a new random recovery ID (nonce) in its data-loss marker. Other
+ * agents see the recovery when they next read the marker. This agent does not use the node until the write is
+ * confirmed.
  */
 static void start_recovery(struct quorum *q, struct node *node, const char *reason)
 {
     bool blank = node->floor == 0 && node->ceiling == 0 && node->max_term_ms == 0 &&
                  (!node->marker.exists || node->marker.blank);
     /*
-     * `blank` means that the node may simply be new. Never set it for a single node that was in use, because
-     * an agent that starts later would then skip the hold-off.
+     * A marker with `blank` set tells other agents that the node could be new rather than have lost data. If
+     * the deployment has a single node and that node was ready before, clear the flag. Otherwise an agent
+     * that starts later would skip the hold-off.
      */
     blank = blank && (q->n > 1 || !q->was_ready);
     uint64_t nonce = rng_next(&q->rng);
     /*
-     * Take the node out of use, unless it is already recovering and has evicted keys again. Such a node stays
-     * usable, so that repeated evictions do not interrupt renewals.
+     * Normally, stop using the node until the new marker is written. The exception is a recovering node that
+     * has evicted keys again. It stays in use, so that repeated evictions do not interrupt renewals.
      */
     if (!node->evicted || node->marker.nonce == 0 || node_state(node) != QUORUM_NODE_RECOVERING) {
         node_set_state(q, node, QUORUM_NODE_CHECKING, reason);
@@ -145,8 +147,9 @@ static const char reason_holdoff[] = "may have lost data; no lease is granted un
 static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
 /*
- * A normal recovery takes about one operation timeout, which is the initial estimate. If it is still running
- * after two timeouts, assume that the node must wait for the longest term to expire.
+ * For the first two operation timeouts, the estimate assumes a normal recovery, which takes about one
+ * timeout. After that, it assumes that the leases cannot be restored, so the node must wait for the longest
+ * term.
  */
 int64_t recovery_wait_ms(const struct quorum *q, const struct node *node)
 {
@@ -178,8 +181,9 @@ static void report_delay(struct quorum *q, struct node *node)
 }
 
 /*
- * Handles a node whose marker shows a recovery in progress. If the marker's nonce has changed, this is a new
- * recovery, and the progress of the previous one is discarded.
+ * Handles a node whose data-loss marker shows a recovery in progress. `same_nonce` is false if the marker has
+ * changed since the last read. A new recovery has then started, and the progress of the previous one is
+ * discarded.
  */
 static void note_recovering(struct quorum *q, struct node *node, bool same_nonce)
 {
@@ -208,8 +212,9 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
 }
 
 /*
- * Rewrites the node's marker if the server's replication ID has changed without data loss. A single mismatch
- * may only mean that this agent's copy of the ID is outdated, so two consecutive reads must show one.
+ * Stores the server's current replication ID in the node's marker, after the ID has changed without data
+ * loss. The IDs must differ in two consecutive reads. A single mismatch could mean that this agent's own copy
+ * of the ID is outdated.
  */
 static void update_replication_id(struct quorum *q, struct node *node)
 {
@@ -239,9 +244,9 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     q->seen_term_ms = max_i64(q->seen_term_ms, reply->max_term_ms);
     node->poll_number = node->cmd_poll_number;
     /*
-     * The node's marker names the server process whose data is trusted. If that is another process, the
-     * server has restarted or failed over. Otherwise, the marker is final (nonce 0) unless a recovery is in
-     * progress.
+     * The marker identifies the Redis process to which it was written. If that is not the connected process,
+     * the server has restarted or failed over. A marker for the connected process has a nonzero nonce during
+     * a recovery, and nonce 0 (`final`) afterward.
      */
     bool is_this_server = is_for_this_server(node, &reply->marker);
     bool final = is_this_server && reply->marker.nonce == 0;
@@ -311,9 +316,10 @@ struct poll_summary {
     bool nonces_predate_poll; /* every recovering node's recovery began before this poll started */
     bool complete;            /* every connected node has replied to this poll */
     bool all_connected;
-    uint64_t ready_floor; /* the highest token bound (floor or ceiling) on a ready node */
+    /* the highest `floor` or `ceiling` among the ready nodes; no issued token exceeds it */
+    uint64_t ready_floor;
     int64_t ready_term_ms;
-    uint64_t any_floor; /* the highest token bound on any node that replied, including recovering ones */
+    uint64_t any_floor; /* like ready_floor, but among both the ready and the recovering nodes */
     int64_t any_term_ms;
 };
 
@@ -346,8 +352,8 @@ static struct poll_summary summarize_poll(const struct quorum *q)
 }
 
 /*
- * Returns true if any lease with this term that the node lost has expired by now. The wait starts when this
- * agent first saw the node's current recovery (I22).
+ * Returns true if `term_ms` has passed since this agent first saw the node's current recovery. Every lost
+ * lease with at most that term has then expired (I22).
  */
 static bool has_waited(const struct quorum *q, const struct node *node, int64_t term_ms)
 {
@@ -355,9 +361,9 @@ static bool has_waited(const struct quorum *q, const struct node *node, int64_t 
 }
 
 /*
- * Takes the next recovery step for a node while only a minority is recovering. The node first gets the bounds
- * for tokens and terms from the ready nodes. It is marked as recovered once its leases are restored or have
- * expired.
+ * Takes the next recovery step for a node while only a minority of nodes is recovering. First, the upper
+ * bounds for tokens and terms are copied to it from the ready nodes. Then the recovery ends, as soon as the
+ * lost leases have been restored or have expired.
  */
 static void recover_from_ready_nodes(struct quorum *q, struct node *node, const struct poll_summary *summary)
 {
@@ -367,8 +373,8 @@ static void recover_from_ready_nodes(struct quorum *q, struct node *node, const 
             return;
         }
         /*
-         * No issued token exceeds the highest token bound on the ready nodes. Store that value as this node's
-         * floor, up to which it rejects tokens.
+         * summary->ready_floor is at least as high as every token issued so far. Store it as this node's
+         * floor. The node then rejects claims of tokens up to that value.
          */
         bool stores_bounds = node->floor >= summary->ready_floor && node->ceiling >= summary->ready_floor &&
                              node->max_term_ms >= summary->ready_term_ms;
@@ -389,9 +395,9 @@ static void recover_from_ready_nodes(struct quorum *q, struct node *node, const 
 }
 
 /*
- * Takes the next recovery step for a node after a majority has lost data, or in a new deployment. Too few
- * ready nodes remain to know the highest token, so the node's floor (up to which it rejects tokens) is also
- * derived from this agent's clock.
+ * Takes the next recovery step for a node after a majority has lost data, or in a new deployment. The node
+ * must reject all previously issued tokens, but too few ready nodes remain to determine the highest one. This
+ * agent's clock is therefore used to estimate it.
  */
 static void recover_after_majority_loss(struct quorum *q, struct node *node,
                                         const struct poll_summary *summary)
@@ -404,8 +410,9 @@ static void recover_after_majority_loss(struct quorum *q, struct node *node,
     int64_t longest_ms = max_i64(max_i64(q->wanted_term_ms, q->seen_term_ms), summary->any_term_ms);
     int64_t wait_ms = max_i64(longest_ms, q->options.operation_timeout_ms);
     /*
-     * The nodes may have lost their upper bound for tokens too. That bound was at most QUORUM_AHEAD_US ahead
-     * of the clock, so rejecting tokens up to that time (the floor) excludes every earlier token.
+     * The nodes may also have lost their upper bound for tokens. Tokens are timestamps, and that bound was at
+     * most QUORUM_AHEAD_US ahead of the clock. A floor of the current time plus QUORUM_AHEAD_US therefore
+     * makes the node reject every earlier token.
      */
     uint64_t wall = (uint64_t)max_i64(q->now.wall.us, 0);
     uint64_t clock = max_u64(q->hlc.last, wall < HLC_LIMIT ? wall : 0);
@@ -426,16 +433,18 @@ static void recover_after_majority_loss(struct quorum *q, struct node *node,
         write_marker(q, node, make_marker(node, 0, false), floor, floor, summary->any_term_ms);
     } else if (holdoff_is_unsaved || node->max_term_ms < longest_ms) {
         /*
-         * While the node waits to rejoin, store the hold-off record and the longest term on it. A leader can
-         * renew only once a majority stores a term at least as long as its own.
+         * The node cannot rejoin yet. Meanwhile, store the hold-off record and the longest known term on it.
+         * Renewals need this: they proceed only if a majority of nodes stores a maximum term at least as long
+         * as the requested one.
          */
         write_marker(q, node, node->marker, 0, 0, longest_ms);
     }
 }
 
 /*
- * Starts another poll immediately if the one that just finished discovered a new recovery. A recovery can
- * advance only on a poll that started after it began (I21), and this avoids waiting for the timer.
+ * Starts another poll immediately if the poll that just finished discovered a new recovery. The next recovery
+ * step needs replies from a poll that started after that discovery (I21). Polling now avoids waiting for the
+ * timer.
  */
 static void repoll_if_nonce_is_new(struct quorum *q)
 {
@@ -465,8 +474,9 @@ void recovery_advance(struct quorum *q)
     struct poll_summary summary = summarize_poll(q);
     bool majority_is_recovering = summary.recovering > q->n - q->majority;
     /*
-     * Recovering from the loss of a majority requires a poll that is complete, has read a majority, and
-     * started after all current recoveries began.
+     * Recovery after a majority has lost data uses this poll only if three conditions hold. Every connected
+     * node has replied. The poll started after all current recoveries began. The nodes that replied form a
+     * majority.
      */
     bool conclusive =
         summary.complete && summary.nonces_predate_poll && summary.recovering + summary.ready >= q->majority;
@@ -479,9 +489,9 @@ void recovery_advance(struct quorum *q)
             continue;
         }
         /*
-         * Remember that this node lost its data together with a majority. Such nodes rejoin one by one, so
-         * the last one no longer sees a recovering majority, but may still find too few ready nodes for a
-         * normal recovery.
+         * Remember that this node lost its data at the same time as a majority. Those nodes rejoin one at a
+         * time, so the recovering nodes soon become a minority. There can still be too few ready nodes for
+         * recover_from_ready_nodes(). The flag lets this node continue with recover_after_majority_loss().
          */
         node->in_majority_loss = node->in_majority_loss || (majority_is_recovering && conclusive);
         if (majority_is_recovering ||

@@ -1,11 +1,12 @@
 /*
- * Renewals. A renewal sends RENEW to all nodes, and succeeds if a majority holds the same token. Nodes that
- * lack the lease are repaired after the response. Two cases need a second step:
+ * Renewals. A renewal sends RENEW to all nodes, and succeeds if a majority holds the lease with the same
+ * token. After the response, the lease is copied to the nodes that lack it. Two cases need a second step
+ * before the response:
  *
- *   - If restarts have left the lease on a minority, empty nodes are refilled to complete the majority,
- *     provided that their fences show no later lease.
- *   - If the lease has no token, because another implementation granted or extended it, a new token is
- *     claimed for it.
+ *  - After restarts, only a minority may still hold the lease. The renewal then writes the lease to ready
+ *    nodes that have none (a refill) to reach a majority. It skips nodes that have seen a higher token.
+ *  - The lease has no token if a third-party election agent granted or extended it. The renewal then
+ *    writes a new token.
  */
 #include "core/lease.h"
 #include "store/redis/quorum/internal.h"
@@ -56,12 +57,12 @@ static void renew_record(struct quorum *q, struct attempt *a, struct attempt_slo
     }
 }
 
-/* The number of nodes in each situation during a RENEW round. */
+/* Node counts that summarize the replies to a RENEW round. */
 struct renew_counts {
     /* ready nodes that hold the expected token with this attempt as its owner, including refilled ones */
     unsigned holding;
     unsigned refilling;  /* nodes to which the missing lease is being written */
-    unsigned refillable; /* ready nodes with no lease, and no token above the expected one */
+    unsigned refillable; /* ready nodes that have no lease and have seen no token above a->expected_token */
     unsigned missing;    /* ready nodes without a lease */
     unsigned pending;    /* nodes that have not replied to RENEW yet */
 };
@@ -116,8 +117,8 @@ static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 {
     if (token < a->request->token && holdoff_covers(q, a->term_ms)) {
         /*
-         * The node has lost the client's newer lease. That lease may still be restored, so let the client
-         * retry.
+         * The node holds an older lease than the client does, because it lost data. Another agent may still
+         * restore the client's lease, so return an error that the client retries.
          */
         attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);
     } else if (a->request->token != 0 && token != a->request->token && !attempt_tried(a, token)) {
@@ -132,8 +133,8 @@ static void succeed(struct quorum *q, struct attempt *a, uint64_t token)
 /* --- Claiming a token for an uncommitted lease --- */
 
 /*
- * Returns false if the client's token may be outdated. It is current if a majority of nodes holds the
- * client's lease and has accepted no later token. A request without a token always passes.
+ * Returns true if a majority of nodes holds the client's lease and has accepted no token above the client's
+ * token. Also returns true if the request has no token.
  */
 static bool client_token_is_current(const struct quorum *q, const struct attempt *a)
 {
@@ -150,8 +151,8 @@ static bool client_token_is_current(const struct quorum *q, const struct attempt
 }
 
 /*
- * Claims a new token for the leader's lease, which has none on a majority. A failed claim is not undone,
- * because the leader held the lease before this attempt (I10).
+ * Writes a new token for the leader's lease. Called when a majority holds the lease but no token for it has a
+ * majority. If the write fails, it is not rolled back, because the lease existed before this attempt (I10).
  */
 static void claim_uncommitted(struct quorum *q, struct attempt *a)
 {
@@ -180,8 +181,9 @@ static void renew_send(struct quorum *q, struct attempt *a, struct attempt_slot 
 }
 
 /*
- * Returns true if the client's token cannot have won an election. A node's `fence` is at least as high as
- * every token that it accepted, so a majority with lower fences never accepted this one.
+ * Returns true if the client's token provably never won an election. s->fence is at least as high as every
+ * token that the node has accepted. If s->fence is below the client's token on a majority, no majority ever
+ * accepted that token.
  */
 static bool was_never_won(const struct quorum *q, const struct attempt *a)
 {
@@ -196,9 +198,9 @@ static bool was_never_won(const struct quorum *q, const struct attempt *a)
 }
 
 /*
- * Returns true if another candidate's lease with `token` may be older than the renewing client's lease, and
- * so must not be reported as the leader. This happens after data loss, if one agent restores the older lease
- * before another agent restores the newer one.
+ * `token` belongs to another candidate's lease. Returns true if that lease could be older than the renewing
+ * client's lease. The other candidate must then not be reported as the leader. This can happen after data
+ * loss, if one agent restores the older lease before another agent restores the newer one.
  */
 static bool is_superseded(const struct quorum *q, const struct attempt *a, uint64_t token)
 {
@@ -210,8 +212,8 @@ static bool is_superseded(const struct quorum *q, const struct attempt *a, uint6
 }
 
 /*
- * Fails the renewal if a majority has a committed lease of another candidate, or schedules a retry if those
- * replies are stale. Returns true in both cases.
+ * Handles the case that a majority of nodes stores another candidate's lease with the same token. The renewal
+ * then fails, or is retried if those replies are stale. Returns true if this case applied.
  */
 static bool held_by_other(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                           const struct quorum_reply *reply)
@@ -243,11 +245,13 @@ static bool lacks_own_lease(const struct attempt *a, const struct attempt_slot *
 }
 
 /*
- * Handles the case that a majority of ready nodes has another candidate's lease without a token, which
- * another implementation may have granted. Returns true if it has completed the request or scheduled a retry.
+ * Handles the case that a majority of nodes is ready and stores another candidate's lease without a token. A
+ * third-party election agent could have granted that lease. Returns true if the request was completed or a
+ * retry was scheduled.
  *
- * Every node must have replied that it has no lease for the renewing client. Otherwise the other candidate
- * could be a campaign that is about to lose, which must not end a valid leadership (scenario 10).
+ * The case applies only if every node has replied and none holds the renewing client's lease. Otherwise the
+ * other lease could come from a campaign that is about to lose, and the client could still be the leader
+ * (scenario 10).
  */
 static bool held_by_uncommitted_lease(struct quorum *q, struct attempt *a, const struct attempt_slot *latest,
                                       const struct quorum_reply *reply)
@@ -346,8 +350,8 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     /*
-     * If the only node turns out to be recovering, send RENEW again without `exact`, so that the node accepts
-     * it during the hold-off.
+     * In a single-node deployment, RENEW was sent with `exact`, and the node rejected it because it is
+     * recovering. Renewals must continue during the hold-off, so send RENEW again without `exact`.
      */
     if (latest != NULL && latest->cmd.exact && reply->result == QUORUM_RECOVERING) {
         if (node_usable(&q->nodes[0])) {
@@ -368,8 +372,9 @@ static void renew_evaluate(struct quorum *q, struct attempt *a, struct attempt_s
     }
     if (renew_round_saw_newer_owner(q, a) && best + attempt_pending(q, a) < q->majority) {
         /*
-         * A newer request for the same leader has renewed the lease, so those nodes do not count for this
-         * attempt. This happens when a leader switches agents (scenario 4). Retry once.
+         * On some nodes, a newer request from the same leader has renewed the lease. Those nodes do not count
+         * toward this attempt's majority, so retry once with a higher operation ID. This happens when a
+         * leader switches agents (scenario 4).
          */
         if (!renew_round_repeat(q, a)) {
             attempt_fail(q, a, EA_UNAVAILABLE, reason_concurrent);

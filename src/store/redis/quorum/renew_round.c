@@ -1,9 +1,11 @@
 /*
- * The RENEW round, which campaigns and renewals share, and the repair that follows a successful request.
+ * The RENEW round, which campaigns and renewals share. This file also copies the lease to the nodes that lack
+ * it after a request has succeeded.
  *
- * RENEW extends the candidate's lease on a node, stores this attempt's ID as its `owner` and returns its
- * token. A node counts toward the majority only if its reply shows that ID. An undo requires the owner to
- * match, so an older attempt's delayed undo can then no longer remove the lease (I3).
+ * RENEW extends the candidate's lease on a node and returns its token. It also stores this attempt's
+ * operation ID as the lease's `owner`. A node counts toward the majority only if its reply shows that ID. An
+ * undo removes a lease only if the stored ID is its own, so a delayed undo from an older attempt cannot
+ * remove the renewed lease (I3).
  */
 #include "store/redis/quorum/internal.h"
 
@@ -12,8 +14,9 @@ void renew_round_send(struct quorum *q, struct attempt *a, struct attempt_slot *
     struct quorum_command *cmd = attempt_command(a, s, QUORUM_RENEW, a->deadline);
     cmd->token = 0;
     /*
-     * With a single node, `exact` makes RENEW fail if the node is recovering. Another agent may have started
-     * a hold-off and restored an outdated lease, which must not be mistaken for the current one (I27).
+     * In a single-node deployment, set `exact`, which makes RENEW fail if the node is recovering. Another
+     * agent may have started a hold-off and restored an outdated lease. Without `exact`, this agent could
+     * mistake that lease for the current one (I27).
      */
     cmd->exact = q->n == 1 && (a->ops == &campaign_ops || node_state(&q->nodes[0]) == QUORUM_NODE_READY);
     attempt_send(q, a, s);
@@ -39,8 +42,9 @@ static void record_grant(struct quorum *q, struct attempt *a, struct attempt_slo
         a->tried[a->n_tried++] = s->seen;
     }
     /*
-     * Remember the expiry that this RENEW replaced, in case it must be undone. If the attempt renews twice,
-     * keep the later value, because another request may have promised that expiry to a client in between.
+     * Save the lease's previous expiry, so that this RENEW can be undone. A second RENEW by this attempt
+     * overwrites the saved value. Between the two, another request may have extended the lease and returned
+     * that expiry to a client.
      */
     s->renewed_grant = s->seen;
     s->previous_expires_ms = reply->expires_ms;
@@ -63,8 +67,8 @@ void renew_round_record(struct quorum *q, struct attempt *a, struct attempt_slot
         s->has_own_lease = true;
         s->committed = false;
         /*
-         * If this attempt did not set the lease, another implementation may have, so it must not be undone
-         * (I10).
+         * If this attempt has not written to the node, the lease existed before, possibly set by a
+         * third-party election agent. Such a lease must never be rolled back (I10).
          */
         s->had_earlier_lease |= s->written == WRITE_NONE;
         s->expect = (struct quorum_claim){0};
@@ -154,9 +158,9 @@ bool renew_round_repeat(struct quorum *q, struct attempt *a)
 void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {
     /*
-     * A failed attempt must restore the old expiry. Otherwise retries would forever extend a lease that no
-     * majority can confirm (I11, scenario 22). Skip this if a newer operation has renewed the lease, because
-     * it may have returned the longer expiry to a client.
+     * A failed attempt must restore the lease's previous expiry. Otherwise repeated failures would keep
+     * extending a lease that no majority can confirm (I11, scenario 22). If a newer operation has renewed the
+     * lease, leave the expiry as it is: that operation may have returned it to a client.
      */
     bool owns_grant =
         s->renewed_grant.token != 0 && quorum_owner_equal(s->renewed_grant.owner, a->claim.owner);
@@ -173,8 +177,9 @@ void renew_round_undo(struct quorum *q, struct attempt *a, struct attempt_slot *
 }
 
 /*
- * Returns true if the node's last reply shows that it lacks the token that this attempt won, and that a
- * repair could succeed. A repair never overwrites another candidate's lease that has no token yet (I15).
+ * Returns true if the lease that this attempt won should be copied to the node with REPAIR. That is the case
+ * if the node's last reply shows that it lacks the token. A node that has another candidate's lease without a
+ * token is skipped, because REPAIR never overwrites such a lease (I15).
  */
 static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -187,7 +192,8 @@ static bool needs_repair(const struct attempt *a, const struct attempt_slot *s)
     case QUORUM_NONE:
     case QUORUM_NO:
     case QUORUM_CHANGED:
-    case QUORUM_LOW: /* a recovered node rejected the token as too low, but may accept it as a repair */
+    /* the token is below the minimum that recovery set on the node, which a forced REPAIR ignores */
+    case QUORUM_LOW:
     case QUORUM_UNCOMMITTED: /* the node has the candidate's lease, but without a token */
     case QUORUM_NAME:
         return true;

@@ -1,16 +1,20 @@
 /*
- * Resignations. A resignation sends RESIGN to all nodes, with the token and version if the request has them.
- * The version is the `owner`: the ID of the operation that last wrote the lease.
+ * Resignations. A resignation sends RESIGN to all nodes, with the token and lease version if the request has
+ * them. The lease version is the ID of the operation that last wrote the lease (its `owner`).
  *
- * Deleting the lease is not enough, because a repair in flight could write it back (scenario 11). A node
- * counts only once its fence, below which it rejects tokens, is above the resigned token. A node without the
- * lease raises its fence only for a RESIGN with `force`. That is sent after some node has confirmed the
- * token, so that a client cannot move fences with a made-up token (T5, I12). A node with another candidate's
- * grant keeps its fence, since raising it would block the repair of that grant.
+ * Deleting the lease is not enough, because a REPAIR command in flight could write it back (scenario 11).
+ * Each node therefore keeps a fence for the election, and rejects tokens below the fence. A node counts
+ * toward the majority only once its fence is above the resigned token.
  *
- * A request with a version must fail if the lease was renewed since, and the renewing agent must still be
- * able to repair the lease. Fences are then raised in a second step, once a majority has deleted the lease or
- * no node holds it with another version.
+ * A node that does not hold the lease raises its fence only if RESIGN has `force` set. The agent sets `force`
+ * only after some node has confirmed the token, so that a client cannot raise fences with a made-up token
+ * (T5, I12). A node that holds another candidate's lease with a token never raises its fence, because that
+ * would block a REPAIR of the other lease.
+ *
+ * A request with a lease version must fail if the lease has been renewed since that version. The agent that
+ * renewed it must then still be able to send REPAIR. For such a request, the fences are therefore raised in a
+ * second step. That step starts once a majority has deleted the lease, or once no node holds the lease with
+ * another version.
  */
 #include "store/redis/quorum/internal.h"
 
@@ -82,18 +86,19 @@ static void resign_record(struct quorum *q, struct attempt *a, struct attempt_sl
     s->has_own_lease = reply->result == QUORUM_NO && str_eq(reply->name, a->names.candidate);
 }
 
-/*
- * Returns true if the node deleted the lease and also raised its fence, so that it rejects the lease's token
- * from now on.
- */
+/* Returns true if the node has deleted the lease and now also rejects its token. */
 static bool is_fenced(const struct attempt *a, const struct attempt_slot *s)
 {
     return s->result == QUORUM_OK && (s->cmd.force || !has_owner_condition(a));
 }
 
 /*
- * Returns true if a RESIGN with `force` would raise this node's fence. That is the case if the node has no
- * lease, has deleted it without raising the fence, or has only another candidate's lease without a token.
+ * Returns true if a RESIGN with `force` would make this node reject the resigned token. That holds in three
+ * cases:
+ *
+ *  - The node has no lease.
+ *  - The node has deleted the lease, but still accepts its token.
+ *  - The node has another candidate's lease, without a token.
  */
 static bool force_raises_fence(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -102,9 +107,11 @@ static bool force_raises_fence(const struct attempt *a, const struct attempt_slo
 }
 
 /*
- * Returns true if no repair can write the resigned lease back to this node, because the node rejects its
- * token or has a lease with a later one. A lease without a token is not enough: the candidate's own may still
- * be committed, and another candidate's may be undone.
+ * Returns true if no REPAIR command can write the resigned lease back to this node. Either the node rejects
+ * the resigned token, or it holds a lease with a higher token.
+ *
+ * A lease without a token gives no such protection. If it is the resigning candidate's lease, it can still
+ * receive a token. If it is another candidate's lease, it can be rolled back.
  */
 static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
 {
@@ -113,10 +120,10 @@ static bool is_sealed(const struct attempt *a, const struct attempt_slot *s)
     return is_fenced(a, s) || later || was_forced;
 }
 
-/* The number of nodes in each situation during a resignation. */
+/* Node counts that summarize the replies to RESIGN. */
 struct resign_counts {
     unsigned released;    /* nodes on which this attempt deleted the lease */
-    unsigned sealed;      /* nodes to which no repair can write the lease back */
+    unsigned sealed;      /* nodes to which no REPAIR command can write the resigned lease back */
     unsigned other_owner; /* nodes that kept the lease, because another operation has renewed it */
     unsigned not_found;   /* ready nodes that had no lease matching the request */
 };
@@ -143,10 +150,12 @@ static struct resign_counts count_replies(const struct quorum *q, const struct a
 }
 
 /*
- * Returns true if it is safe to make the nodes reject the resigned token from now on. Some node must have
- * confirmed that the token is real. In addition, a majority must have deleted the lease, or no node may
- * report that another operation renewed it. A request with a lease version waits for all replies to rule out
- * such a renewal.
+ * Returns true if RESIGN can safely be sent with `force`, which makes the nodes reject the resigned token.
+ * Some node must have confirmed that the token exists. In addition, one of these must hold:
+ *
+ *  - A majority has deleted the lease.
+ *  - No node reports that another operation has renewed the lease. If the request has a lease version, all
+ *    nodes must have replied first.
  */
 static bool may_force_fence(const struct quorum *q, const struct attempt *a)
 {
@@ -209,8 +218,9 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
 }
 
 /*
- * After the resignation has completed, makes a remaining node reject the resigned token too. Otherwise a
- * repair in flight could write the lease back there (scenario 11).
+ * Runs for each node after the resignation has completed. If the node still accepts the resigned token, sends
+ * RESIGN with `force` to make it reject the token. Otherwise a REPAIR command in flight could write the lease
+ * back to that node (scenario 11).
  */
 static void resign_clean_up(struct quorum *q, struct attempt *a, struct attempt_slot *s)
 {

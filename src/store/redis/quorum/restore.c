@@ -1,22 +1,23 @@
 /*
- * Copies one election's active lease to the Redis nodes that lack it. The copy gets the remaining TTL, so
- * this never extends a lease (I16). It runs for each known lease that a usable node lacks, and for every
- * election during a resync.
+ * Copies one election's active lease to the Redis nodes that lack it. The copy gets the remaining TTL, so a
+ * restore never extends a lease (I16). A restore runs for each lease in known_leases.c that a usable node
+ * lacks, and for every election during a resync.
  *
- * A restore reads all nodes once and looks at the grant with the highest token. The first matching case
+ * A restore reads all nodes once and examines the lease with the highest token. The first matching case
  * applies:
  *
- *   1. The grant cannot have a majority, even if every node that lost data or did not reply had it. It has
- *      ended or never won. It is removed from recovering nodes, so that another node that returns with old
- *      data cannot complete a majority for it (I18).
- *   2. This agent knows a later lease, which a majority has lost. If all nodes replied and none has a higher
- *      fence, that lease is copied to all of them (I19).
- *   3. A majority of ready nodes has the grant. It is active, and is copied to every other node.
- *   4. Too few nodes replied, or a different grant exists too. The restore fails and is retried later.
- *   5. No node without the grant has a higher fence or floor. It may be active, so it is copied to the
- *      recovering nodes, which may have had it before.
- *   6. It is unknown whether the grant is active. Recovering nodes get an uncommitted lease with the same
- *      name, which blocks other candidates until it expires (I17).
+ *  1. The lease cannot be on a majority, even counting the nodes that lost data or did not reply. It has
+ *     ended or never won, so it is removed from the recovering nodes. Otherwise a node that returns with
+ *     old data could give it a majority (I18).
+ *  2. This agent has granted or renewed a later lease, which a majority has lost. If all nodes replied and
+ *     none has seen a higher token, the later lease is copied to all nodes (I19).
+ *  3. A majority of nodes is ready and holds the lease. The lease is active, and is copied to every other
+ *     node.
+ *  4. Too few nodes replied, or some node has a different token. The restore fails and is retried later.
+ *  5. No node that lacks the lease has accepted a higher token or has a higher minimum token (floor). The
+ *     lease could be active, so it is copied to the recovering nodes, which may have held it before.
+ *  6. It is unknown whether the lease is active. The recovering nodes get a lease with the same holder but
+ *     no token, which blocks other candidates until it expires (I17).
  */
 #include <assert.h>
 #include <string.h>
@@ -135,10 +136,11 @@ static int32_t clamp_ttl_ms(int64_t ms)
 struct restore_counts {
     unsigned replied;
     unsigned ready;         /* nodes that replied and are not recovering */
-    unsigned ready_holding; /* ready nodes that have the token */
-    unsigned may_hold;      /* nodes that have the token, may have lost it, or did not reply */
-    bool may_know_later; /* true if a node without the token has a higher fence, so a later lease may exist */
-    int64_t left_ms;     /* the longest remaining TTL among the nodes with the token */
+    unsigned ready_holding; /* ready nodes that hold the lease with this token */
+    unsigned may_hold;      /* nodes that hold that lease, may have lost it, or did not reply */
+    /* true if a node lacks that lease and reports a higher token, so a later lease could exist */
+    bool may_know_later;
+    int64_t left_ms; /* the longest remaining TTL among the nodes with the token */
 };
 
 static struct restore_counts count_replies(const struct quorum *q, const struct attempt *a, uint64_t token)
@@ -156,16 +158,17 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
         counts.replied++;
         counts.ready += s->was_recovering ? 0 : 1;
         /*
-         * A recovering node may have held this token and lost it, unless it has another token or a higher
-         * fence.
+         * A recovering node could have lost the lease with this token. That is possible only if it now holds
+         * no lease with a token, and has accepted no higher token.
          */
         bool may_have_lost = s->was_recovering && s->seen.token == 0 && s->raw_fence <= token;
         counts.may_hold += holds || may_have_lost ? 1 : 0;
         counts.ready_holding += holds && !s->was_recovering ? 1 : 0;
         /*
-         * A node that lacks `token` but has accepted a higher one suggests a later lease. s->fence includes
-         * the floor, a minimum token that recovery sets without any lease, so use raw_fence on a recovering
-         * node. Use it on a single node too, where the hold-off prevents a later lease.
+         * If a node lacks `token` but has accepted a higher one, a later lease could exist. s->raw_fence is
+         * the highest token that the node has accepted. s->fence also includes the minimum token set by
+         * recovery (the floor), which belongs to no lease. Ignore the floor on a recovering node. Also ignore
+         * it in a single-node deployment, where the hold-off prevents a later lease.
          */
         counts.may_know_later =
             counts.may_know_later ||
@@ -178,9 +181,9 @@ static struct restore_counts count_replies(const struct quorum *q, const struct 
 }
 
 /*
- * Returns true if the node was recovering when it replied, and still appears to be. Another agent may have
- * finished the recovery since, so commands that rely on this result carry the recovery's ID (nonce), which
- * the node checks.
+ * Returns true if the node was recovering when it replied, and this agent has not seen the recovery end.
+ * Another agent could have ended it meanwhile. Commands that depend on this result therefore include the
+ * recovery's ID (nonce), and the node checks that the ID is still current.
  */
 static bool is_recovering(const struct quorum *q, const struct attempt_slot *s)
 {
@@ -200,7 +203,8 @@ static void send_repair(struct quorum *q, struct attempt *a, struct attempt_slot
     cmd->nonce = node_state(node) == QUORUM_NODE_RECOVERING ? node->marker.nonce : 0;
     HOLDS(q, I16, a->term_ms > 0);
     /*
-     * A lease without a token, which only blocks other candidates, may be written only to a recovering node.
+     * A lease without a token only blocks other candidates. It must be written to recovering nodes only,
+     * which the nonzero nonce ensures.
      */
     HOLDS(q, I17, cmd->token != 0 || cmd->nonce != 0);
     s->repair_sent = true;
@@ -220,11 +224,12 @@ static void send_removal(struct quorum *q, struct attempt *a, struct attempt_slo
 }
 
 /*
- * Copies the chosen lease to the nodes that lack it, without extending it (I16).
+ * Copies the lease with the token in a->claim to the nodes that lack it, without extending it (I16).
  *
- * The copy gets `left_ms`, the TTL that was read from the other nodes, which already allows for 1% of clock
- * drift. If this agent has promised the leader a later deadline, the copy lasts until that deadline plus a
- * drift allowance. Nodes whose lease would expire before that deadline then get the copy too.
+ * The copy normally gets `left_ms`, the TTL that was read from the other nodes. That TTL already allows for
+ * 1% of clock drift. If this agent has returned a later deadline to the leader, the copy instead lasts until
+ * that deadline, plus an allowance for drift. It is then also written to nodes on which the lease would
+ * expire before that deadline.
  */
 static void copy_grant(struct quorum *q, struct attempt *a, int64_t left_ms, bool recovering_only)
 {
@@ -252,8 +257,8 @@ static void finish(struct quorum *q, struct attempt *a)
         const struct attempt_slot *s = &a->slots[i];
         bool was_written = s->cmd.verb != QUORUM_READ && slot_is_current(a, s);
         /*
-         * Only a failed write to a recovering node fails the restore. A ready node is already part of the
-         * quorum, and may rightly reject the copy because it has seen a higher token.
+         * A failed write makes the restore fail only if the node is recovering. A ready node is already part
+         * of the quorum, and it is expected to reject the copy if it has seen a higher token.
          */
         succeeded = succeeded && (!was_written || s->repair_sent || !s->was_recovering);
         bool holds = was_written ? s->repair_sent : s->seen.token == a->claim.token;
@@ -270,8 +275,8 @@ static void finish(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Removes the lease with this token, which cannot have a majority, from the recovering nodes (I18). On ready
- * nodes it is left to expire.
+ * Removes the lease with this token from the recovering nodes (I18). The caller has determined that the lease
+ * is not active. On ready nodes, the lease is left to expire.
  */
 static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t token)
 {
@@ -286,8 +291,8 @@ static void remove_from_recovering(struct quorum *q, struct attempt *a, uint64_t
 }
 
 /*
- * Sets a->claim to the highest token that could have a majority, or to zero if there is none. Leases with
- * higher tokens are removed from recovering nodes.
+ * Sets a->claim to the highest token that could be stored on a majority of nodes, or to zero if there is
+ * none. A lease with a higher token cannot be active, and is removed from the recovering nodes.
  */
 static void choose_grant(struct quorum *q, struct attempt *a)
 {
@@ -317,16 +322,16 @@ static void choose_grant(struct quorum *q, struct attempt *a)
         below = a->claim.token;
         remove_from_recovering(q, a, below);
         /*
-         * Stop once a removal was sent. That command points to a->names.candidate, which another iteration
-         * would overwrite.
+         * Stop as soon as remove_from_recovering() has sent a command. The command refers to
+         * a->names.candidate, and another iteration would overwrite that name.
          */
     } while (!restore_of(a)->needs_another_pass);
 }
 
 /*
- * Handles the case that the nodes have no lease that could be active, or only one that is older than the
- * lease that this agent remembers. The remembered lease is restored only if all nodes replied and none has
- * seen a higher token (I19).
+ * Tries to restore the lease from this agent's own record (known_leases.c). Called when the nodes hold no
+ * lease that could be active, or only one that is older than the recorded lease. The recorded lease is
+ * restored only if all nodes replied and none has seen a higher token (I19).
  */
 static void evaluate_known_lease(struct quorum *q, struct attempt *a)
 {
@@ -340,7 +345,10 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
         copy_grant(q, a, 0, false);
         return;
     }
-    /* If a node has seen a higher token, the remembered lease has ended, and so has any older one. */
+    /*
+     * If a node has seen a higher token, the lease that this agent recorded has ended. Any older lease on the
+     * nodes has ended too.
+     */
     if (a->expected_token != 0 && counts.replied >= q->majority && counts.may_know_later) {
         known_leases_remove(q, &a->names, (struct str){NULL, 0});
         remove_from_recovering(q, a, a->claim.token);
@@ -350,8 +358,9 @@ static void evaluate_known_lease(struct quorum *q, struct attempt *a)
 }
 
 /*
- * Handles a lease that may or may not be active. The recovering nodes that lack it get a lease with the same
- * name and TTL but no token, which blocks other candidates without confirming a leader (I17).
+ * Called when the replies do not show whether a lease is active. Writes a placeholder to the recovering nodes
+ * that lack the lease. The placeholder has the same holder and TTL but no token, so it blocks other
+ * candidates without confirming a leader (I17).
  */
 static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_ms)
 {
@@ -368,8 +377,8 @@ static void write_placeholder(struct quorum *q, struct attempt *a, int64_t left_
 }
 
 /*
- * Returns true if a node has a token other than the chosen one. If neither has a majority, one of them may be
- * a claim in progress, and copying it could elect a second leader.
+ * Returns true if some node stores a token other than a->claim.token. If neither token is on a majority,
+ * either could belong to an unfinished campaign. Copying such a token could elect a second leader.
  */
 static bool has_conflicting_grant(const struct quorum *q, const struct attempt *a)
 {

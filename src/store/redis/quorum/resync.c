@@ -17,9 +17,10 @@
 #define RETRY_MAX_US 1500000
 
 /*
- * Returns true once an operation timeout has passed since the node's recovery began. Until then, an operation
- * could still win by counting a reply from before the data loss, and the scan could miss its lease. If
- * another agent started the recovery, this agent waits longer, to let that one do the scan.
+ * Returns true if the scan for this node can start. The scan waits for one operation timeout after the
+ * recovery began. During that time, an operation could still win a lease with a reply from before the data
+ * loss, and the scan could miss that lease. If another agent started the recovery, this agent also waits for
+ * takeover_delay_us, so that the other agent normally does the scan.
  */
 static bool may_start(const struct quorum *q, const struct node *node)
 {
@@ -61,8 +62,9 @@ void resync_fini(struct quorum *q)
 }
 
 /*
- * Ends the resync. After success, the nodes that it served may rejoin, unless they have started another
- * recovery since. After failure, schedules a retry.
+ * Ends the resync. If it failed, schedules a retry. If it succeeded, sets is_resynced on the nodes for which
+ * it was started, so that they can rejoin the quorum. A node that has begun a new recovery since then is
+ * skipped.
  */
 static void finish(struct quorum *q)
 {
@@ -110,8 +112,8 @@ void resync_handle_page(struct quorum *q, const struct quorum_reply *reply)
     resync->failed = resync->failed || reply->result != QUORUM_OK;
     resync->cursor = reply->result == QUORUM_OK ? reply->cursor : 0;
     /*
-     * Start the count at 1, so that it cannot reach 0 and advance the scan before all restores for this page
-     * have started.
+     * Count this function as one pending restore. Otherwise n_pending could reach 0, which requests the next
+     * page, before all restores for this page have started.
      */
     resync->n_pending = 1;
     for (size_t i = 0; reply->result == QUORUM_OK && i < reply->n_elections; i++) {
@@ -149,8 +151,9 @@ void resync_poll(struct quorum *q)
     unsigned ready = node_count(q, QUORUM_NODE_READY);
     unsigned recovering = node_count(q, QUORUM_NODE_RECOVERING);
     /*
-     * To find every active lease, the scan must cover enough ready nodes to overlap every majority. With
-     * fewer ready nodes, it must cover all nodes.
+     * Every active lease is on a majority of nodes. Any `recovery_quorum` ready nodes include a member of
+     * that majority, so scanning them finds every lease. With fewer ready nodes, all nodes must be available
+     * for the scan.
      */
     bool has_enough_nodes = ready >= q->recovery_quorum || ready + recovering == q->n;
     if (q->n == 1 || resync->is_active || !has_enough_nodes || mono_before(q->now.mono, resync->retry_at)) {

@@ -54,9 +54,9 @@ enum err redis_keys_check_name(const struct redis_keys *keys, struct str kind, s
                                struct error *error)
 {
     /*
-     * A lease key of the form PREFIX/NAME must not look like one of the store's other keys, such as
-     * PREFIX/fence/... In cluster mode the braces around NAME would prevent that, but the rule applies in
-     * every mode so that a deployment can change its mode.
+     * In the flat layout, the lease key of the default kind is PREFIX/NAME. A name such as "fence/x" would
+     * then collide with the store's other keys. In cluster mode, the braces around NAME prevent the
+     * collision. Such names are rejected in every mode anyway, so that a deployment can change its mode.
      */
     for (size_t i = 0; has_short_lease_key(keys, kind) && i < sizeof reserved / sizeof reserved[0]; i++) {
         if (str_starts(election, reserved[i])) {
@@ -200,9 +200,9 @@ static bool strip_hash_tag(const struct redis_keys *keys, struct str *election)
 }
 
 /*
- * Elections are normally found by their lease keys, PREFIX/lease/KIND/NAME. In the flat layout, the default
- * kind uses PREFIX/NAME, which no pattern can single out, so those elections are found by their grant keys,
- * `PREFIX/tenure/KIND/NAME`. The glob [lt]e* matches both `lease` and `tenure`.
+ * The pattern normally matches the lease keys, PREFIX/lease/KIND/NAME. In the flat layout, the lease keys of
+ * the default kind are PREFIX/NAME, and no pattern matches only those. Such elections are found by the keys
+ * that hold their tokens, `PREFIX/tenure/KIND/NAME`. The glob [lt]e* matches both `lease` and `tenure`.
  */
 size_t redis_key_write_names_pattern(const struct redis_keys *keys, char *out)
 {

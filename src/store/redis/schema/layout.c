@@ -33,9 +33,11 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
         return (struct layout_decision){.step = LAYOUT_DECIDED, .layout = LAYOUT_KIND};
     }
     /*
-     * Wait for the nodes that have not replied if there is still time, if fewer than a majority have replied,
-     * or if every node that replied already has a layout. In the last case they disagree, and only another
-     * reply can complete a majority.
+     * Wait for more replies in three cases:
+     *
+     *  - Some nodes have not replied, and the wait for them has not timed out.
+     *  - Fewer than a majority of nodes have replied.
+     *  - Every node that replied stores a layout, but no layout has a majority yet.
      */
     if ((unknown > 0 && !timed_out) || n - unknown < majority || first_none == n) {
         return (struct layout_decision){.step = LAYOUT_WAIT};

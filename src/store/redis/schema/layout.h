@@ -15,7 +15,7 @@ enum layout_value {
     LAYOUT_UNKNOWN,
     LAYOUT_NONE, /* the server has no data from this store */
     LAYOUT_FLAT,
-    LAYOUT_KIND, /* `redis.key_layout: kind`, which is REDIS_SHARED */
+    LAYOUT_KIND, /* the setting `redis.key_layout: kind`; corresponds to REDIS_SHARED in enum redis_layout */
 };
 
 enum layout_step {

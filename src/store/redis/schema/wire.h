@@ -42,8 +42,9 @@ struct wire_node {
     enum redis_edition edition;
     const struct quorum_hello *hello;
     /*
-     * The server's run ID and replication ID in marker format. Scripts compare this with the marker that is
-     * stored on the server, to detect data loss.
+     * The server's current run ID and replication ID, formatted by wire_marker_write(). The Lua scripts
+     * compare this text with the marker that is stored on the server. A mismatch indicates possible data
+     * loss.
      */
     char marker[WIRE_MARKER_BYTES];
     uint32_t tag; /* in cluster mode, the hash tag of the slot */
@@ -113,8 +114,8 @@ enum err wire_read(const struct wire *wire, const struct quorum_command *command
                    struct quorum_reply *reply, const struct redis_error **failure) EA_MUST_CHECK;
 
 /*
- * Decodes item `i` of the reply to a batch of `n` commands. `requester` is the `owner` field of that item's
- * command. Returns EA_PROTOCOL if the reply has the wrong number of items.
+ * Decodes item `i` of the reply to a batch of `n` commands. Pass the operation ID (`owner`) of the
+ * corresponding command as `requester`. Returns EA_PROTOCOL if the reply has the wrong number of items.
  */
 enum err wire_read_item(enum quorum_verb verb, struct quorum_owner requester, const struct resp_value *value,
                         size_t i, size_t n, const struct wire_partial *partial, struct quorum_reply *reply,

@@ -153,8 +153,8 @@ static enum err read_renewed(const struct resp_value *value, struct quorum_owner
     }
     if (value->items[2].type != RESP_STRING || !wire_owner_read(value->items[2].str, &reply->replaced)) {
         /*
-         * The ID of the operation that last wrote the lease is unreadable. Substitute this operation's own
-         * ID, which no earlier write can have.
+         * The reply has no valid ID for the operation that previously wrote the lease. Report the current
+         * operation's ID instead, so that the value cannot match any earlier write.
          */
         reply->replaced = requester;
     }

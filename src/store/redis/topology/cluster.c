@@ -205,8 +205,9 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
 }
 
 /*
- * Chooses the server from which to request the slot map. The previous server is preferred unless its map is
- * suspect, because during a network partition, different servers can return conflicting maps.
+ * Chooses the server from which to request the slot map. During a network partition, servers can return
+ * conflicting maps, so keep using the previous server. Move to the next one if `source_suspect` is set or the
+ * previous one is unavailable.
  */
 static struct redis_server *choose_source(const struct redis_cluster *cluster)
 {
@@ -254,7 +255,8 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
     cluster->source_suspect = cluster->source_suspect || !complete;
     request_slot_map(cluster);
     /*
-     * The worker's startup may have been waiting for a connection attempt that has since failed. See is_up().
+     * At startup, is_up() waits for pending connection attempts. One may have failed since, so recompute the
+     * worker's status.
      */
     health_update_worker(cluster->worker);
     schedule_refresh(cluster, complete ? REFRESH_MS : 5 * REFRESH_MIN_MS);

@@ -1,7 +1,8 @@
 /*
- * Detects an address that leads to several servers. Long-lived connections may all stay on one backend of a
- * load balancer, or on a former primary. A probe connection therefore reconnects periodically, and each
- * handshake reports the server that it reached to conn/lineage.c.
+ * Detects that one configured address reaches several Redis servers, for example behind a load balancer or
+ * after a failover. Long-lived connections cannot reveal this, because they can all stay on the same server.
+ * A separate probe connection therefore reconnects periodically. Each handshake passes the identity of the
+ * server that it reached to conn/lineage.c.
  */
 #include <string.h>
 
@@ -33,8 +34,8 @@ static enum err on_identified(struct redis_conn *conn, struct error *error)
     probe->fast_probes_left -= probe->fast_probes_left > 0;
     if (strcmp(conn->hello.run_id, probe->server->conn.hello.run_id) != 0) {
         /*
-         * The probe reached a different server than the main connection did. Check whether the main
-         * connection's server still responds. If it does, the address leads to two servers.
+         * The probe and the main connection reached different servers. Check the main connection again. If
+         * its server still responds, two running servers share this address.
          */
         conn_recheck(&probe->server->conn);
         probe->fast_probes_left = FAST_PROBES;

@@ -46,7 +46,8 @@ struct redis_layout_probe {
     struct probed_server *servers;
     enum layout_value values[REDIS_NODES_MAX];
     bool scanning;
-    unsigned n_flat_nodes; /* the number of nodes that were initialized by a process with the flat layout */
+    /* the number of nodes that replied "flat leases": a process with the flat layout set them up */
+    unsigned n_flat_nodes;
     bool rejected;
     bool found_foreign_key;
     bool timed_out;

@@ -30,13 +30,19 @@ void cluster_request_slots(struct redis_conn *conn, redis_reply_fn *callback, vo
 /* Parses one item of the reply to CLUSTER SLOTS. Returns false if it is malformed. */
 bool cluster_read_range(const struct resp_value *item, struct slot_range *out);
 
-/* Identity probes detect an address that leads to several servers. Only the static topology uses them. */
+/*
+ * An identity probe reconnects periodically to detect whether one address reaches several Redis servers. Only
+ * the static topology uses these probes.
+ */
 void identity_probes_open(struct redis_worker *worker);
 void identity_probes_close(struct redis_worker *worker);
 bool identity_probes_are_closed(const struct redis_worker *worker);
 void identity_probes_free(struct redis_worker *worker);
 
-/* Starts detecting the key layout. Calls `on_layout` once, unless the layout conflicts with the configuration. */
+/*
+ * Starts detecting the key layout, and calls `on_layout` once with the result. If the detected layout
+ * conflicts with the configuration, `on_layout` is never called.
+ */
 struct redis_layout_probe *layout_probe_new(struct redis_store *store,
                                             void (*on_layout)(struct redis_store *store,
                                                               enum redis_layout layout));

@@ -53,8 +53,8 @@ void deployment_write_probe(const struct redis_deployment *deployment, const str
                             unsigned slot, struct buf *out);
 
 /*
- * Encodes a call of layout.lua, which returns the layout that a server stores. If the server has none, the script
- * first stores `proposal`, unless that is LAYOUT_NONE.
+ * Encodes a call of layout.lua, which returns the key layout that a server stores. If the server stores none,
+ * the script first stores `proposal`. Pass LAYOUT_NONE to read without storing anything.
  */
 void deployment_write_layout(const struct redis_deployment *deployment, enum layout_value proposal,
                              struct buf *out);

@@ -122,8 +122,8 @@ bool group_is_new(const struct redis_group *group)
 }
 
 /*
- * Logs the nodes that are still recovering although the group should have started by now.
- * health_report_member() does not log a recovery while the group is new.
+ * Logs each node of the group that is still recovering. Called when a cluster slot's group has had no quorum
+ * for its first operation timeout. During that time, health_report_member() does not log recoveries.
  */
 static void report_slow_start(struct redis_group *group)
 {
@@ -255,8 +255,8 @@ static void publish_counts(struct redis_group *group, uint64_t claims_low, uint6
 }
 
 /*
- * Updates the worker's estimate of when all recovering nodes will have rejoined, which is exported as a
- * metric. `wait_ms` is this group's estimate, and the latest time among the worker's groups is kept.
+ * Updates worker->recovery_ends_us, which is exported as a metric. `wait_ms` is the estimated time until this
+ * group's recovering nodes rejoin. The worker keeps the latest end time among its groups.
  */
 static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 {
@@ -270,9 +270,8 @@ static void publish_recovery_wait(struct redis_group *group, int64_t wait_ms)
 }
 
 /*
- * Returns true if a majority of the nodes is ready and accepts writes. If the majority is missing only
- * because nodes reject writes, this also makes the quorum fail campaigns immediately instead of retrying
- * them.
+ * Returns true if a majority of the nodes is ready and accepts writes. If a majority is ready but too few of
+ * those nodes accept writes, this function also tells the quorum to fail campaigns without retrying.
  */
 static bool check_quorum(struct redis_group *group, const struct quorum_status *status)
 {
@@ -284,8 +283,8 @@ static bool check_quorum(struct redis_group *group, const struct quorum_status *
         rejecting += serves && member->server != NULL && member->server->rejects_writes;
     }
     /*
-     * Count the only node as serving during a hold-off. The agent then stays ready, so load balancers still
-     * deliver renewals to it.
+     * During a hold-off, the deployment's single node is recovering but still renews leases. Count it as
+     * serving, so that the agent stays ready and load balancers keep sending it renewals.
      */
     unsigned serving = status->holding_off ? 1 : status->ready;
     bool up = serving >= status->quorum + rejecting;
@@ -382,8 +381,9 @@ void member_move(struct redis_member *member, struct redis_server *server)
         member->next = server->members;
         server->members = member;
         /*
-         * If the quorum was using the old server, let the retry timer notify it of the move, because this
-         * function may be running inside the handler for a reply from that server.
+         * If the quorum was using the old server, the quorum must be notified of the move. Leave that to the
+         * retry timer, because this function can be called while a reply from the old server is being
+         * handled.
          */
         if (member->up) {
             /* refresh the new server's role, because it may have been a replica until now */

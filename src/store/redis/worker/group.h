@@ -103,9 +103,9 @@ struct redis_server *redirect_target(struct redis_server *server, const struct r
                                      struct str error);
 
 /*
- * Handles a MOVED, ASK or TRYAGAIN error from `server`. Returns true if the command will be sent again, and
- * false for any other error or if the command may not be retried. `target` is the result of
- * redirect_target(), and may be NULL.
+ * Handles a MOVED, ASK or TRYAGAIN error from `server`. `target` is the result of redirect_target(), and can
+ * be NULL. Returns true if the command will be sent again. Returns false for other errors, and for a command
+ * that cannot be retried, for example because its deadline has passed.
  */
 bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
               struct redis_server *target);

@@ -40,8 +40,8 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     enum quorum_node_state before = health->state;
     bool changed = set_state(health, state, reason);
     /*
-     * A server is unfit if it is a replica or can evict any key. Only the second is a permanent failure,
-     * because a replica may be promoted.
+     * A server is unfit if it is a replica, or if its eviction policy can evict any key. The eviction policy
+     * is a permanent failure. Being a replica is not, because a replica can be promoted.
      */
     health->permanent =
         state == QUORUM_NODE_UNFIT ? conn->hello.master : state == QUORUM_NODE_DOWN && conn->permanent;
@@ -95,9 +95,9 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
         return; /* server.c reports a lost connection itself, because it knows the reason */
     }
     /*
-     * In a cluster, a group is created for each slot in use, and begins by checking its nodes. That is
-     * routine and does not mean that a node has changed, so it is reported only for slot 0, whose group
-     * always exists.
+     * In cluster mode, each slot gets a new group on first use, and every new group starts by checking its
+     * nodes. These initial states do not indicate a change on the server. Report them only for slot 0, whose
+     * group always exists.
      */
     bool joining = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
     if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {

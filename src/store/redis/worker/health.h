@@ -10,7 +10,8 @@
 
 /*
  * Records a server's state, and logs it if it has changed. The three functions differ only in how the caller
- * identifies the server. `node` is the index of the server's URL, and `position` is its shard.
+ * identifies the server. `node` is an index into redis.urls. `position` is the server's shard number in
+ * sharding mode, and otherwise 0.
  */
 void health_report_address(struct redis_store *store, unsigned node, unsigned position,
                            const struct redis_conn *conn, enum quorum_node_state state, const char *reason);

@@ -80,9 +80,9 @@ static void fail_command(struct redis_member *member, struct quorum_command *com
 }
 
 /*
- * Processes the commands that were held back after a redirect. They keep waiting while the quorum checks the
- * member's new server. They are then sent if that server is usable, and fail if it is not or if they have
- * expired.
+ * Processes the commands that were held back after a redirect. A command whose deadline has passed fails. The
+ * others keep waiting while the quorum checks the member's new server. After the check, they are sent if the
+ * server is usable, and fail otherwise. SET also fails if the server is recovering.
  */
 static void resend_redirected(struct redis_member *member)
 {
@@ -134,7 +134,7 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
         member_move(member, target);
     }
     /*
-     * A command that names no election reads or writes one particular server's recovery state, so it must not
+     * A NODE_ command reads or writes the recovery state of one particular server. It must therefore not
      * follow MOVED to another server.
      */
     bool is_node_command = command->names == NULL;

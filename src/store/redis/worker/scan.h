@@ -1,6 +1,6 @@
 /*
- * Runs a SCAN over all keys of one server. The caller owns the struct and must keep it until `done` is called.
- * Call it only on the connection's loop thread.
+ * Runs a SCAN over all keys of one server. The caller owns the struct redis_scan and must keep it valid until
+ * `done` is called. Call redis_scan_start() only on the thread that runs the connection's event loop.
  */
 #pragma once
 

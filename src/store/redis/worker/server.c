@@ -57,9 +57,9 @@ struct election_filter {
 };
 
 /*
- * The batch that further commands with this verb may join. `open` is NULL if there is none. `blocked` holds
- * the elections that already have a command queued behind the batch. Their later commands must not join,
- * because they would overtake that command.
+ * The batch that is currently collecting commands with this verb. `open` is NULL if there is none. `blocked`
+ * holds the elections for which a command is queued after the batch. A further command for such an election
+ * must not join the batch, because it would then run before that queued command.
  */
 struct open_batch {
     enum quorum_verb verb;
@@ -113,8 +113,8 @@ static void handle_failure(struct redis_server *server, enum quorum_verb verb,
         conn_recheck(&server->conn);
     }
     /*
-     * wire_read.c also reports an invalid leader name as WRONGTYPE. server->last_error would then hold an
-     * earlier, unrelated error, so it is not logged.
+     * Do not log the server's message for WRONGTYPE. wire_read.c also generates that error itself, for an
+     * invalid leader name. In that case, server->last_error holds an earlier, unrelated message.
      */
     bool has_message = !redis_error_is(failure, "WRONGTYPE");
     write_probe_note_rejected(server, quorum_verb_name(verb), failure, has_message ? server->last_error : "");
@@ -223,7 +223,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
         handle_failure(server, verb, failure);
         report_operation(entry, verb, reply.result != QUORUM_FAILED);
     }
-    /* the connection refers to `entry` until the last reply, so it cannot be freed earlier */
+    /* free `entry` only after the last reply, because the connection refers to it until then */
     if (remaining == 0) {
         if (reply.result == QUORUM_OK) {
             pass_on_options(entry, entry->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
@@ -359,9 +359,9 @@ static size_t index_in_batch(const struct pipeline_entry *batch, const struct qu
 }
 
 /*
- * Prevents later commands from overtaking `command` by joining an earlier batch. A command for an election
- * blocks only that election. A command for the node as a whole closes all batches. `except` is the batch that
- * `command` itself has joined.
+ * Prevents later commands from joining a batch that is sent before `command`. If `command` is for an
+ * election, this applies only to later commands for the same election. If it is a NODE_ command, this applies
+ * to all later commands. `except` is the batch that `command` itself has joined.
  */
 static void block_batches(struct send_plan *plan, const struct quorum_command *command,
                           const struct open_batch *except)
@@ -475,9 +475,9 @@ static void drop_queued(struct redis_server *server, bool all)
 }
 
 /*
- * Returns true if the queue has a command for the node as a whole. Such commands detect data loss by
- * comparing the IDs stored on the server with those from INFO, so the caller refreshes INFO first. The IDs
- * change if the server has been a replica, even briefly.
+ * Returns true if the queue contains a NODE_ command. Such commands detect data loss by comparing the run ID
+ * and replication ID from INFO with those stored on the server. The caller therefore refreshes INFO first.
+ * The replication ID can change while the connection stays open, if the server is briefly a replica.
  */
 static bool has_node_command(const struct redis_queue *queue)
 {
@@ -548,8 +548,8 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /*
- * A campaign sends SET followed by MGET. ASKING covers only the SET, so the server rejects the MGET.
- * wire_read.c still reports the result of the SET.
+ * ASKING applies only to the next Redis command. A campaign sends two, SET and MGET, so the server rejects
+ * the MGET. That is harmless, because wire_read.c still reports the result of the SET.
  */
 void server_send_redirected(struct redis_server *server, struct quorum_command *command)
 {
@@ -662,8 +662,8 @@ static enum err reject_duplicate_node(struct redis_conn *conn, struct error *err
     for (const struct redis_server *other = worker_next_server(server->worker, NULL); other != NULL;
          other = worker_next_server(server->worker, other)) {
         /*
-         * Compare only servers of different nodes. A whole cluster is one node, and may know a server under
-         * two addresses.
+         * Compare only servers of different nodes. In cluster mode, a whole cluster is one node, and the same
+         * server can validly appear in it under two addresses.
          */
         if (other->node != server->node && conn_is_ready(&other->conn) &&
             strcmp(other->conn.hello.run_id, conn->hello.run_id) == 0) {
@@ -678,8 +678,8 @@ struct redis_conn_options redis_conn_options(const struct redis_worker *worker, 
 {
     struct redis_store *store = worker->store;
     /*
-     * With a plain address, lineage.c must detect whether the server behind it is a former primary. Clusters
-     * and Sentinels do not need that, because they report the current primary.
+     * A directly configured address can still point to the former primary after a failover, so lineage.c
+     * checks for that. Redis Cluster and Sentinel report the current primary themselves, and need no check.
      */
     struct redis_lineage *lineage = NULL;
     if (store->redis.mode != REDIS_CLUSTER && store->resolvers[node] == NULL) {

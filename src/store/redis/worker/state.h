@@ -28,18 +28,18 @@ struct redis_worker;
  * follows the slot map of a Redis Cluster.
  */
 struct redis_topology_ops {
-    /* Creates the worker's first servers and groups. */
+    /* Creates the servers and groups that the worker needs at startup. */
     void (*open)(struct redis_worker *worker);
     /*
-     * Frees the topology's state for a worker. It is called after the servers are freed, even if `open` never
-     * was.
+     * Frees the topology's state for a worker, after the servers have been freed. It is also called for a
+     * worker on which `open` never ran.
      */
     void (*close)(struct redis_worker *worker);
     /* Returns the server of `node` for a shard or slot, or NULL if it is unknown. */
     struct redis_server *(*server_for)(const struct redis_worker *worker, unsigned node, unsigned group);
     /*
-     * Returns the open worker's next server after `server`, or its first one if `server` is NULL. Returns
-     * NULL after the last.
+     * Iterates over the worker's servers. Pass NULL to get the first one. Returns NULL after the last. `open`
+     * must have been called first.
      */
     struct redis_server *(*next_server)(const struct redis_worker *worker, const struct redis_server *server);
     /* Returns true if the groups that `open` created have a quorum. */
@@ -88,14 +88,17 @@ struct redis_worker {
     struct redis_cluster *clusters; /* one per node in cluster mode; NULL in the other modes */
     /* the quorum instances, indexed by shard or slot; NULL for a slot that is not in use */
     struct redis_group **groups;
-    /* connections that detect an address that leads to several servers; only on worker 0 */
+    /* Connections that check whether one address reaches several Redis servers. Only worker 0 has them. */
     struct identity_probe *identity_probes;
     size_t n_identity_probes;
 
     unsigned groups_down; /* the number of groups that had a quorum and have lost it */
     bool was_up;
     bool is_up;
-    /* When the last recovering node is expected to rejoin the quorum, in monotonic microseconds, or 0 if none is. */
+    /*
+     * The estimated time at which all recovering nodes will have rejoined the quorum, in monotonic
+     * microseconds. 0 if no node is recovering.
+     */
     atomic_int_least64_t recovery_ends_us;
     const struct redis_group *slowest_group; /* the group that set recovery_ends_us */
     char explanation[STORE_REASON_BYTES];    /* the cached result of health_explain() */
@@ -108,7 +111,10 @@ struct redis_worker {
     struct mono deferred_until;
     struct loop_timer deferred_timer;
 
-    /* limits how often the losers of campaigns are recorded; NULL if candidates send heartbeats instead */
+    /*
+     * Limits how often a candidate that lost a campaign is written to the election's candidate list. NULL if
+     * heartbeats maintain that list instead.
+     */
     struct throttle *candidate_throttle;
     struct leader_entry *leaders;        /* the cache of leader metadata; NULL until its first use */
     struct options_cache *options_cache; /* NULL until an election has options */
@@ -180,7 +186,10 @@ struct redis_store {
      * changes that it makes itself.
      */
     atomic_bool events_subscribed;
-    /* true once the pub/sub channel has first been subscribed to, or the wait for that has timed out */
+    /*
+     * Set when the first subscription to the pub/sub channel succeeds, or when requests have waited too long
+     * for it.
+     */
     atomic_bool subscribed;
 
     unsigned n_workers;

@@ -106,8 +106,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
         handle_rejection(server, value->items[0].str, value->items[1].str);
     } else {
         /*
-         * The probe succeeded. If the previous probe failed, clear the logged rejection, whichever command
-         * caused it. If not, keep another command's rejection until that command succeeds.
+         * The probe succeeded. If the previous probe failed, the server accepts writes again, so clear the
+         * logged rejection regardless of which command caused it. Otherwise, a rejection of another command
+         * stays in effect until that command succeeds.
          */
         if (server->rejects_writes) {
             server->rejected_command = probe_command_name;
@@ -122,8 +123,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
 }
 
 /*
- * Sends the probe, or postpones it if that is not possible now. In cluster mode it needs a group that uses
- * this server, because the probe's key must be in a slot that the server owns.
+ * Sends the probe, or schedules it for later if it cannot be sent now. In cluster mode, the probe's key must
+ * be in a slot that this server owns. The slot is taken from a group that uses the server, so at least one
+ * such group must exist.
  */
 static void send_probe(struct redis_server *server)
 {
