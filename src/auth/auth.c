@@ -373,8 +373,8 @@ struct rule_search {
     enum auth_role role;
     struct str name; /* The certificate name that matched. Empty if the token matched. */
     /*
-     * The label= of the allowing rule with the highest role. If that rule has no label, the label of another
-     * rule that matches the caller.
+     * The label= value to log for the caller. It is taken from the rule that grants `role`. If that rule has
+     * no label, it is taken from any other rule that matches the caller.
      */
     struct str label;
 };
@@ -407,8 +407,8 @@ static void consider(struct rule_search *search, const struct auth_rule *rule, s
 }
 
 /*
- * Passes each matching rule with this index key to consider(). Rules are matched against the certificate name
- * `name` or, if that is empty, against the caller's token.
+ * Calls consider() for each rule that is indexed under `key` and matches the caller. To search certificate
+ * rules, pass a name from the caller's certificate as `name`. To search token rules, pass an empty `name`.
  */
 static void search_key(const struct auth *auth, struct rule_search *search, uint64_t key, struct str name)
 {

@@ -40,23 +40,27 @@ bool auth_read_token(struct auth_caller *caller, struct str authorization);
 struct auth;
 
 /*
- * Parses the rules. `file` is used in error messages. EA_CONFIG reports the line number and the expected
- * syntax, but never the line's text, because users may paste a token instead of its digest.
+ * Parses the rules in `text`. `file` is the file name for error messages. Returns EA_CONFIG for an invalid
+ * line, with a message that gives the line number and the expected syntax. The message never quotes the line,
+ * because a user may have pasted a secret token in place of its digest.
  */
 enum err auth_new(struct auth **out, struct str text, const char *file, struct error *error) EA_MUST_CHECK;
 void auth_retain(struct auth *auth);
 void auth_release(struct auth *auth); /* Accepts NULL. */
 
 /*
- * Reports each rule that is valid but cannot work as written. `bind` is the setting auth.bind_candidate.
- * `problem` never quotes the rule.
+ * Calls `report` for each rule that parses but contains a likely mistake: a kind pattern that can never
+ * match, or an as= option that has no effect. `bind` is the setting auth.bind_candidate. The `problem` text
+ * never quotes the rule.
  */
 void auth_lint(const struct auth *auth, bool bind,
                void (*report)(void *arg, unsigned line, const char *problem), void *arg);
 
 /*
- * Returns whether any rule matches this caller. Clears has_token if no rule matches the token. Otherwise a
- * caller with a valid certificate could evade per-caller limits by sending made-up tokens.
+ * Returns true if any rule matches the caller's token or certificate.
+ *
+ * If the token matches no rule, this function also clears caller->has_token. That keeps a caller with a valid
+ * certificate from evading per-caller limits by sending made-up tokens.
  */
 bool auth_identify(const struct auth *auth, struct auth_caller *caller);
 
@@ -79,20 +83,22 @@ enum auth_decision {
 };
 
 /*
- * Decides whether the caller may perform the action, and sets *role to the caller's highest role that allows
- * it.
+ * Decides whether the caller is allowed to perform the action. Sets *role to the highest role among the rules
+ * that allow the action.
  *
- * `bind` is the setting auth.bind_candidate. If it is true, the candidate name must match the rule's as=
- * pattern. If the rule has no such pattern, it must be a name in the caller's certificate. Admins can use any
- * name.
+ * `bind` is the setting auth.bind_candidate. If `bind` is true, a rule also restricts the candidate name:
+ *   - A rule with an as= pattern allows the names that match the pattern.
+ *   - A rule without an as= pattern allows the names in the caller's certificate.
+ *   - A rule with the admin role allows any name.
  */
 enum auth_decision auth_authorize(const struct auth *auth, const struct auth_caller *caller,
                                   const struct auth_action *action, bool bind, enum auth_role *role);
 
 /*
- * auth_format_caller() describes the caller for the log: by a name in its certificate, or as "token" and the first
- * bytes of the token's digest. It uses whichever gives the caller the highest role for the action. If the
- * matching rule has a label, the result is "LABEL (IDENTITY)".
+ * auth_format_caller() writes the caller's identity for the log. The identity is either a name from the
+ * caller's certificate, or "token" followed by the first bytes of the token's digest. If the caller has both
+ * credentials, the one that grants the higher role for `action` is shown. If the matching rule has a label,
+ * the output is "LABEL (IDENTITY)".
  */
 #define AUTH_SHOWN_BYTES 160
 void auth_format_caller(const struct auth *auth, const struct auth_caller *caller,

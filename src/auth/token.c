@@ -12,8 +12,8 @@
 #define TOKEN_BYTES_MAX 1024
 
 /*
- * The number of random bytes in a token. They cannot be guessed, so plain SHA-256 protects the token without
- * a slow password hash.
+ * The number of random bytes in a generated token. A token this long cannot be brute-forced from its digest,
+ * so plain SHA-256 is sufficient and no slow password hash is needed.
  */
 #define SECRET_BYTES 32
 #define PREFIX       "ea_" /* Lets secret scanners recognize a leaked token. */

@@ -21,7 +21,10 @@ _Static_assert(sizeof(struct arena_block) % ALIGNMENT == 0, "what follows the he
 
 static void rewind_to_first_block(struct arena *arena)
 {
-    /* An arena without a first block points here, so that a zero-byte allocation does not return NULL. */
+    /*
+     * Stands in for the first block if the caller supplied none. Without it, a zero-byte allocation would
+     * return NULL.
+     */
     static char empty_block[ALIGNMENT] __attribute__((aligned(ALIGNMENT)));
     arena->at = arena->first != NULL ? arena->first : empty_block;
     arena->end = arena->at + arena->first_bytes;
@@ -54,8 +57,9 @@ void arena_reset(struct arena *arena)
 }
 
 /*
- * Block sizes double, so a large arena needs few blocks. The unused rest of the previous block is abandoned.
- * A large allocation gets a dedicated block instead, and the current block stays in use.
+ * Heap blocks double in size up to BLOCK_BYTES_MAX, so a large arena needs few blocks. Normally the new block
+ * becomes the current block, and any free space in the previous block is wasted. A large allocation gets a
+ * block of its own, and the current block stays in use.
  */
 void *arena_alloc_slow(struct arena *arena, size_t n)
 {
@@ -110,7 +114,10 @@ struct str arena_format(struct arena *arena, const char *format, ...)
     va_end(args);
     assert(length >= 0); /* vsnprintf fails only on an invalid format or %ls argument */
     size_t n = (size_t)length;
-    /* If the text fit in the current block, this allocation returns the address where it was just written. */
+    /*
+     * If the text fit, vsnprintf() has already written it to arena->at, and arena_alloc() returns that same
+     * address. Otherwise the text is formatted again below.
+     */
     char *text = arena_alloc(arena, n + 1);
     if (n + 1 > available) {
         vsnprintf(text, n + 1, format, args_copy);

@@ -45,8 +45,8 @@ void *arena_alloc_slow(struct arena *arena, size_t n) __attribute__((returns_non
 static inline void *arena_alloc(struct arena *arena, size_t n)
 {
     /*
-     * The free space is a multiple of 16, so a size that fits still fits after rounding, and the rounding
-     * cannot overflow.
+     * It is safe to check `n` before rounding it up to a multiple of 16. The free space is also a multiple of
+     * 16, so the rounded size cannot exceed the free space or overflow.
      */
     if (n > (size_t)(arena->end - arena->at)) {
         return arena_alloc_slow(arena, n);

@@ -75,9 +75,11 @@ static void put_digits(char *out, int digits, int64_t value)
 }
 
 /*
- * Every log line calls this, so it avoids gmtime_r(), which takes a lock, and strftime(), which depends on
- * the locale. In the conversion from days to a date, years begin in March so that the leap day comes last,
- * and an era is 400 years (146,097 days).
+ * This function runs for every log line, so it computes the date itself. gmtime_r() takes a lock, and
+ * strftime() depends on the locale.
+ *
+ * The computation treats March as the first month of the year, which puts the leap day at the year's end. An
+ * "era" is the calendar's cycle of 400 years (146,097 days).
  */
 void wall_format(struct wall t, char out[WALL_TEXT_BYTES])
 {

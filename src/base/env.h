@@ -6,8 +6,9 @@
 #include "base/str.h"
 
 /*
- * `env` is NULL or a NULL-terminated array of "NAME=value". Returns a pointer into it, or NULL if `name` is
- * not set.
+ * Returns the value of the variable `name`, or NULL if the variable is not set. `env` is a NULL-terminated
+ * array of "NAME=value" strings, or NULL for an empty environment. The result points into one of those
+ * strings.
  */
 static inline const char *env_get(char *const *env, struct str name)
 {

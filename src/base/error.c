@@ -83,8 +83,8 @@ static size_t append(char *text, size_t cap, size_t n, struct str suffix)
 }
 
 /*
- * Appends formatted text. `scratch` is larger than error->text, so that append() sees an overlong text and
- * ends it with "...".
+ * Appends printf-style text. `scratch` is deliberately larger than error->text. Text that is too long is
+ * therefore truncated by append(), which adds "...", and not silently by vsnprintf().
  */
 static size_t append_format(char *text, size_t cap, size_t n, const char *format, va_list args)
     __attribute__((format(printf, 4, 0)));
@@ -133,7 +133,10 @@ enum err error_set_errno(struct error *error, enum err code, int errnum, const c
         size_t n = append_format(error->text, sizeof error->text, 0, format, args);
         va_end(args);
         n = append(error->text, sizeof error->text, n, STR(": "));
-        /* This is the thread-safe GNU strerror_r(), whose result need not point into `scratch`. */
+        /*
+         * This is the thread-safe GNU strerror_r(). Use its return value, because it can return a static
+         * string and leave `scratch` unwritten.
+         */
         append(error->text, sizeof error->text, n, str_of(strerror_r(errnum, scratch, sizeof scratch)));
     }
     return code;

@@ -61,9 +61,9 @@ static ssize_t write_once(int fd, mode_t mode, const void *p, size_t n, int time
     }
     if (S_ISFIFO(mode)) {
         /*
-         * Another process may fill the pipe between poll() and the write, so use RWF_NOWAIT. Older kernels do
-         * not support it on pipes, and get a plain write. Setting O_NONBLOCK instead would affect every
-         * process that shares the pipe.
+         * Another process may fill the pipe after poll() returns. RWF_NOWAIT keeps the write from blocking in
+         * that case. O_NONBLOCK is unsuitable, because it would affect every process that shares the pipe. If
+         * the kernel is too old to support RWF_NOWAIT on pipes, fall back to write().
          */
         ssize_t written = pwritev2(fd, &bytes, 1, -1, RWF_NOWAIT);
         if (written >= 0 || (errno != EOPNOTSUPP && errno != ENOSYS && errno != EINVAL)) {

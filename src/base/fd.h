@@ -1,9 +1,9 @@
 /*
  * Helpers for file descriptors. They do not allocate, and are safe on any thread and in signal handlers.
  *
- * If a process starts with stdin, stdout or stderr closed, the next socket or file receives that descriptor
- * number. Log output would then go into a connection or a database, and libuv aborts when it closes a
- * descriptor below 3. The first three functions prevent this.
+ * If a process starts with stdin, stdout or stderr closed, the next socket or file that it opens gets
+ * descriptor 0, 1 or 2. Log output could then be written to a connection or a database file. libuv also
+ * aborts when it closes such a descriptor. fd_hold_standard() and fd_above_standard() prevent both problems.
  */
 #pragma once
 
@@ -23,14 +23,14 @@ unsigned fd_hold_standard(void);
 void fd_release_standard(unsigned held);
 
 /*
- * Returns `fd` if it is above 2. Otherwise duplicates it to a higher number (close-on-exec), closes `fd` and
- * returns the duplicate. A negative `fd` is returned unchanged.
+ * If `fd` is 0, 1 or 2, duplicates it to a higher number with close-on-exec, closes `fd`, and returns the
+ * duplicate. Any other value, including a negative one, is returned unchanged.
  */
 int fd_above_standard(int fd);
 
 /*
- * Writes to a pipe, terminal or socket, waiting at most `timeout_ms` each time that it is full. Returns false
- * if not all bytes were written. A write of up to PIPE_BUF bytes to a pipe is atomic. The caller must handle
- * SIGPIPE.
+ * Writes `n` bytes to a pipe, terminal or socket. Whenever `fd` is not writable, waits up to `timeout_ms` for
+ * it to become writable. Returns true if all bytes were written. A write of up to PIPE_BUF bytes to a pipe is
+ * atomic. The caller must handle SIGPIPE.
  */
 bool fd_write_timeout(int fd, const void *p, size_t n, int timeout_ms);

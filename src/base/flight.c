@@ -1,8 +1,10 @@
 /*
- * Each record is protected by a sequence lock. `sequence` is the record's number plus one, or 0 while the
- * record is being written. A reader accepts a record only if `sequence` has the expected value both before
- * and after the copy. If 4,096 other records are written during one write, two records can get mixed. That is
- * harmless, because `what` always points to a string literal.
+ * Records are numbered from 0, and each is protected by a sequence lock. A writer sets `sequence` to 0, fills
+ * in the record, and then sets `sequence` to the record's number plus one. A reader uses its copy of record N
+ * only if `sequence` was N + 1 both before and after copying.
+ *
+ * If the ring wraps around while a writer is stalled, two writers can mix their fields in one record. That
+ * cannot crash the reader, because `what` always points to a string literal.
  *
  * The crash dump is async-signal-safe: it uses no heap, locks or stdio.
  */
@@ -45,7 +47,10 @@ void flight_note(struct mono now, const char *what, uint64_t a, uint64_t b)
     uint64_t number = atomic_fetch_add_explicit(&n_recorded, 1, memory_order_relaxed);
     struct flight_record *record = &records[number % FLIGHT_RECORDS];
     atomic_store_explicit(&record->sequence, 0, memory_order_relaxed);
-    /* These are release stores, so a reader that sees any new value also sees that `sequence` was reset. */
+    /*
+     * Release ordering keeps these stores after the reset of `sequence`. A reader that loads any of the new
+     * values therefore finds `sequence` changed, and discards its copy.
+     */
     atomic_store_explicit(&record->at_us, now.us, memory_order_release);
     atomic_store_explicit(&record->what, what, memory_order_release);
     atomic_store_explicit(&record->a, a, memory_order_release);
@@ -83,8 +88,8 @@ static size_t format_record(int64_t at_us, const char *what, uint64_t a, uint64_
 }
 
 /*
- * Formats the record with this number and returns the length, or 0 if the record is overwritten or
- * incomplete.
+ * Formats record `number` into `out` and returns the text's length. Returns 0 if that record has been
+ * overwritten or is still being written.
  */
 static size_t format_number(uint64_t number, char out[FLIGHT_LINE_BYTES])
 {
@@ -142,17 +147,21 @@ static void restore_handler(int number)
 }
 
 /*
- * Dumps the recorder, and restores the previous handler (a sanitizer's, or the default). After a fault,
- * returning runs the faulting instruction again, so the core dump shows where the fault occurred. A signal
- * from kill() or raise() would not recur, so it is raised again, and is delivered when this handler returns.
+ * Dumps the flight recorder, and then passes the signal on to the previous handler (a sanitizer's, or the
+ * default action).
+ *
+ * For a CPU fault, restoring the handler and returning is enough. The faulting instruction runs again, so the
+ * core dump shows the original location. A signal from kill() or raise() (si_code <= 0) does not repeat by
+ * itself, so this handler raises it again. It is delivered when this handler returns.
  */
 static void on_fatal_signal(int number, siginfo_t *info, void *context)
 {
     (void)context;
     if (atomic_flag_test_and_set(&is_crashing)) {
         /*
-         * Another thread is already dumping, and will end the process. A fault in the dumping thread itself
-         * cannot get here, because the kernel kills a process that faults while the signal is blocked.
+         * Another thread is already writing the dump, and will then terminate the process. The dumping thread
+         * cannot block here by faulting again: the signal is blocked during its handler, so the kernel kills
+         * the process instead.
          */
         for (;;) {
             pause();

@@ -15,9 +15,12 @@
 #define HLC_LIMIT (UINT64_C(1) << 53)
 
 /*
- * These limits keep a wrong wall clock or a hostile value from exhausting the range. The clock ignores wall
- * times of HLC_WALL_LIMIT or more, and hlc_observe() values of HLC_SEEN_LIMIT or more. The three limits are 5
- * * 10^14 apart, which is enough for 17 years at a million values per second.
+ * These limits keep a wrong wall clock or a malicious value from pushing the clock up to HLC_LIMIT.
+ * hlc_next() ignores a wall time of HLC_WALL_LIMIT or more. hlc_observe() ignores a value of HLC_SEEN_LIMIT
+ * or more.
+ *
+ * HLC_WALL_LIMIT, HLC_SEEN_LIMIT and HLC_LIMIT are 2^49 apart. Each gap lasts for 17 years at a million
+ * values per second.
  */
 #define HLC_WALL_LIMIT (HLC_LIMIT - (UINT64_C(1) << 50)) /* in the year 2219 */
 #define HLC_SEEN_LIMIT (HLC_LIMIT - (UINT64_C(1) << 49))
@@ -26,7 +29,10 @@ struct hlc {
     uint64_t last; /* the greatest value returned or observed */
 };
 
-/* Returns a value greater than all that were returned or observed, or 0 if the range is exhausted. */
+/*
+ * Returns the next clock value. It is greater than every earlier result and every value that hlc_observe()
+ * has accepted. Returns 0 if the clock has reached HLC_LIMIT.
+ */
 uint64_t hlc_next(struct hlc *hlc, struct wall now);
 
 /*

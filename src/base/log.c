@@ -12,8 +12,8 @@
 #define TAIL_BYTES_MAX 16
 
 /*
- * How long a write waits if the output is full. After a line has been dropped, writes do not wait until one
- * succeeds again.
+ * How long to wait for a full pipe or terminal before dropping a log line. After a drop, the timeout is 0
+ * until a write succeeds.
  */
 #define WRITE_TIMEOUT_MS 5
 

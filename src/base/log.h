@@ -55,8 +55,8 @@ struct log_sink {
 void log_set_sink(const struct log_sink *sink);
 
 /*
- * Receives the unformatted log events of one thread instead of the sink. libelection uses a tap to pass its
- * events to the application's own logger.
+ * A tap intercepts the log events of one thread before they are formatted. Those events do not reach the
+ * sink. libelection uses a tap to pass its events to the application's own logger.
  */
 struct log_tap {
     enum log_level level; /* events below this level are dropped */

@@ -18,8 +18,9 @@ struct log_limit {
 };
 
 /*
- * Allows a burst, then one line per interval. Returns true if the line may be logged, and then sets
- * *suppressed to the number of lines dropped since the last one.
+ * Returns true if the caller is allowed to log a line now. The limit is a burst of LOG_LIMIT_BURST lines, and
+ * then one line per LOG_LIMIT_INTERVAL_US. When returning true, sets *suppressed to the number of lines that
+ * were dropped since the last allowed line.
  */
 static inline bool log_limit_allow(struct log_limit *limit, struct mono now, uint64_t *suppressed)
 {

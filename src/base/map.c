@@ -1,12 +1,14 @@
 /*
- * Linear hashing (Litwin, 1980). There are `count` buckets, where mask + 1 <= count < 2 * mask + 2. The
- * bucket index is the low bits of the hash. It has one more bit than `mask` if that bucket exists already,
- * and otherwise as many bits as `mask`:
+ * Linear hashing (Litwin, 1980). There are `count` buckets, where mask + 1 <= count < 2 * mask + 2.
  *
- *     count = 6, mask = 3:     000 001  10  11 100 101        next to split: 10, into 010 and 110
+ * A bucket's index is the low bits of the hash. A lookup first tries hash & (2 * mask + 1). If that bucket
+ * does not exist yet, the lookup uses hash & mask, which is one bit shorter. For example, these are the
+ * buckets in binary for count = 6 and mask = 3:
  *
- * An insertion splits at most one bucket, and a removal merges at most two pairs. The load factor stays
- * between 0.5 and 1.
+ *     000 001  10  11 100 101        bucket 10 is split next, into 010 and 110
+ *
+ * An insertion splits at most one bucket, and a removal merges at most two pairs of buckets. The load factor
+ * stays between 0.5 and 1.
  */
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -21,7 +23,8 @@
 #define COUNT_MIN    ((size_t)8)
 #define BUCKET_BYTES sizeof(void *)
 /*
- * The maximum number of bucket merges per removal. Two keep the load factor above 0.5 while the map empties.
+ * The maximum number of bucket merges per removal. To keep the load factor above 0.5, a shrinking map must
+ * lose two buckets for each removed entry.
  */
 #define MERGES_MAX 2
 
@@ -73,8 +76,8 @@ static void allocate(struct map *map, size_t buckets)
 }
 
 /*
- * Adds one bucket by splitting an existing one. Entries whose next hash bit is set move to the new bucket,
- * and keep their order.
+ * Adds one bucket by splitting an existing bucket. An entry moves to the new bucket if the bit just above
+ * map->mask is set in its hash. The entries keep their relative order.
  */
 static void split(struct map *map)
 {
@@ -162,10 +165,12 @@ static uint64_t reverse_bits(uint64_t x)
 }
 
 /*
- * The cursor is a hash with its bits reversed, as in Redis's SCAN. In that order, each bucket covers one
- * contiguous range of cursors: the bucket for the low bits 01 covers all cursors that start with 10. Resizing
- * only splits or joins ranges, so all hashes below the cursor have been visited, whatever the number of
- * buckets.
+ * The cursor is a hash with its bits reversed, as in Redis's SCAN. Each bucket then corresponds to one
+ * contiguous range of cursor values. For example, the bucket for hashes that end in binary 01 corresponds to
+ * the cursors that start with 10.
+ *
+ * Resizing the map only splits or joins these ranges, and never reorders them. A scan in cursor order
+ * therefore skips no entry, even if the number of buckets changes between calls.
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg)

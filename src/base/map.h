@@ -50,10 +50,12 @@ void map_add(struct map *map, struct map_node *node, uint64_t hash);
 void map_remove(struct map *map, struct map_node *node);
 
 /*
- * Iterates over the map, one bucket per call, like Redis's SCAN. Start with cursor 0 and pass each returned
- * cursor to the next call, until the result is 0. The map may change between calls. An entry that stays in
- * the map throughout is visited at least once, and exactly once unless the map shrinks. `visit` may remove
- * only the entry that it receives.
+ * Calls `visit` for each entry of one bucket, like Redis's SCAN. To iterate over the whole map, start with
+ * cursor 0 and pass each returned cursor to the next call. The scan is complete when the result is 0.
+ *
+ * The map may change between calls. An entry that is in the map during the whole scan is visited at least
+ * once. It can be visited again only if the map shrinks. `visit` is allowed to remove the entry that it
+ * receives, but must not remove any other entry.
  */
 uint64_t map_scan(const struct map *map, uint64_t cursor, void (*visit)(struct map_node *node, void *arg),
                   void *arg);

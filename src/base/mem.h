@@ -21,7 +21,9 @@ struct mem_source {
     void (*exhausted)(struct mem_source *source); /* called when memory runs out; must not return */
 };
 
-/* Installs a source for the calling thread, or removes it if NULL. Returns the previous source. */
+/*
+ * Sets the calling thread's memory source, and returns the previous source. Pass NULL to use only the heap.
+ */
 struct mem_source *mem_use(struct mem_source *new_source);
 
 /* Like malloc(), calloc() and realloc(). mem_dup() returns a copy of `n` bytes. `n` may be 0. */

@@ -8,7 +8,8 @@
 #include <stdint.h>
 
 /*
- * How long to wait to send an essential message, one without which systemd would consider the process hung.
+ * The timeout for notify_send() when the message is essential. systemd considers the process hung if such a
+ * message is lost.
  */
 #define NOTIFY_TIMEOUT_MS 200
 

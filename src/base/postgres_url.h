@@ -8,13 +8,14 @@
 
 enum postgres_form {
     POSTGRES_FORM_NONE,
-    POSTGRES_FORM_URL,      /* postgres://, postgresql://, and either with +DRIVER */
+    /* postgres:// or postgresql://, optionally with a driver name as in postgresql+psycopg:// */
+    POSTGRES_FORM_URL,
     POSTGRES_FORM_JDBC,     /* jdbc:postgresql:// */
     POSTGRES_FORM_KEYWORDS, /* host=db dbname=app */
 };
 
 /*
- * `scheme` may be NULL. It receives the start of a URL up to and including "://", and is empty for other
- * forms.
+ * Returns the form of the connection string `text`. For a URL, sets *scheme to the text up to and including
+ * "://". For other forms, sets *scheme to an empty slice. `scheme` may be NULL.
  */
 enum postgres_form postgres_url_form(struct str text, struct str *scheme);

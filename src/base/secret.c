@@ -88,7 +88,8 @@ static void add_address(struct buf *out, struct str s)
     if (s.n == 0) {
         return;
     }
-    if (port.n > 0 && (host.n == 0 || port.p[0] != ':')) { /* such as ":secret" or "[::1]secret" */
+    /* Mask a malformed address, such as ":secret" or "[::1]secret". */
+    if (port.n > 0 && (host.n == 0 || port.p[0] != ':')) {
         buf_add_str(out, STR(SECRET_MASK));
         return;
     }
@@ -165,9 +166,11 @@ void secret_add_url(struct buf *out, struct str url)
     buf_add_str(out, scheme);
     if (at != NULL) {
         /*
-         * A password may contain unescaped special characters, so treat everything up to the last @ as
-         * credentials. If that @ is inside a query parameter, the text after it may be part of a secret, so
-         * mask everything.
+         * Treat everything before the last @ as credentials, because a password may contain unescaped special
+         * characters.
+         *
+         * The last @ can also be part of a query parameter, as in "?password=a@b". The text after the @ is
+         * then secret too, so mask everything after the scheme.
          */
         struct str before = str_from(rest.p, (size_t)(at - rest.p));
         size_t user_n = length_until(before, ":");

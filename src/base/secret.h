@@ -1,8 +1,11 @@
 /*
- * Masks passwords in URLs before they are printed or logged. Users also put passwords in the wrong part of a
- * URL, so only parts that cannot be a secret are shown: the scheme, a user name that precedes a password, the
- * host, the port and the database. Everything else becomes SECRET_MASK. The caller owns all buffers, and any
- * thread may call these functions.
+ * Masks passwords in URLs before the URLs are printed or logged.
+ *
+ * A user may put a password in the wrong part of a URL, so masking only the password field is not enough.
+ * Only these parts are shown: the scheme, the host, the port, the database, and a user name that is followed
+ * by a password. Everything else is replaced with SECRET_MASK.
+ *
+ * The caller owns all buffers, and any thread may call these functions.
  */
 #pragma once
 
@@ -13,15 +16,18 @@
 #define SECRET_MASK "***"
 
 /*
- * Appends `url`, which may be malformed, with its secrets masked. The result is printable ASCII without
- * spaces. It has commas only between the hosts of a PostgreSQL URL.
+ * Appends `url` to `out`, with its secrets masked. `url` does not have to be well-formed. The output is
+ * printable ASCII without spaces. The only commas in the output are those that separate the hosts of a
+ * PostgreSQL URL.
  */
 void secret_add_url(struct buf *out, struct str url);
 
 /*
- * Removes the first store URL from the list in *rest. Returns false if the list is exhausted. Passwords may
- * contain commas and semicolons, so a comma, semicolon or space is a separator only if another URL follows
- * it.
+ * Sets *url to the first store URL in the list *rest, and advances *rest past that URL. Returns false if no
+ * URL is left.
+ *
+ * URLs are separated by a comma, semicolon or space. A password can contain these characters too, so they
+ * count as a separator only when another URL follows.
  */
 bool secret_next_url(struct str *rest, struct str *url);
 

@@ -45,8 +45,9 @@ struct slab_page {
 };
 
 /*
- * The size of the header that malloc stores before each block. A page is allocated this much smaller than
- * page_bytes, so that malloc can place its next header and the next aligned page directly after it.
+ * The size of the header that malloc stores before each block. Each page is allocated with page_bytes -
+ * MALLOC_HEADER_BYTES bytes. This leaves space for the next block's header before the next page boundary, so
+ * malloc can place aligned pages back to back.
  */
 #define MALLOC_HEADER_BYTES ((size_t)16)
 

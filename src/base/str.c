@@ -9,8 +9,9 @@
 /* The longest accepted duration: 100 years of 365.25 days. */
 #define DURATION_MAX_US (INT64_C(876600) * US_PER_H)
 /*
- * The maximum number of significant decimals in a duration. The largest unit, an hour, is 2^10 * 3^2 * 5^8
- * microseconds, so a longer fraction never gives an integer number of microseconds.
+ * The maximum number of digits after the decimal point in a duration, not counting trailing zeros. With more
+ * digits, the duration cannot be an integer number of microseconds. The limit comes from the largest unit: an
+ * hour is 2^10 * 3^2 * 5^8 microseconds, and its highest exponent is 10.
  */
 #define DECIMALS_MAX 10
 
@@ -164,7 +165,8 @@ bool str_has_control(struct str s)
             return true;
         }
         if (c == 0xC2 && i + 1 < s.n && is_control((unsigned char)s.p[i + 1])) {
-            return true; /* U+0080 to U+009F are C2 80 to C2 9F */
+            /* UTF-8 encodes the C1 controls (U+0080 to U+009F) as 0xC2 followed by 0x80 to 0x9F. */
+            return true;
         }
     }
     return false;
@@ -363,7 +365,8 @@ const char *str_split_host(struct str text, struct str *host, int32_t *port)
     }
     size_t n = (size_t)(end - text.p);
     if (!brackets && memchr(end + 1, ':', text.n - n - 1) != NULL) {
-        return NULL; /* an IPv6 address without brackets, so without a port */
+        /* Several colons without brackets mean that the whole text is an IPv6 address, with no port. */
+        return NULL;
     }
     *host = str_from(text.p + brackets, n - brackets);
     struct str rest = str_from(end + brackets, text.n - n - brackets);

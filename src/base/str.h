@@ -26,7 +26,8 @@ struct str {
         (literal), sizeof(literal) - 1 \
     }
 /*
- * Expands to the arguments for printf's "%.*s". Use it only for printable text, and str_escape() otherwise.
+ * Expands to the two arguments that printf's "%.*s" needs. `s` must be printable text. Pass any other text
+ * through str_escape() first.
  */
 #define STR_ARG(s) (int)(s).n, (s).p
 
@@ -51,7 +52,7 @@ bool str_eq_nocase(struct str a, struct str b);
 /* Compares bytes like memcmp(). A prefix sorts before the longer string. */
 int str_cmp(struct str a, struct str b);
 
-/* Test for a prefix or suffix. The empty string matches every string. */
+/* Return true if `s` starts with `prefix` or ends with `suffix`. An empty prefix or suffix always matches. */
 bool str_starts(struct str s, struct str prefix);
 bool str_ends(struct str s, struct str suffix);
 
@@ -80,16 +81,18 @@ bool str_is_utf8(struct str s);
 bool str_has_control(struct str s);
 
 /*
- * Parse the whole slice as a decimal integer. Only digits are allowed, and a leading '-' in the signed
- * version. On invalid input or overflow, they return false and leave *out unchanged.
+ * These functions parse all of `s` as a decimal integer. `s` must consist of digits, except that str_to_i64()
+ * accepts a leading '-'. On invalid input or overflow, both return false and leave *out unchanged.
  */
 bool str_to_u64(struct str s, uint64_t *out) __attribute__((warn_unused_result));
 bool str_to_i64(struct str s, int64_t *out) __attribute__((warn_unused_result));
 
 /*
- * Parses a duration such as `300ms`, `1.5s`, `1h30m` or a plain `0` into microseconds. The units are us, ms,
- * s, m and h. Returns false if the text is malformed, negative or over 100 years. A fraction of a microsecond
- * is rejected too, because rounding it to 0 would often turn a feature off.
+ * Parses a duration such as `300ms`, `1.5s`, `1h30m` or `0` into microseconds. The units are us, ms, s, m and
+ * h. Returns false if the duration is malformed, negative or over 100 years.
+ *
+ * Also returns false if the duration is not an integer number of microseconds. Rounding could produce 0,
+ * which many settings interpret as "disabled".
  */
 bool str_to_duration_us(struct str s, int64_t *us) __attribute__((warn_unused_result));
 

@@ -1,22 +1,26 @@
 /*
- * The wheel has six levels of 64 slots. A slot of level L is 32^L ms wide, so each level spans two slots of
- * the level above: the current one and the next one.
+ * The wheel has six levels of 64 slots. A slot of level L is 32^L ms wide. A whole level therefore spans two
+ * slots of the level above: the slot that contains the current time, and the next slot.
  *
  *     level 1   | current slot      | draining          | ...                      32 ms per slot
  *     level 0   | 1 | 2 | ..... | 31| 0 | 1 | ..... | 31|                           1 ms per slot
  *
- * A timer is stored in the lowest level that covers its time. While time passes through a slot of an upper
- * level, the next slot is drained: a bounded number of its timers per millisecond move down into the second
- * half of the level below. A classic wheel moves a whole slot at once, which causes a pause with 100,000
- * timers. Here that backlog arises only if the process was stopped for longer than the width of a slot.
+ * A timer is stored in the lowest level whose span includes its expiry time. Timers fire only from level 0.
  *
- * A "position" is a time divided by the level's slot width, and the slot index is the position modulo 64. All
- * positions in use are 1 to 63 ahead of the current one, so a slot never holds two positions.
+ * "Draining" a slot means moving its timers to the level below. Each upper level drains its next slot in
+ * advance, a limited number of timers per millisecond. A classic wheel moves a whole slot in one step, which
+ * causes a pause if the slot has 100,000 timers. This wheel has such a backlog only if the process was
+ * stopped for longer than the width of a slot.
  *
- * Timers with the same millisecond fire in the order in which they were started. A timer at an upper level
- * was started before any such timer at a lower level. New timers are therefore appended to a slot, and
- * drained timers are prepended, last one first. Times beyond the top level are the exception: they wait in
- * its last slot and are then placed again.
+ * A "position" is a time divided by the level's slot width. The slot index is the position modulo 64. Every
+ * timer is 1 to 63 positions ahead of the current time, so all timers in a slot have the same position.
+ *
+ * Timers that expire in the same millisecond fire in the order in which they were started. Among such timers,
+ * those in an upper level were started before those in a lower level. To preserve the order, a new timer is
+ * appended to its slot, and draining moves timers from the tail of one slot to the head of another.
+ *
+ * The order is not guaranteed for a timer that expires beyond the span of the top level. Such a timer waits
+ * in the top level's last slot, and is reinserted when that slot is drained.
  */
 #include "base/wheel.h"
 
@@ -26,11 +30,14 @@
 #define TOP        (WHEEL_LEVELS - 1)
 #define US_PER_MS  1000
 /*
- * Limits on draining, which moves timers to a lower level and costs up to 200 ns per timer.
+ * Limits on draining (moving timers to a lower level), which costs up to 200 ns per timer.
  *
- * DRAIN_PER_MS_* is the number of timers moved per elapsed millisecond. A slot of level 1 has 32 ms to drain,
- * enough for 130,000 timers. Higher slots have a second or more, enough for a million. One call catches up on
- * at most DRAIN_MS_MAX milliseconds. DRAIN_LATE is the batch size for a slot that was not drained in time.
+ *   DRAIN_PER_MS_LEVEL1  Timers moved from level 1 per elapsed millisecond. A slot has 32 ms to drain,
+ *                        which is enough for 130,000 timers.
+ *   DRAIN_PER_MS_UPPER   Timers moved from the higher levels per elapsed millisecond. A slot has at
+ *                        least a second to drain, which is enough for a million timers.
+ *   DRAIN_MS_MAX         The most elapsed milliseconds that one drain_ahead() call accounts for.
+ *   DRAIN_LATE           The most timers that one advance() call moves out of overdue slots.
  */
 #define DRAIN_PER_MS_LEVEL1 4096
 #define DRAIN_PER_MS_UPPER  1024
@@ -106,8 +113,8 @@ static struct wheel_entry *mark_slot(struct wheel *wheel, unsigned level, uint64
 }
 
 /*
- * Returns the lowest level that covers the future time `tick`, and sets *pos to the position (time / slot
- * width) of its slot.
+ * Chooses the slot for a timer that expires at the future time `tick`. Returns the lowest level whose span
+ * includes `tick`, and sets *pos to the slot's position in that level.
  */
 static unsigned level_for(const struct wheel *wheel, uint64_t tick, uint64_t *pos)
 {
@@ -185,8 +192,8 @@ static bool first_position(const struct wheel *wheel, unsigned level, uint64_t *
 }
 
 /*
- * Moves up to `budget` entries from the tail of a slot to the level below, and returns the unused budget. An
- * entry whose time is beyond the top level may be placed in the top level again.
+ * Moves up to `budget` timers from the tail of a slot to the level below. Returns the unused part of the
+ * budget. A timer that still expires too far ahead for the level below is reinserted in the top level.
  */
 static size_t drain(struct wheel *wheel, unsigned level, uint64_t pos, size_t budget)
 {
@@ -209,8 +216,8 @@ static size_t drain(struct wheel *wheel, unsigned level, uint64_t pos, size_t bu
 }
 
 /*
- * Returns true if the slot after the level's current one has timers to move down, and sets *pos to that
- * slot's position.
+ * Checks the slot that follows the current time's slot in `level`. If that slot has timers, returns true and
+ * sets *pos to its position.
  */
 static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 {
@@ -218,8 +225,8 @@ static bool next_slot(const struct wheel *wheel, unsigned level, uint64_t *pos)
 }
 
 /*
- * Moves timers from each level's next slot to the level below, in proportion to `passed_ms`. It starts at the
- * top, because a timer may have to move down several levels.
+ * Drains part of the next slot of each upper level. The number of timers moved is proportional to
+ * `passed_ms`. Higher levels are drained first, because a timer may have to move down several levels.
  */
 static void drain_ahead(struct wheel *wheel, uint64_t passed_ms)
 {
@@ -249,9 +256,10 @@ static void fire_slot(struct wheel *wheel, uint64_t tick)
 }
 
 /*
- * Finds the earliest nonempty slot of any level. The wheel must process that slot before it advances further.
- * Returns the tick at which the slot starts, or NO_TICK if the wheel is empty. If slots of several levels
- * start at that tick, the highest level is reported.
+ * Finds the earliest nonempty slot in any level, which is the next slot that the wheel must process. Returns
+ * the tick at which that slot starts, and stores its level and position in *level_out and *pos_out. If
+ * several slots start at the same tick, the slot in the highest level is chosen. Returns NO_TICK if all slots
+ * are empty.
  */
 static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint64_t *pos_out)
 {
@@ -268,8 +276,8 @@ static uint64_t first_slot(const struct wheel *wheel, unsigned *level_out, uint6
 }
 
 /*
- * Advances the wheel to `target`. It stops early at the first millisecond with expired timers, or after
- * moving DRAIN_LATE entries.
+ * Advances the wheel's time toward `target`. Stops early when a timer expires. Also stops early after moving
+ * DRAIN_LATE timers to a lower level, which bounds the work of one call.
  */
 static void advance(struct wheel *wheel, uint64_t target)
 {
@@ -334,9 +342,10 @@ struct mono wheel_next(const struct wheel *wheel)
         }
         uint64_t tick = pos << (LEVEL_BITS * level);
         if (level > 0 && pos == position(wheel->tick, level) + 1) {
-            tick = wheel->tick + 1; /* the slot's timers are being moved down, so continue at the next tick */
+            tick = wheel->tick + 1; /* This slot is being drained now. Draining continues at the next tick. */
         } else if (level > 0) {
-            tick = (pos - 1) << (LEVEL_BITS * level); /* when the slot's timers must start moving down */
+            /* Draining of this slot begins one slot width before the slot starts. */
+            tick = (pos - 1) << (LEVEL_BITS * level);
         }
         if (tick < next) {
             next = tick;

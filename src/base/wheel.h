@@ -39,20 +39,27 @@ static inline bool wheel_started(const struct wheel_entry *entry)
 }
 
 /*
- * Starts or reschedules a timer. A time in the past fires at the next wheel_pop(), and MONO_NEVER stops the
- * timer. Rescheduling to the same time keeps the timer's position.
+ * Starts a timer, or reschedules it if it is already started. If `at` is in the past, the timer expires
+ * immediately. If `at` is MONO_NEVER, the timer is stopped. Rescheduling a timer to the same time has no
+ * effect, not even on the firing order.
  */
 void wheel_start(struct wheel *wheel, struct wheel_entry *entry, struct mono at);
 void wheel_stop(struct wheel *wheel, struct wheel_entry *entry);
 
 /*
- * Advances the wheel toward `now`, and stops and returns the next expired timer. Returns NULL if there is
- * none. It also returns NULL after a bounded amount of internal work, and wheel_next() is then not after
- * `now`. The caller may stop calling at any point, and may start, stop and free timers between calls.
+ * Advances the wheel toward `now`, and returns the next expired timer. That timer is now stopped. Between
+ * calls, the caller is free to start, stop and free timers. The caller does not have to pop all expired
+ * timers.
  *
- * Timers are returned in order of their millisecond. Within one millisecond they are returned in the order in
- * which they were started, unless they were started more than 24 days ahead. A timer that is started in the
- * past goes after those that have already expired, so a loop that always restarts such a timer never ends.
+ * Returns NULL if no timer has expired. Also returns NULL if the call has reached its limit on internal work.
+ * In that case wheel_next() returns `now` or an earlier time, so the caller knows to call again.
+ *
+ * Timers are returned in order of their expiry time, rounded up to a millisecond. Timers with the same
+ * millisecond are returned in the order in which they were started. That tie-break is not guaranteed for a
+ * timer that was started more than 24 days before its expiry.
+ *
+ * A timer that is started with a time in the past is queued behind the timers that have already expired. A
+ * loop that keeps restarting such a timer and pops until NULL therefore never ends.
  */
 struct wheel_entry *wheel_pop(struct wheel *wheel, struct mono now);
 
@@ -60,8 +67,11 @@ struct wheel_entry *wheel_pop(struct wheel *wheel, struct mono now);
 bool wheel_is_due(const struct wheel *wheel);
 
 /*
- * Returns when to call wheel_pop() next, or MONO_NEVER if there are no timers. The result is a whole
- * millisecond, and never later than that of the earliest timer. It can be earlier if that timer is more than
- * 32 ms ahead or thousands of timers are close, because the wheel must first move them to a lower level.
+ * Returns the time at which to call wheel_pop() next, as a whole millisecond. Returns MONO_NEVER if there are
+ * no timers.
+ *
+ * The result is never later than the millisecond in which the earliest timer expires. The result can be
+ * earlier, because wheel_pop() also moves timers between the wheel's levels in advance. This happens if the
+ * earliest timer is more than 32 ms ahead, or if thousands of timers expire soon.
  */
 struct mono wheel_next(const struct wheel *wheel);

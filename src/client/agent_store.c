@@ -181,8 +181,8 @@ static enum err open_store(struct store **out, const struct store_options *optio
     self->store.ops = &agent_store_ops;
     self->options = *options;
     /*
-     * Delay the first agent_store_request_block(), which asks why no leader can be elected. Most campaigns
-     * are decided sooner, and never need that request.
+     * agent_store_request_block() asks the agent why no leader can be elected. Suppress that request for the
+     * first INSPECT_MS. Most campaigns complete within that time, so they never need it.
      */
     self->block_request_at = mono_add_ms(clock_mono(options->clock), INSPECT_MS);
     self->watch.kind = agent->kind;

@@ -10,14 +10,16 @@
 #include "store/driver.h"
 
 /*
- * The driver's options, passed as store_options.driver_options. The struct is read only while the store is being opened.
+ * The driver's options, passed as store_options.driver_options. The struct itself only needs to stay valid
+ * until the store has been opened.
  */
 struct agent_store_options {
     const char *servers; /* agent addresses, in the format of http_client_options */
     const char *token;   /* bearer token; optional */
     struct tls_options tls;
     const char *server_name; /* name to verify in certificates; NULL selects the host name */
-    struct str kind; /* The only election that this store serves. Both strings must outlive the store. */
+    /* `kind` and `election` identify the one election that this store serves. Both must outlive the store. */
+    struct str kind;
     struct str election;
 };
 
@@ -31,14 +33,15 @@ extern const struct store_ops agent_store_ops;
 void agent_store_set_fields(struct store *store, struct agent_request_fields fields);
 
 /*
- * Returns the name of a waiting candidate with a better priority, if the agent's response to a renewal
- * reported one, or an empty string. Valid only during the renewal's `done` callback.
+ * An agent's response to a renewal can name a waiting candidate that has a better priority than the leader.
+ * Returns that name, or an empty string if the response named none. The result is valid only during the
+ * renewal's `done` callback.
  */
 const char *agent_store_successor(struct store *store);
 
 /*
- * Completes the pending campaign with EA_CANCELLED. If the agent has just granted the lease and cannot
- * deliver the response, it releases the lease.
+ * Cancels the pending campaign, which completes with EA_CANCELLED. The agent may have just granted the lease.
+ * The agent releases that lease if it then fails to deliver its response.
  */
 void agent_store_cancel_campaign(struct store *store);
 

@@ -100,8 +100,9 @@ enum election_error election_context_wait(struct election_context *context, int6
         struct pollfd fd = {.fd = context->epoll_fd, .events = POLLIN};
         if (poll(&fd, 1, ms > 3600000 ? 3600000 : (int)ms) > 0 && left_us(context) > 0) {
             /*
-             * The descriptor is readable although the leadership continues: its timer fired while a renewal
-             * was moving the deadline. Sleep briefly instead of spinning until the timer is reset.
+             * poll() returned although this node still leads. The timer fired at the old lease deadline, just
+             * as a renewal was extending the lease. The descriptor stays readable until the timer is reset,
+             * so sleep for 1 ms to avoid a busy loop.
              */
             (void)poll(NULL, 0, 1);
         }
@@ -122,8 +123,9 @@ bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t toke
         return true;
     }
     /*
-     * Read the clock only after set_timer(). shared_lease_renew() succeeds only if the old deadline is still
-     * in the future, which then proves that the timer has not fired and signaled the end of the leadership.
+     * The clock must be read after set_timer(). shared_lease_renew() succeeds only if this reading is before
+     * the old deadline. Success then proves that the timer was reset before it could fire, so the program has
+     * not been told that its leadership ended.
      */
     return shared_lease_renew(lease, until, clock_mono(&clock_system));
 }
@@ -244,7 +246,10 @@ enum err callbacks_open(struct election *e, struct error *error)
     callbacks->done.deliver = engine_on_callback_done;
     int failed = pthread_create(&callbacks->thread, NULL, run_callback_thread, e);
     if (failed != 0) {
-        /* glibc also returns EAGAIN if it cannot allocate the thread's stack. */
+        /*
+         * Treat EAGAIN as out of memory, because glibc returns EAGAIN when it cannot allocate the thread's
+         * stack.
+         */
         return error_set_errno(error, failed == EAGAIN || failed == ENOMEM ? EA_NOMEM : EA_IO, failed,
                                "cannot create a thread");
     }

@@ -34,8 +34,8 @@ static int64_t operation_timeout_ms(const struct election_settings *settings)
 /* --- Redis --- */
 
 /*
- * Rejects a key prefix or election name (`project`) that cannot be used in Redis keys. The store would detect
- * this only after election_run() has returned.
+ * Rejects a key prefix or election name (`project`) that is invalid in Redis keys. Checking here lets
+ * election_run() return the error. The store's own check runs only after election_run() has returned.
  */
 static enum err check_keys(const struct election_settings *settings, const struct election_config *config,
                            struct error *error)
@@ -62,9 +62,10 @@ static enum err check_keys(const struct election_settings *settings, const struc
 }
 
 /*
- * libelection's default key prefix is the election's name (`project`), and the agent's is "ela". If the
- * configured prefix is one of these two defaults, returns the other one, otherwise NULL. The store uses the
- * result to warn about processes that run the same election under the other prefix.
+ * There are two default key prefixes: libelection uses the election's name (`project`), and the agent uses
+ * "ela". If this node uses one of the two, returns the other. Otherwise returns NULL.
+ *
+ * The store logs a warning if it finds the same election running under the returned prefix.
  */
 static const char *other_default_prefix(const struct election_settings *settings)
 {
@@ -77,8 +78,8 @@ static enum err configure_redis(struct election_settings *out, const struct elec
                                 struct error *error)
 {
     /*
-     * Each layout must select the same keys as the agent's redis.key_layout of that name. Otherwise
-     * libelection and an agent could each elect a leader.
+     * ELECTION_REDIS_FLAT, _KIND and _AUTO must use the same Redis keys as an agent whose redis.key_layout is
+     * flat, kind or auto. With different keys, libelection and the agent could each elect a leader.
      */
     static const enum redis_layout layouts[] = {[ELECTION_REDIS_FLAT] = REDIS_FLAT,
                                                 [ELECTION_REDIS_KIND] = REDIS_SHARED,

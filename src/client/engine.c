@@ -83,7 +83,8 @@ static void hook_change(void *arg, const char *leader, const char *previous, uin
 {
     struct election *e = arg;
     if (e->n_changes == CHANGES_MAX) {
-        return; /* cannot happen: one step() adds fewer changes than fit, and then reports them all */
+        /* Unreachable: each step() adds fewer than CHANGES_MAX changes, and empties the array afterward. */
+        return;
     }
     struct unreported_change *change = &e->changes[e->n_changes++];
     (void)snprintf(change->leader, sizeof change->leader, "%s", leader);
@@ -206,9 +207,10 @@ static void remember_result(struct election *e, const struct election_request *r
         remember_metadata(e, request->lease.token, request->lease.metadata);
     }
     /*
-     * Update e->blocked, the reason why no leader can be elected. Keep the old value if no leader was found
-     * by a read or through an agent, because such responses omit the reason. With an agent, job.c fetches it
-     * separately.
+     * Update e->blocked, the reason why no leader can be elected. Two kinds of response do not carry that
+     * reason, so they leave the old value:
+     *   - A store's EA_NOT_FOUND response.
+     *   - An agent's response that names no leader. job.c requests the reason from the agent separately.
      */
     bool has_leader = request->err == EA_OK && request->lease.leader.n > 0;
     if (has_leader || (!e->settings.uses_agent && request->err != EA_NOT_FOUND)) {
@@ -505,8 +507,9 @@ void engine_dispatch(struct election *e)
 /* --- opening and closing --- */
 
 /*
- * libelection links private copies of libuv and jansson. Make them allocate from the instance's pool, because
- * libuv aborts the process when an allocation fails.
+ * Makes libuv and jansson allocate from the memory pool that election_run() reserves. libuv aborts the
+ * process if an allocation fails, and the pool still has memory when the heap is exhausted. The host program
+ * is unaffected, because libelection links private copies of both libraries.
  */
 static void replace_allocators(void)
 {

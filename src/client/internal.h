@@ -116,7 +116,10 @@ struct election {
     bool close_received;
     struct mono
         next_yield_request_at; /* Earliest time for the next message that asks the leader to step down. */
-    /* The leader's token when this node last asked it to step down, or 0 if no request is outstanding. */
+    /*
+     * The fencing token in this node's last PEER_STEP_DOWN request to the leader. 0 if no such request is
+     * outstanding.
+     */
     uint64_t yield_request_token;
     uint64_t handed_over_token; /* token of the last lease that this node handed over */
 
@@ -124,12 +127,12 @@ struct election {
     pthread_cond_t changed;
     enum phase phase;
     enum election_error result;
-    unsigned references; /* the program's handle and the callback thread each hold one */
+    unsigned references; /* Reference count: one for the program's handle, and one for the callback thread. */
     bool step_down_posted;
     char step_down_to[ELECTION_NAME_BYTES]; /* successor for the pending step-down request; empty to resign */
     bool is_loop_stopped;                   /* no more messages may be posted to the loop */
     bool is_out_of_memory;
-    bool has_late_renewal; /* a renewal arrived after the lease deadline had passed */
+    bool has_late_renewal; /* True if a renewal's response arrived after the lease deadline had passed. */
     struct failover failover;
     struct election_entry entries[ELECTION_ENTRIES_MAX];
     char entry_reasons[ELECTION_ENTRIES_MAX][64];
@@ -161,7 +164,10 @@ void engine_run(struct election *e);
 void engine_dispatch(struct election *e);
 /* Frees everything that engine_open() created. The loop must not be running. */
 void engine_free(struct election *e);
-/* Schedules a step of the state machine at the end of this loop iteration. Call it on the loop's thread. */
+/*
+ * Schedules one step of the state machine for the end of this loop iteration. The caller must be on the
+ * loop's thread.
+ */
 void engine_schedule(struct election *e);
 bool engine_is_over(struct election *e);
 void engine_on_callback_done(struct loop *loop, struct loop_message *message);
@@ -181,8 +187,9 @@ void engine_leave(struct engine_scope before);
 void peers_receive(void *election, struct str text);
 void peers_withdraw(struct election *e);
 /*
- * Notifies other processes after a request has completed. After a handover, tells the successor to claim the
- * lease. After a read or a lost campaign, may ask the leader to step down.
+ * Notifies other processes after a store request has completed. After a successful handover, tells the
+ * successor to claim the lease. After a read or a lost campaign, sends the leader a PEER_STEP_DOWN message if
+ * one is needed (see request_step_down() in peers.c).
  */
 void peers_report(struct election *e, enum failover_op op, const struct failover_response *response);
 
@@ -192,8 +199,8 @@ enum err callbacks_open(struct election *e, struct error *error) EA_MUST_CHECK;
 /* Closes the context's descriptors. The callback thread must have exited. */
 void callbacks_close(struct election *e);
 /*
- * Publishes the lease deadline, or ends the leadership if `token` is 0. Returns false if a renewal came after
- * the previous deadline.
+ * Publishes the lease deadline `until` for a new or renewed lease. A `token` of 0 ends the leadership
+ * instead. Returns false if the lease could not be renewed because its previous deadline had already passed.
  */
 bool callbacks_set_deadline(struct election *e, struct mono until, uint64_t token);
 /* These four functions control the callback thread. The caller must hold the instance's lock. */

@@ -34,8 +34,9 @@ static void on_inspect(struct loop *loop, struct loop_message *message)
 }
 
 /*
- * Makes the loop's thread ask the agent for the store ID, or for the reason why no leader can be elected.
- * Does nothing on a direct store, which provides both without an extra request. The caller must hold the
+ * Makes the loop's thread send a request to the agent. The request fetches the store ID if e->wants_store_id
+ * is set, and otherwise the reason why no leader can be elected. Does nothing if the node connects to the
+ * store without an agent, because the store driver then already has both values. The caller must hold the
  * lock.
  */
 static void inspect_agent(struct election *e)
@@ -67,8 +68,9 @@ void job_status(struct election *e, struct job_status *out)
     const struct failover *f = &e->failover;
     (void)pthread_mutex_lock(&e->lock);
     /*
-     * During a hold-off, an agent or a single Redis server reports the store as down. Do not treat that as a
-     * failure. If a real outage follows, the next request resets `blocked`, so the outage is still reported.
+     * During a hold-off, an agent or a single Redis server reports the store as down. A hold-off is expected,
+     * so it does not set `failing`. This does not hide a real outage during the hold-off: the next request
+     * then resets e->blocked, and `failing` becomes true.
      */
     bool held_off = e->blocked == BLOCK_HOLD_OFF;
     *out = (struct job_status){
@@ -122,8 +124,9 @@ static void checkpoint_done(struct election_request *request)
                                               : str_of(err_text(request->err));
     (void)snprintf(call->out, ELECTION_TEXT_BYTES, "%.*s", (int)text.n, text.n > 0 ? text.p : "");
     /*
-     * Wake the waiting thread through a loop message, not directly. That thread frees the request, which the
-     * store may still use until this callback has returned.
+     * Wake the waiting thread later, through a loop message. The request is on that thread's stack, and the
+     * store can use the request until this callback returns. If the thread woke now, the request could be
+     * destroyed too early.
      */
     loop_post(call->election->loop, &call->release);
 }

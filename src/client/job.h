@@ -9,16 +9,16 @@
 #include "store/store.h"
 
 struct job_status {
-    bool failing;                     /* the store is down, or the last request failed */
-    bool permanent;                   /* the store was never usable, and retrying cannot fix that */
-    bool held;                        /* another process holds the lease */
-    bool handing_over;                /* the last leadership ended with a handover */
-    bool readmitting;                 /* a Redis node is about to rejoin the quorum */
+    bool failing;      /* the store is down, or the last request failed */
+    bool permanent;    /* No campaign has completed, and retrying cannot fix the store's error. */
+    bool held;         /* another process holds the lease */
+    bool handing_over; /* the last leadership ended with a handover */
+    bool readmitting;  /* a Redis node is about to rejoin the quorum */
     char leader[ELECTION_NAME_BYTES]; /* the leader's name; empty if unknown */
     char reason[ELECTION_TEXT_BYTES];
     /*
-     * Why no leader can be elected, such as a hold-off. The value can be a second or two old. A hold-off is
-     * not a failure, so it does not set `failing`.
+     * The reason why no leader can be elected, such as a hold-off. This value can be up to about two seconds
+     * out of date. `failing` is false during a hold-off.
      */
     enum election_block blocked;
     struct mono blocked_until; /* when `blocked` ends, or 0 if unknown */
@@ -45,8 +45,9 @@ enum err job_write_checkpoint(struct election *e, uint64_t token, const char *te
 void job_demote(struct election *e, int64_t ms);
 
 /*
- * Declares that no other process has this node's name. If the response to a campaign is lost, the node can
- * then assume that a lease with its name is its own, and lead under it.
+ * Declares that no other process has this node's name. This helps when the response to a campaign is lost. If
+ * the store then has a lease with this node's name, the node can use that lease instead of waiting for it to
+ * expire.
  */
 void job_declare_unique_name(struct election *e);
 

@@ -24,8 +24,8 @@ static bool is_callback_thread(const struct election *e)
 }
 
 /*
- * Whether the caller is the thread that is running the engine. If so, the call comes from on_change or the
- * logger.
+ * Returns true if the current thread is running the engine. The program's code runs on that thread only
+ * inside on_change or the logger, so the call must come from one of those.
  */
 static bool is_engine_thread(const struct election *e)
 {
@@ -324,8 +324,9 @@ static void dispatch_until_closed(struct election *e)
 }
 
 /*
- * If the instance has run out of memory, waits a limited time for on_start and on_stop to return. The state
- * machine normally does this, but it has stopped. The caller must hold the lock.
+ * Waits a limited time for on_start and on_stop to return, if the instance has run out of memory. Normally
+ * the state machine waits for these callbacks, but running out of memory stops the state machine. The caller
+ * must hold the lock.
  */
 static void wait_for_callbacks(struct election *e)
 {
@@ -421,7 +422,10 @@ enum election_error election_free(struct election *e)
 
 /* --- stepping down and waiting --- */
 
-/* Makes the loop's thread step down. It hands over to `successor`, or resigns if that is empty. */
+/*
+ * Posts a step-down request to the loop's thread. The node then hands the lease over to `successor`. If
+ * `successor` is empty, the node resigns.
+ */
 static enum election_error request_step_down(struct election *e, const char *successor)
 {
     if (instance_is_forked(e)) {
@@ -471,8 +475,9 @@ static bool is_condition_met(const struct election *e, enum election_until until
 }
 
 /*
- * Returns when election_wait() must check its condition again: at `end`, or at the lease deadline if that is
- * earlier. The leadership can expire without any thread signaling it.
+ * Returns the time at which election_wait() must wake up: the earlier of `end` and the lease deadline. The
+ * lease deadline is included because the condition variable is not necessarily signaled when the lease
+ * expires.
  */
 static struct mono next_check(const struct election *e, struct mono end)
 {

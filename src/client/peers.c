@@ -44,8 +44,8 @@ void peers_receive(void *election, struct str text)
     if (message.type == PEER_STEP_DOWN && !message.by_handover && message.token == e->handed_over_token &&
         str_eq(message.candidate, str_of(e->handover_to))) {
         /*
-         * The successor of this node's handover has not claimed the lease, so it must have missed the
-         * notification. Send it again.
+         * This node has handed the lease over to the sender, but the sender is still asking for it. The
+         * sender must have missed the PEER_TAKE_OVER message, so send that message again.
          */
         offer_lease(e, message.candidate);
     }
@@ -56,8 +56,9 @@ void peers_receive(void *election, struct str text)
 }
 
 /*
- * Whether heartbeats from the node `name` are arriving. A leader that sends heartbeats also receives them, so
- * it learns this node's priority without a PEER_STEP_DOWN message.
+ * Returns true if this node is receiving heartbeats from the node `name`. Heartbeats go both ways, so `name`
+ * then also receives this node's heartbeats, which include this node's priority. Such a leader needs no
+ * PEER_STEP_DOWN message to be preempted.
  */
 static bool sends_heartbeats(const struct failover *f, const char *name)
 {
@@ -70,12 +71,12 @@ static bool sends_heartbeats(const struct failover *f, const char *name)
 }
 
 /*
- * Publishes a PEER_STEP_DOWN message, at most once a second per lease. It asks the leader to yield if this
- * node has a better priority.
- *
- * The message is also sent if the lease has this node's name although the node does not lead, because the
- * node may have missed a handover. The previous leader then repeats its PEER_TAKE_OVER, so that this node can
- * claim the lease.
+ * Publishes a PEER_STEP_DOWN message, at most once per second for each lease. A follower sends this message
+ * in two cases:
+ *   - The leader sends no heartbeats. The message tells the leader this node's priority, and the leader
+ *     steps down if that priority is better than its own.
+ *   - The lease has this node's name, so this node may have missed a handover. The previous leader
+ *     responds by repeating its PEER_TAKE_OVER message, which lets this node claim the lease.
  */
 static void request_step_down(struct election *e, const struct failover_response *response)
 {

@@ -15,7 +15,10 @@ static const struct name_replacement library_names[] = {
     {"redis.tls.server_name", "redis_tls_server_name"},
     {"key_prefix", "redis_prefix"},
     {"for redis.operation_timeout", "in time"},
-    /* libelection has no setting for the operation timeout, and derives it from lease_ttl_ms. */
+    /*
+     * libelection derives its operation timeout from lease_ttl_ms, so messages about the timeout must name
+     * lease_ttl_ms.
+     */
     {"redis.operation_timeout", "lease_ttl_ms"},
     {"lease.max_term", "lease_ttl_ms"},
     {"every agent", "every node"},
@@ -28,7 +31,10 @@ static bool is_name_char(char c)
     return (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '_';
 }
 
-/* Whether a name ends at `at`. A period continues the name unless it ends a sentence. */
+/*
+ * Returns true if the character at `at` is not part of a setting's name. A period is part of the name only if
+ * a name character follows it, as in "redis.urls".
+ */
 static bool ends_name(const char *at)
 {
     return !is_name_char(at[0]) && !(at[0] == '.' && is_name_char(at[1]));

@@ -15,7 +15,10 @@ bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mo
         shared_lease_end(lease);
         return false;
     }
-    /* The exchange fails if a reader has meanwhile seen the old deadline pass and cleared it. */
+    /*
+     * A reader that finds the deadline expired sets it to 0. If that has happened since the load above, this
+     * exchange fails and the leadership stays ended.
+     */
     return atomic_compare_exchange_strong_explicit(&lease->deadline_us, &old, until.us, memory_order_seq_cst,
                                                    memory_order_seq_cst);
 }
@@ -46,7 +49,8 @@ uint64_t shared_lease_token(struct shared_lease *lease, struct mono now)
             return 0;
         }
         if (atomic_load_explicit(&lease->deadline_us, memory_order_seq_cst) == until) {
-            return token; /* the deadline is unchanged, so the token belongs to it */
+            /* The deadline is unchanged, so `token` and `until` are from the same leadership. */
+            return token;
         }
     }
 }

@@ -4,9 +4,9 @@
  *
  * library.c maps the struct on a page that fork() wipes, so a child process reads zeros and never leads.
  *
- * Once any reader has seen the deadline pass, the leadership has ended for good, and a late renewal does not
- * restore it. Otherwise on_start could see the end and return, while the node kept the lease with no work
- * running.
+ * A reader that finds the deadline expired sets it to 0. This ends the leadership permanently, even if a
+ * renewal succeeds later. Without this rule, on_start could return because of the expired deadline, and the
+ * node would keep renewing a lease while doing no work.
  */
 #pragma once
 
@@ -26,15 +26,18 @@ struct shared_lease {
 /* --- called on the loop's thread --- */
 
 /*
- * Publishes the deadline and token of a new leadership. `until` must differ from the deadlines of earlier
- * leaderships: a reader loads the deadline before and after the token, and trusts the token if both loads
- * agree.
+ * Publishes the deadline and token of a new leadership.
+ *
+ * `until` must differ from the deadline of every earlier leadership, because readers use the deadline to
+ * detect a concurrent change. A reader loads the deadline, the token, and the deadline again. It retries if
+ * the two deadlines differ.
  */
 void shared_lease_begin(struct shared_lease *lease, struct mono until, uint64_t token);
 
 /*
- * Moves the deadline to `until`. Returns false and ends the leadership instead if the previous deadline is
- * not after `now`, or if a reader has already seen it pass.
+ * Moves the deadline to `until` and returns true. If the previous deadline has already expired, ends the
+ * leadership and returns false. The deadline has expired if `now` has reached it, or if a reader has already
+ * found it expired.
  */
 bool shared_lease_renew(struct shared_lease *lease, struct mono until, struct mono now);
 
@@ -43,8 +46,8 @@ void shared_lease_end(struct shared_lease *lease);
 /* --- called on any thread --- */
 
 /*
- * Returns the deadline, or 0 if it has passed. After returning 0, it keeps doing so until the next leadership
- * begins.
+ * Returns the lease deadline, or 0 if the deadline has passed. Once the result is 0, it stays 0 until the
+ * next shared_lease_begin().
  */
 int64_t shared_lease_deadline_us(struct shared_lease *lease, struct mono now);
 

@@ -287,8 +287,8 @@ static void add_line(struct html_page *page, const char *format, ...)
 }
 
 /*
- * The buffer size for escape_html(), which truncates a name to SHOWN_NAME bytes and replaces special
- * characters with entities of up to 6 bytes.
+ * The size of escape_html()'s output buffer. escape_html() reads at most SHOWN_NAME bytes of a name, and each
+ * byte can become an HTML entity of up to 6 bytes.
  */
 #define HTML_BYTES (SHOWN_NAME * 6 + 8)
 static const char *escape_html(const char *text, char out[HTML_BYTES])

@@ -4,9 +4,9 @@
 #include "config/config.h"
 
 /*
- * Returns EA_CONFIG, with the names of the settings, if they conflict. A default that conflicts with an
- * explicit setting is changed instead, with a warning. `in_cluster` is true if the process runs in a
- * Kubernetes pod.
+ * Checks for conflicts between settings. If explicit settings conflict, returns EA_CONFIG with a message that
+ * names them. If a default conflicts with an explicit setting, changes the defaulted value in `config` and
+ * issues a warning. `in_cluster` is true if the process runs in a Kubernetes pod.
  */
 enum err config_check(struct config *config, const struct config_io *io, bool in_cluster,
                       struct error *error) EA_MUST_CHECK;

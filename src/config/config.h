@@ -114,7 +114,10 @@ void config_print(const struct config *config, struct buf *out);
 /* Appends the output of --help. */
 void config_help(const char *program, struct buf *out);
 
-/* Calls `row` for each setting whose value differs, with whether it can change without a restart. */
+/*
+ * Calls `row` for each setting whose value differs between `running` and `fresh`. `reloadable` is true if the
+ * setting can change without a restart.
+ */
 void config_diff(const struct config *running, const struct config *fresh,
                  void (*row)(void *arg, const char *key, bool reloadable), void *arg);
 

@@ -6,8 +6,8 @@
 #include "config/value.h"
 
 /*
- * The length at which a value is truncated, because nested ${NAME} references can make it grow exponentially.
- * It is one byte more than a setting allows, so a truncated value is rejected later.
+ * Values are truncated to this length. A limit is needed because ${NAME} references can make a value grow
+ * exponentially. The limit is one byte more than any setting accepts, so a truncated value is rejected later.
  */
 #define VALUE_BYTES_MAX ((size_t)CONFIG_VALUE_BYTES_MAX + 1)
 
@@ -96,8 +96,8 @@ static void add(struct dotenv_parser *parser, struct str s)
 }
 
 /*
- * Expands the reference at the start of `s`, which begins with "${". Returns its length, or 0 if it is not a
- * valid reference.
+ * Expands the ${NAME} reference at the start of `s`, and appends the result to parser->value. `s` must begin
+ * with "${". Returns the number of bytes consumed from `s`, or 0 if the reference is malformed.
  */
 static size_t add_reference(struct dotenv_parser *parser, struct str s)
 {
@@ -237,8 +237,8 @@ static const char *read_value(struct dotenv_parser *parser, struct str value)
         return problem;
     }
     /*
-     * Bad quoting in a variable that is not the agent's (EA_*) is no error, because it belongs to another
-     * program. Read its value as unquoted text.
+     * This variable does not start with EA_, so it belongs to another program. Tolerate its invalid quoting,
+     * and read the value as unquoted text.
      */
     if (problem != NULL) {
         buf_clear(&parser->value);

@@ -30,8 +30,9 @@ struct dotenv_reader {
 };
 
 /*
- * `text` must have been normalized (text.h), and `file` is used in error messages. On a syntax error, returns
- * EA_CONFIG with the line number. The entries before that line have already been reported.
+ * Parses `text` and calls reader->entry for each variable. The encoding of `text` must have been normalized
+ * (text.h). `file` is the file name for error messages. On a syntax error, returns EA_CONFIG with the line
+ * number. reader->entry has then already been called for the preceding lines.
  */
 enum err dotenv_parse(struct str text, const char *file, const struct dotenv_reader *reader,
                       struct error *error) EA_MUST_CHECK;

@@ -16,8 +16,9 @@ struct flags_sink {
 };
 
 /*
- * Returns EA_CONFIG for an invalid flag, and suggests a similar one. If --help or --version is present, sets
- * *action and ignores all other arguments.
+ * Parses the command line, passes each setting to `sink`, and sets *action. If --help or --version is
+ * present, all other arguments are ignored. Returns EA_CONFIG for an invalid flag. If the flag looks
+ * misspelled, the error message suggests the correct name.
  */
 enum err flags_parse(int argc, char **argv, const struct flags_sink *sink, enum config_action *action,
                      struct error *error) EA_MUST_CHECK;

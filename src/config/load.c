@@ -60,7 +60,8 @@ struct config_loader {
     char misnamed_store_variable
         [ORIGIN_BYTES]; /* an unknown variable that holds a store URL; "" if there is none */
     bool in_cluster;    /* true if KUBERNETES_SERVICE_HOST is set */
-    enum err failed;    /* error from a callback that cannot return one */
+    /* The first error in on_dotenv_entry(), saved here because that callback returns void. */
+    enum err failed;
     struct error *error;
 };
 
@@ -80,8 +81,9 @@ static void warn(const struct config_loader *loader, const char *format, ...)
 }
 
 /*
- * Returns true if `text` equals the value in `given` with its passwords masked. That happens when the output
- * of --print-config is used as the YAML file. The masked text must not replace the real value.
+ * Returns true if `text` is a copy of the current value, `given`, in which the passwords are masked. The YAML
+ * file contains such text if it was generated with --print-config. The caller must then keep the current
+ * value, which has the real passwords.
  */
 static bool is_masked_copy(const struct config_row *row, struct str text, const struct raw_setting *given)
 {
@@ -299,8 +301,8 @@ static void warn_unset(void *arg, unsigned line, struct str name, struct str mis
 }
 
 /*
- * Reads the .env file if it exists. A directory of that name is ignored, because Python virtual environments
- * often use it.
+ * Reads the .env file, if it exists. If .env is a directory, it is ignored, because that is a common name for
+ * a Python virtual environment.
  */
 static enum err read_dotenv(struct config_loader *loader)
 {
@@ -511,9 +513,9 @@ static enum err check_suspicious_value(const struct config_loader *loader, const
     bool is_variable_or_flag = given->source == FROM_ENVIRONMENT || given->source == FROM_FLAG;
     if (warning != NULL && is_variable_or_flag && (row->flags & CONFIG_UNQUOTED) != 0) {
         /*
-         * Reject stray quotes or spaces in a value that all agents must share. `docker run --env-file` keeps
-         * them while other readers of the same file remove them, so agents could end up with different
-         * values.
+         * All agents must have the same value for this setting, so reject surrounding quotes or spaces.
+         * `docker run --env-file` keeps those characters, but other programs that read the same file remove
+         * them. Agents that are started in different ways would get different values.
          */
         return error_set(loader->error, EA_CONFIG,
                          "%s %s; correct it, or set %s in the YAML file if this is intended", given->origin,
@@ -586,8 +588,9 @@ static enum err collect(struct config_loader *loader)
 }
 
 /*
- * Rejects or warns about a configuration that selects no store but was apparently meant to, for example with
- * a misspelled variable. Each agent would then use its own embedded store and elect its own leader.
+ * Detects a failed attempt to select a store, such as a misspelled variable. Without a selected store, each
+ * agent uses its own embedded store and elects its own leader. Returns an error if an unknown variable holds
+ * a store URL. Weaker evidence causes only a warning.
  */
 static enum err check_store_selected(const struct config_loader *loader, const struct config *config)
 {

@@ -54,8 +54,9 @@ struct option_target option_new(const struct option *table);
 void option_free(struct option_target *target);
 
 /*
- * Parses the option at argv[*at], which must begin with '-', into the target that declares it. Advances *at
- * to the option's last argument. Returns EA_CONFIG for an invalid value or an unknown option.
+ * Parses the option at argv[*at], which must begin with '-'. Stores the value in whichever of the `n` targets
+ * declares the option. If the value is a separate argument, increments *at to point to that value. Returns
+ * EA_CONFIG for an invalid value or an unknown option.
  */
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
                      struct error *error) EA_MUST_CHECK;

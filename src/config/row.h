@@ -28,8 +28,9 @@ enum {
     CONFIG_MASKED = 8,      /* a list of URLs whose passwords are masked in all output */
     CONFIG_TRIMMED = 16,    /* text from which surrounding spaces and quotes are removed */
     /*
-     * The value must be identical on all agents, or they would elect separate leaders. Surrounding spaces or
-     * quotes are therefore an error if it comes from an environment variable or a flag.
+     * Surrounding spaces or quotes are an error if the value comes from an environment variable or a flag.
+     * This is for settings that must be identical on all agents. A stray quote on one agent would make that
+     * agent elect a separate leader.
      */
     CONFIG_UNQUOTED = 32,
 };
@@ -52,13 +53,17 @@ struct config_row {
     const char *variable;
     const char *key;
     const char *fallback; /* default value, or NULL if there is none */
-    /* the default for each value of the `env` setting, or NULL to use `fallback` */
+    /*
+     * Defaults that depend on the `env` setting, indexed by enum config_env. A NULL element selects
+     * `fallback`.
+     */
     const char *by_env[CONFIG_ENV_COUNT];
     const char *computed; /* describes a default that config_load() computes, for --help */
     const char *help;
     /*
-     * `low` and `high` bound a number, or a duration in microseconds. For text, `high` is the maximum length
-     * in bytes, and for a list, the maximum number of items.
+     * The limits of the value. For a number, `low` and `high` are its minimum and maximum. The same applies
+     * to a duration, in microseconds. For text, `high` is the maximum length in bytes. For a list, `high` is
+     * the maximum number of items.
      */
     int64_t low;
     int64_t high;

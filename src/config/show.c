@@ -131,8 +131,9 @@ static bool has_value(const struct config_row *row, const void *member)
 }
 
 /*
- * Appends the value's source, such as "EA_GRPC_PORT", as a YAML comment. Omits it unless it is printable
- * ASCII, because libyaml rejects some characters that a file name may contain.
+ * Appends the value's source, such as "EA_GRPC_PORT", as a YAML comment. The comment is written only if the
+ * source is printable ASCII. The source can contain a file name, and libyaml rejects some other characters
+ * even in comments.
  */
 static void print_origin(const char *origin, struct buf *out)
 {
@@ -163,8 +164,9 @@ static bool is_printed(const struct config *config, const struct config_row *row
 }
 
 /*
- * Returns true if no row before `index` is printed under `prefix`, such as "grpc.". The caller prints the
- * whole YAML map at its first row, because the rows of a map need not be adjacent in config.def.
+ * Returns true if row `index` is the first printed row whose key starts with `prefix`, such as "grpc.". The
+ * caller prints the whole YAML map when it reaches that row, because the rows of one map can be scattered
+ * across config.def.
  */
 static bool is_first_of_map(const struct config *config, size_t index, struct str prefix)
 {
@@ -176,7 +178,10 @@ static bool is_first_of_map(const struct config *config, size_t index, struct st
     return true;
 }
 
-/* Prints the rows whose keys start with `prefix` ("" or "grpc."), from row `start` on, as one map. */
+/*
+ * Prints one YAML map. The map contains the settings whose keys start with `prefix`, such as "grpc.". An
+ * empty prefix selects the top-level map. Rows before index `start` are skipped.
+ */
 static void print_map(const struct config *config, size_t start, struct str prefix, size_t depth,
                       struct buf *out)
 {
@@ -319,7 +324,10 @@ void config_diff(const struct config *running, const struct config *fresh,
 {
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         const struct config_row *r = &config_rows[i];
-        /* CONFIG_NOT_IN_FILE excludes config_file: only the settings in that file matter, not its path. */
+        /*
+         * Skip config_file, the only CONFIG_NOT_IN_FILE setting. A different file path is not a change in
+         * itself, because the settings from the file are compared individually.
+         */
         if ((r->flags & CONFIG_NOT_IN_FILE) == 0 &&
             !config_value_equal(r, config_member_const(running, r), config_member_const(fresh, r))) {
             row(arg, r->key, (r->flags & CONFIG_RELOADABLE) != 0);

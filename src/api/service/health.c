@@ -18,8 +18,8 @@ enum serving {
 };
 
 /*
- * The service names that have a status. A liveness service is always SERVING, and the others only while the
- * agent is ready.
+ * The service names that a health check can query. A service with `is_liveness` set is always SERVING. Every
+ * other service is SERVING only while the agent is ready.
  */
 static const struct health_service {
     const char *name;

@@ -1,6 +1,7 @@
 /*
- * The ListJobs method. A job's record is its election's checkpoint, so it reads checkpoints until it has a
- * page of job records that the caller may observe.
+ * The ListJobs method. A job's record is stored as the checkpoint of the job's election. The handler reads
+ * checkpoints from the store until the response page is full. It skips elections that the caller has no
+ * permission to observe.
  */
 #include "api/access/authorize.h"
 #include "api/codec/page_token.h"
@@ -64,9 +65,11 @@ static PB(Job) *
 }
 
 /*
- * Adds the jobs in `list` to the response, and returns whether the response is complete. The page token is
- * built from the last job that was added, so that it never reveals an election that the caller may not
- * observe.
+ * Adds the jobs in `list` to the response. Returns true if the response is ready to send, or false if more
+ * checkpoints must be read.
+ *
+ * The next page token contains an election's name. It is built from the last job in the response, so it
+ * reveals only an election that the caller has permission to observe.
  */
 static bool add_jobs(struct job_listing *listing, const struct election_list *list)
 {

@@ -1,11 +1,13 @@
 /*
- * Detects one election that is used under two names. A proxy that decodes %2F turns election `team/job` of
- * kind `default` into election `job` of kind `team`, so candidates with and without that proxy would elect
- * separate leaders.
+ * Detects split brain that is caused by a proxy that decodes %2F in URLs. Such a proxy turns election
+ * `team/job` of kind `default` into election `job` of kind `team`. Each of these two names is the "alias" of
+ * the other. Candidates behind the proxy and candidates that connect directly would elect one leader under
+ * each name.
  *
- * After granting a new lease over HTTP, the agent reads the lease of the other name. Each of two competing
- * campaigns writes its lease before that read, so at least one finds the other's lease and releases its own
- * before responding.
+ * To prevent this, the agent reads the alias's lease after it grants a new lease over HTTP. If another
+ * candidate holds the alias's lease, the agent releases the new lease before responding. Every campaign
+ * writes its own lease before it reads the alias, so at least one of two concurrent campaigns detects the
+ * conflict.
  */
 #include "api/service/election.h"
 
@@ -63,8 +65,8 @@ static void on_lookup(struct election_request *lookup)
     const struct election_request *request = &check->state->request;
     struct str leader = lookup->lease.leader;
     /*
-     * There is no conflict if the alias has no leader, or has the same leader. The latter happens while a
-     * client switches from one URL form to the other.
+     * A conflict exists only if a different candidate leads under the alias. The same candidate can lead
+     * under both names while it switches from one URL form to the other.
      */
     if (lookup->err != EA_OK || leader.n == 0 || str_eq(leader, request->candidate)) {
         check->done(check->state);
@@ -104,8 +106,9 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     check->state = state;
     check->done = done;
     /*
-     * lease.leader points to the store's memory, which is valid only during the store's callback. The
-     * candidate has just been elected, so request->candidate is a lasting copy of that name.
+     * The lookup below outlasts the store's callback, but lease.leader is valid only during that callback.
+     * Point lease.leader at request->candidate instead. That string stays valid, and has the same text
+     * because the candidate has just been elected.
      */
     request->lease.leader = request->candidate;
     check->lookup =

@@ -36,7 +36,10 @@ struct pods_call {
 
 /* --- Validation --- */
 
-/* Checks a Kubernetes name: a DNS label for a namespace or, with `dots`, a DNS subdomain for an object. */
+/*
+ * Validates a Kubernetes name. If `dots` is false, the name must be a DNS label, as for a namespace. If
+ * `dots` is true, the name must be a DNS subdomain, as for a pod or deployment.
+ */
 static enum err check_name(const char *field, const char *text, size_t max_bytes, bool dots,
                            struct error *error)
 {
@@ -69,9 +72,9 @@ static enum err validate(const PB(GetPodsRequest) * request, struct error *error
 /* --- The response --- */
 
 /*
- * Returns `text` as a string that stays valid until the response is sent. The query's null-terminated strings
- * are valid only during on_found(), so they are copied. A small response on worker 0 needs no copy, because
- * on_found() itself sends it.
+ * Returns `text` as a C string that stays valid until the response is sent. `text` comes from the Kubernetes
+ * query, and is valid only until the query's callback, on_found(), returns. It is therefore normally copied.
+ * The exception is a small response on worker 0, which is sent before on_found() returns.
  */
 static char *response_text(struct pods_call *pods, struct str text)
 {
@@ -130,8 +133,9 @@ static void build_response(struct pods_call *pods)
 }
 
 /*
- * Maps the Kubernetes client's error to the call's. If the API server rejects the agent's credentials, the
- * result is EA_DENIED, because the caller's own credentials are not at fault.
+ * Converts an error of the Kubernetes client to the error that GetPods returns. EA_UNAUTHENTICATED means that
+ * Kubernetes rejected the agent's credentials. It becomes EA_DENIED, so that the caller does not conclude
+ * that its own credentials are invalid.
  */
 static enum err client_error(enum err err)
 {
@@ -277,8 +281,8 @@ static bool any_posted(const struct api *api)
 void pods_cancel_all(struct api *api)
 {
     /*
-     * Wait until all messages are delivered and all responses are encoded. Until then, a loop or an encoding
-     * thread owns the call.
+     * A call with `posted` set cannot be freed yet, because it is in a worker's message queue or another
+     * thread is encoding its response. Run the loops until no such call remains.
      */
     while (any_posted(api)) {
         (void)sched_yield();

@@ -16,9 +16,12 @@
 typedef REFLECTION(ServerReflectionRequest) reflection_request;
 typedef REFLECTION(ServerReflectionResponse) reflection_response;
 
-/* A reflection stream. It lives in its exchange's arena. */
+/* The state of a reflection stream, allocated in the arena of its HTTP exchange. */
 struct reflection {
-    /* Request bytes whose flow-control credit is withheld until the client reads its responses. */
+    /*
+     * The number of request bytes that were processed but not yet reported to grpc_consumed(). Delaying that
+     * report applies HTTP/2 backpressure to a client that is not reading its responses.
+     */
     size_t withheld;
 };
 

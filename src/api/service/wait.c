@@ -10,21 +10,22 @@
 #include "scheduler/waiter.h"
 
 /*
- * How long a wait's timeout is postponed if it fires during a store operation, which may still elect the
- * candidate.
+ * If a call's timeout fires while its store operation is in flight, the timeout is postponed by this long.
+ * The call must wait for the result, because the operation may elect the candidate.
  */
 #define IN_FLIGHT_RETRY_MS 5
 
 /*
- * How long a handover keeps waiting after both its drain time and the leader's lease have run out. It then
- * fails, because the leader is probably renewing at an agent that does not receive the handover's messages.
+ * Extra time that a handover waits after its drain timeout and the leader's lease should both have expired.
+ * If the leader still holds the lease after this time, the handover fails. The likely cause is that the
+ * leader renews through an agent that has not been notified of the handover.
  */
 #define HANDOVER_GRACE_MS 2000
 
 /*
- * A handover normally reads the leader every second. More than GAP_MS between two reads means that the agent
- * was paused or the store was unreachable. The handover's deadline restarts after such a gap, at most
- * GAPS_MAX times.
+ * A waiting handover normally reads the lease from the store every second. A gap of more than GAP_MS between
+ * two reads means that the agent was paused or the store was unreachable. The first GAPS_MAX such gaps each
+ * restart the handover's deadline.
  */
 #define GAP_MS   1500
 #define GAPS_MAX 3
@@ -40,19 +41,20 @@ struct waiting_call {
     struct loop_timer timeout;
     enum wait_end_reason end_reason;
     /*
-     * Set at the timeout: true if the call may campaign one last time, because no candidate is queued ahead
-     * of it.
+     * Set when the wait times out. True if the call is allowed one last campaign, which requires that no
+     * other candidate is ahead in the queue.
      */
     bool may_campaign;
-    uint64_t token; /* For a handover, the fencing token of the first lease that it read, or 0 before that. */
-    struct mono last_read; /* For a handover, when it last read the leader. */
+    uint64_t token; /* Handovers only: the lease's fencing token at the first read. 0 until that read. */
+    struct mono last_read; /* Handovers only: the time of the last read of the lease. */
     unsigned gaps;
     bool was_extended;       /* True if the timeout was already postponed because `last_read` was too old. */
     uint64_t required_token; /* For a handover, the fencing token that the request requires, or 0 for any. */
     /*
-     * When a handover fails. The timeout is later if a read before this time shows that the leader has
-     * renewed (at an agent that did not know of the handover yet): the handover then waits for that renewal
-     * to expire.
+     * Handovers only: the earliest time at which the handover times out.
+     *
+     * An agent that has not been notified of the handover yet can still renew the leader's lease. If a read
+     * before this deadline finds such a renewal, `timeout` is postponed until the renewed lease has expired.
      */
     struct mono handover_deadline;
 };
@@ -63,8 +65,9 @@ static struct waiting_call *waiting_of(struct waiter *waiter)
 }
 
 /*
- * Stops the wait's timer and restores the request's callback, so that the call can complete like one that
- * never waited. Time before `since` is excluded from the latency metric.
+ * Stops the timeout timer and restores the request's original callback. The call then completes like a call
+ * that never waited. The time from the call's arrival until `since` counts as waiting, and is excluded from
+ * the latency metric.
  */
 static struct election_call *end_wait(struct waiting_call *waiting, struct mono since)
 {
@@ -97,8 +100,8 @@ static void submit(struct election_call *state, enum election_op op,
 }
 
 /*
- * Completes a campaign that timed out while other candidates were ahead of it, by reporting the current
- * leader.
+ * Completes a campaign that timed out in the queue without a last attempt. `request` holds the result of
+ * reading the current lease, and the response reports that lease's leader.
  */
 static void on_final_read(struct election_request *request)
 {
@@ -115,8 +118,8 @@ static void on_final_read(struct election_request *request)
         return;
     }
     /*
-     * If the election is vacant, the candidates ahead of this one are about to campaign. Report a lost
-     * campaign instead of an error.
+     * EA_NOT_FOUND means that the election is vacant. That is not an error for a campaign: a candidate ahead
+     * in the queue is about to take the lease. Respond with "not elected".
      */
     if (request->err == EA_NOT_FOUND) {
         election_request_clear(request, EA_OK, STR(""));
@@ -125,7 +128,10 @@ static void on_final_read(struct election_request *request)
     state->waiting->on_decided(request);
 }
 
-/* Fails a handover with EA_HELD. `request` has just read the current leader for the error message. */
+/*
+ * Fails a handover with EA_HELD. `request` holds the result of reading the current lease, so the error
+ * message can name the leader. If that read failed, its error is reported instead.
+ */
 static void on_handover_failed(struct election_request *request)
 {
     struct waiting_call *waiting = ((struct election_call *)request->user)->waiting;
@@ -183,7 +189,10 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), IN_FLIGHT_RETRY_MS));
     } else if (waiting->last_read.us != 0 && !waiting->was_extended &&
                mono_before(mono_add_ms(waiting->last_read, GAP_MS), loop_now(loop))) {
-        /* The handover has not read the leader recently. Wait for another read before failing it. */
+        /*
+         * The handover's last read of the lease is out of date. Postpone the timeout once, to allow another
+         * read.
+         */
         waiting->was_extended = true;
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), HANDOVER_GRACE_MS));
     } else {
@@ -205,9 +214,10 @@ static bool meets_conditions(const struct election_request *request, uint64_t to
 }
 
 /*
- * Called each time a waiting handover has read the current lease. Checks the request's `from` and `token`
- * conditions, and updates the timeout. A handover with such conditions fails if the lease that it read first
- * has been replaced.
+ * Called each time a waiting handover has read the current lease. Updates the handover's timeout.
+ *
+ * If the request specifies `from` or `token`, the first lease that is read must match them. The handover also
+ * fails if a later read finds a different lease.
  */
 static void on_handover_read(struct waiter *waiter)
 {
@@ -266,7 +276,10 @@ static void enqueue(struct election_call *state)
     call->ex->long_lived = true;
     list_insert(&worker->waiting, &waiting->worker_link);
     waiting->timeout.fire = on_timeout;
-    /* Only a campaign sets `on_gone`. A handover continues even if its caller disconnects. */
+    /*
+     * A campaign is canceled when its client disconnects, so it sets the `on_gone` callback. A handover
+     * continues after a disconnect.
+     */
     if (is_handover) {
         waiting->waiter.is_handover = true;
         waiting->waiter.drain_ms = state->drain_ms;

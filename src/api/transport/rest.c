@@ -54,7 +54,8 @@ static bool next_param(const char **pattern, struct str *name)
 }
 
 /*
- * Fills `fields` with the request fields that the pattern's parameters name, and returns them as a bit mask.
+ * Looks up the request field for each {parameter} in `pattern`, and stores the fields in `fields`, in path
+ * order. Returns a bit mask in which bit N is set if the path supplies field N of `type`.
  */
 static uint64_t fields_of(const char *pattern, const ProtobufCMessageDescriptor *type,
                           const ProtobufCFieldDescriptor *fields[ROUTE_PARAMS_MAX])
@@ -338,12 +339,13 @@ static bool wants_json(const struct exchange *ex)
 }
 
 /*
- * A path that ends in "events" or "hold" can mean a stream of election X, or an election of kind X with that
- * name. The Accept header decides:
+ * Chooses between two meanings of a path that ends in "X/events" or "X/hold". The path can be a stream of
+ * election X. It can also be the election named "events" or "hold" of kind X. The Accept header decides:
  *
- *   GET  /election/X/events   is a stream only if the client accepts server-sent events.
- *   POST /election/X/hold     is a stream unless the client accepts JSON but not server-sent events.
- *   GET  /elections/X/events  follows the same rule as hold.
+ *                             text/event-stream   application/json only   neither
+ *   GET  /election/X/events   stream              election                election
+ *   POST /election/X/hold     stream              election                stream
+ *   GET  /elections/X/events  stream              election                stream
  */
 static const struct rest_route *disambiguate_route(const struct rest *rest, struct route_match *match,
                                                    const struct exchange *ex)

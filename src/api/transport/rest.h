@@ -15,8 +15,9 @@
     }
 
 /*
- * Builds the route table from methods.def. With `admin`, it has only the read-only routes of the admin port.
- * `metrics` adds the metrics page. The table is immutable, so all workers share it.
+ * Builds the route table from methods.def. If `admin` is true, the table contains only the read-only routes
+ * of the admin port. If `metrics` is true, the table includes the metrics page. The table is immutable, so
+ * all workers share it.
  */
 struct rest *rest_new(const struct api_method methods[METHOD_COUNT], const struct api_page pages[API_PAGES],
                       bool admin, bool metrics);

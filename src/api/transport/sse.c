@@ -86,8 +86,8 @@ size_t sse_call_send(struct api_call *call, struct str packed, struct str event)
 }
 
 /*
- * Sends an `error` event. It includes all fields of the stream's normal events, so that existing clients can
- * parse it.
+ * Sends an `error` event. Besides the error's code and message, the event has all fields of a normal event,
+ * because existing clients need those fields to parse it.
  */
 static void send_error(struct api_call *call, enum err err, struct str message)
 {

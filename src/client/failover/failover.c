@@ -10,11 +10,14 @@
 #include "core/names.h"
 
 #define TICK_JITTER_PERCENT 20
-/* maximum random delay of a follower's request after a leader change */
+/*
+ * After a leader change, each follower waits a random time of up to this long before its next store request.
+ */
 #define POLL_JITTER_MS INT64_C(20)
 /*
- * The minimum time for which a handover's successor counts as alive after it was last seen. An agent repeats
- * the preemption request of its waiting candidate only once per second.
+ * During a preemption, the successor counts as alive for at least this long after each message from it. A
+ * successor that waits at an agent sends its preemption request only once per second, so a shorter timeout
+ * would expire between two requests.
  */
 #define SUCCESSOR_TIMEOUT_MIN_MS INT64_C(1000)
 /*
@@ -130,8 +133,8 @@ void failover_set_leader(struct failover *f, const char *leader, uint64_t token,
 }
 
 /*
- * Reports that there is no leader. Unlike failover_set_leader(), adds nothing to the event history, so the
- * caller must record any cause.
+ * Clears the known leader and calls the `change` hook. Unlike failover_set_leader(), this function does not
+ * add an entry to the event history. If an entry is needed, the caller adds it with failover_record().
  */
 void failover_clear_leader(struct failover *f)
 {
@@ -156,12 +159,16 @@ static void begin_stop_callback(struct failover *f, struct mono now)
 }
 
 /*
- * Leaves STOPPING after the callbacks have returned or timed out. The lease is released unless it is already
- * lost or on_start is still running.
+ * Leaves the STOPPING state, after the callbacks have returned or timed out. If the node still has a lease to
+ * release and on_start has returned, the next state is GIVING, which releases the lease. Otherwise the node
+ * sends no release request.
  */
 static void leave_stopping(struct failover *f, struct mono now)
 {
-    /* Invariant F3: on_start must have returned. Only a node that is closing may stop waiting for it. */
+    /*
+     * Invariant F3: on_start has returned. The only exception is a closing node whose wait for on_start has
+     * timed out.
+     */
     assert(!f->is_in_on_start || f->is_closing);
     f->on_stop_deadline = MONO_NEVER;
     if ((f->holds_lease || f->must_resign) && !f->is_in_on_start) {
@@ -183,8 +190,8 @@ static void stop_leading(struct failover *f, struct mono now, bool holds_lease)
     f->renew_until = holds_lease ? mono_add_ms(now, f->settings.ttl_ms) : now;
     failover_exclude_token(f, f->token);
     /*
-     * Send a heartbeat now to report that this node is no longer a candidate. Otherwise other nodes might
-     * wait for it or hand over to it.
+     * Send a heartbeat now to announce that this node is no longer a candidate. Without that announcement,
+     * other nodes might delay their campaigns in favor of this node, or hand the lease over to this node.
      */
     f->is_heartbeat_due = true;
     failover_clear_leader(f);
@@ -362,9 +369,11 @@ static struct failover_node *allocate_node(struct failover *f, int32_t priority)
 }
 
 /*
- * If `name` is the successor of a pending handover, extends the time for which it counts as alive. Stopping
- * the work can take long, and handing the lease to a candidate that has left meanwhile would block the
- * election for a term.
+ * Records that the candidate `name` is still alive. If `name` is the successor of a pending handover, this
+ * extends f->successor_valid_until.
+ *
+ * The successor may exit while this node waits for on_start to return. A handover to a successor that has
+ * exited would leave the election without a working leader for one term.
  */
 static void confirm_successor(struct failover *f, const char *name, struct mono now)
 {
@@ -415,8 +424,9 @@ static void expire_nodes(struct failover *f, struct mono now)
 }
 
 /*
- * Returns the live node with the best priority if it is preferred to this node and has been alive for the
- * fail-back delay. Otherwise returns NULL.
+ * Returns the node that should lead instead of this node, or NULL if there is none. A live node qualifies if
+ * it has a better priority than this node and has been alive for the fail-back delay. If several qualify, the
+ * one with the best priority is returned.
  */
 const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now)
 {
@@ -433,7 +443,10 @@ const struct failover_node *failover_preferred_node(const struct failover *f, st
     return best;
 }
 
-/* Begins a handover to a preferred candidate, unless this node has led for less than min_tenure. */
+/*
+ * Begins a handover to the preferred candidate `successor`, provided that this node has led for at least
+ * min_tenure.
+ */
 void failover_preempt(struct failover *f, const char *successor, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_LEADING && f->settings.strategy == ELECTION_PRIORITY &&
@@ -472,8 +485,8 @@ void failover_on_message(struct failover *f, const struct peer_message *message,
         f->reserved_until = now;
     } else if (message->type == PEER_STEP_DOWN && message->by_handover) {
         /*
-         * An operator is handing the lease over to `name`. A follower refrains from campaigning for a while,
-         * and the leader begins the handover.
+         * An operator has requested a handover to `name`. Suspend campaigning for HANDOVER_PAUSE_MS, so that
+         * `name` gets the lease. If this node is the leader, also begin the handover.
          */
         f->reserved_until = mono_add_ms(now, HANDOVER_PAUSE_MS);
         if (message->token == f->token) {
@@ -545,8 +558,9 @@ void failover_poll_soon(struct failover *f, struct mono now)
 {
     if (sm_now(&f->state) == ELECTION_FOLLOWING) {
         /*
-         * A random delay keeps all followers from sending at once. Skip the delay if the node still needs the
-         * read that allows it to campaign, as at startup.
+         * Add a random delay, so that the followers do not all send their requests at the same moment. A new
+         * node must read the lease once before it can campaign (is_safe_to_campaign). That read is sent
+         * without delay.
          */
         struct mono soon =
             f->is_safe_to_campaign ? mono_add_us(now, rng_range(&f->rng, 0, POLL_JITTER_MS * 1000)) : now;

@@ -2,23 +2,25 @@
  * The state machine of one libelection node. It decides when the node campaigns, renews, steps down and hands
  * over, and when the program's callbacks run.
  *
- * This is pure logic. The caller (engine.c) passes in the time, responses and events, and fetches the next
- * request to send. At most one request is in flight. The caller owns struct failover and serializes all
+ * This module does no I/O. The caller (engine.c) passes in the time, responses and events, and fetches the
+ * next request to send. At most one request is in flight. The caller owns struct failover and serializes all
  * calls.
  *
- * A handover has three steps. The leader ends on_start's context and keeps renewing while the work stops. It
- * then transfers the lease to the successor's name. On a direct store, it finally announces the new token
- * (peers.c), and the successor claims the lease with a compare-and-set.
+ * A handover has three steps:
+ *   1. The leader signals on_start to return, and keeps renewing the lease while it waits.
+ *   2. The leader transfers the lease to the successor's name.
+ *   3. If no agent is used, the old leader publishes the new fencing token (peers.c). The successor then
+ *      claims the lease with a compare-and-set.
  *
  * Safety depends on four invariants, which are marked where the code maintains them:
- *   F1  The lease deadline given to hooks.set_deadline is at most the send time of the last successful
- *       renewal, plus lease_ttl_ms, minus the allowance for clock drift.
+ *   F1  hooks.set_deadline never receives a deadline later than T + lease_ttl_ms - D. T is the send time
+ *       of the last successful renewal, and D is the allowance for clock drift.
  *   F2  on_start and on_stop alternate, and on_stop receives the token of the preceding on_start.
  *   F3  The node resigns or hands over only after on_start has returned, and on_stop has returned or
  *       timed out.
- *   F4  The node leads only under a lease that its own request created, because another process may have
- *       the same name. It claims a lease that was handed to its name with a compare-and-set, which only
- *       one such process can win.
+ *   F4  The node leads only under a lease that its own request created. A matching name is not enough,
+ *       because another process may have the same name. After a handover, the successor must therefore
+ *       claim the lease with a compare-and-set, which succeeds for only one process.
  */
 #pragma once
 
@@ -56,9 +58,15 @@ enum failover_op {
     FAILOVER_RENEW,
     FAILOVER_RESIGN,
     FAILOVER_HAND_OVER,
-    /* renews a lease that was won after a long wait at the agent, to get a fresh deadline */
+    /*
+     * Renews a newly won lease before the node starts leading. Used after a campaign has waited a long time
+     * at the agent, because the lease deadline counts from the campaign's send time.
+     */
     FAILOVER_CONFIRM,
-    /* claims a lease handed to this node's name; only one process with that name can win (invariant F4) */
+    /*
+     * Takes possession of a lease that was handed over to this node's name. If several processes have that
+     * name, only one claim succeeds (invariant F4).
+     */
     FAILOVER_CLAIM
 };
 
@@ -69,34 +77,43 @@ struct failover_request {
     struct mono deadline;
     uint64_t token; /* fencing token of the lease to renew, release or claim */
     /*
-     * For a campaign: the highest fencing token that this node has released. If the store still has that
-     * lease, it must grant a new one instead of renewing it.
+     * For a campaign: the highest fencing token that this node has given up. The store must not renew a lease
+     * with that token. If that lease still exists, the store must grant a new lease instead.
      */
     uint64_t past;
     const char *successor; /* for a handover: the new leader */
     /*
-     * For a claim: identifies the handover's write of the lease. The claim fails if the lease was written
-     * again since.
+     * For a claim: the version of the stored lease right after the handover. The claim is a compare-and-set
+     * on this version, so it fails if the lease has been modified since.
      */
     struct lease_version version;
     int32_t priority;
-    bool exclusive;    /* for a campaign: never renew an existing lease with this node's name */
+    /* For a campaign: if true, the store must not renew an existing lease that has this node's name. */
+    bool exclusive;
     int64_t wait_ms;   /* for a campaign: how long the agent may wait for the lease */
     int64_t waited_ms; /* for a campaign: how long this node has been a candidate */
 };
 
 enum failover_outcome {
-    FAILOVER_OK,     /* the request succeeded; a campaign won, or a read found a leader */
-    FAILOVER_LOST,   /* another candidate holds the lease, or no lease exists */
+    FAILOVER_OK, /* the request succeeded; a campaign won, or a read found a leader */
+    /* The store responded, but another candidate holds the lease or the lease was not found. */
+    FAILOVER_LOST,
     FAILOVER_UNKNOWN /* the store is unavailable; the request may or may not have taken effect */
 };
 
 struct failover_response {
     enum failover_outcome outcome;
-    /* The current leader, or an empty string if there is none. Valid only during the call. */
+    /*
+     * The current leader, or an empty string if there is none. The string only needs to stay valid during
+     * failover_on_response().
+     */
     const char *leader;
     uint64_t token; /* the leader's fencing token, or 0 if unknown */
-    bool held; /* True if a renewal was rejected because another lease exists. `leader` may still be empty. */
+    /*
+     * True if a renewal was rejected because another lease exists. The response does not always name that
+     * lease's holder, so `leader` can be empty.
+     */
+    bool held;
     /*
      * The lease deadline that an agent reported for a campaign or renewal, or 0. The node uses it only if it
      * is earlier than the deadline that the node computes from the term.
@@ -120,11 +137,17 @@ struct failover_hooks {
      * Publishes the lease deadline and token of this node's leadership. Both are 0 when the leadership ends.
      */
     void (*set_deadline)(void *arg, struct mono until, uint64_t token);
-    /* Starts on_start. The caller reports its return with failover_on_start_returned(). */
+    /*
+     * Starts the program's on_start callback. When on_start returns, the engine must call
+     * failover_on_start_returned().
+     */
     void (*start)(void *arg, uint64_t token);
-    /* Ends on_start's context, which tells the program to stop its work. */
+    /* Signals the program to stop its work, by ending the context that was passed to on_start. */
     void (*end)(void *arg, uint64_t token);
-    /* Starts on_stop. The caller reports its return with failover_on_stop_returned(). */
+    /*
+     * Starts the program's on_stop callback. When on_stop returns, the engine must call
+     * failover_on_stop_returned().
+     */
     void (*stop)(void *arg, uint64_t token);
     void (*change)(void *arg, const char *leader, const char *previous, uint64_t token);
     void (*record)(void *arg, enum election_act act, const char *node, uint64_t token, const char *reason);
@@ -170,20 +193,26 @@ struct failover {
     struct mono sent_at;
     bool is_request_due; /* true to send the next request now instead of at tick_at */
 
-    uint64_t token; /* The fencing token of this node's lease until it is released or lost, otherwise 0. */
-    uint64_t past; /* The highest token that this node has released. It never leads under that token again. */
+    uint64_t token; /* The fencing token of this node's lease, or 0 if the node has no lease. */
     /*
-     * True once a read has shown that no other process holds a lease under this node's name. An earlier
-     * campaign could renew that process's lease, and both would lead (invariant F4).
+     * The highest fencing token that this node has given up or must not use. The node leads only under higher
+     * tokens.
+     */
+    uint64_t past;
+    /*
+     * True once a read has shown that no other process holds a lease under this node's name. The node must
+     * not campaign while this is false. Its campaign could renew the other process's lease, and both
+     * processes would then lead (invariant F4).
      */
     bool is_safe_to_campaign;
     bool is_held_by_same_name; /* another process with this node's name holds the lease */
     bool has_unique_name;      /* true if no other process can have this node's name */
     bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
-    bool has_campaigned;       /* true once any campaign has been won or lost */
+    bool has_campaigned;       /* true once the store has responded to a campaign, whether elected or not */
     int64_t wait_ms;           /* the wait limit that the last campaign sent to the agent */
-    bool has_lost_campaign;    /* true if the last campaign lost; the next then gets a longer wait_ms */
-    uint64_t offered_token;    /* token of a lease that was handed to this node, or 0 */
+    /* True if the last campaign was lost. The next campaign then uses a longer wait_ms. */
+    bool has_lost_campaign;
+    uint64_t offered_token; /* token of a lease that was handed to this node, or 0 */
     struct lease_version offered_version;
     struct mono candidate_since;
     /* The node does not campaign before this time, because the lease is being handed over to another node. */
@@ -191,8 +220,8 @@ struct failover {
     /* Until this time, the node campaigns with the worst priority. Set by job_demote(). */
     struct mono demoted_until;
     /*
-     * When the agent began to report, in every renewal response, that a candidate with a better priority is
-     * waiting. 0 if the last response reported none.
+     * The time at which a renewal response first reported a waiting candidate with a better priority. Reset
+     * to 0 by any renewal response that reports no such candidate.
      */
     struct mono challenged_at;
     struct election_options options;
@@ -205,7 +234,10 @@ struct failover {
     bool is_in_on_start;
     bool is_in_on_stop;
     bool holds_lease; /* while STOPPING: the node still holds the lease */
-    /* while STOPPING: an agent rejected a renewal, maybe for a handover that resigning completes */
+    /*
+     * While STOPPING: true if the node must resign even though the agent rejected its renewal. The agent may
+     * have rejected the renewal because of a handover, and that handover waits for the resignation.
+     */
     bool must_resign;
     struct mono renew_until; /* while STOPPING: keep renewing until this time */
     struct mono on_stop_deadline;
@@ -256,14 +288,14 @@ void failover_hand_over(struct failover *f, const char *successor, struct mono n
 void failover_on_message(struct failover *f, const struct peer_message *message, struct mono now);
 void failover_close(struct failover *f, struct mono now);
 /*
- * Steps down because a renewal succeeded only after the previous lease deadline, so the program may already
- * have seen its leadership end.
+ * Steps down after a late renewal: one whose successful response arrived after the previous lease deadline.
+ * The node cannot keep leading, because the program may already have observed that deadline expire.
  */
 void failover_on_late_renewal(struct failover *f, struct mono now);
 
 /* --- live nodes --- */
 
-/* Records that the store last received a heartbeat from the node `name`, `age_us` ago. */
+/* Records a heartbeat of the node `name`. `age_us` is the time since the store received that heartbeat. */
 void failover_on_heartbeat(struct failover *f, const char *name, int32_t priority, int64_t age_us,
                            struct mono now, struct wall wall);
 /*
@@ -272,7 +304,8 @@ void failover_on_heartbeat(struct failover *f, const char *name, int32_t priorit
  */
 int64_t failover_heartbeat_timeout_us(const struct failover *f);
 /*
- * Whether this node leads or is ready to be elected. Only then do its heartbeats advertise it as a candidate.
+ * Returns true if this node is the leader or is currently willing to campaign. Its heartbeats advertise it as
+ * a candidate only while this is true.
  */
 bool failover_is_candidate(const struct failover *f, struct mono now);
 
@@ -286,15 +319,19 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
 /* --- outputs: requests, heartbeats and the next wakeup --- */
 
 /*
- * Returns the request to send now, if any. After a request, returns FAILOVER_NONE until
- * failover_on_response() is called.
+ * Returns the next request to send. The request's `op` is FAILOVER_NONE if there is nothing to send now. Only
+ * one request can be in flight, so nothing more is returned until the caller has passed the response to
+ * failover_on_response().
  */
 struct failover_request failover_next_request(struct failover *f, struct mono now);
 
 /* Returns true if a heartbeat is due, and marks it as sent. A heartbeat is due about every tick_ms. */
 bool failover_take_heartbeat(struct failover *f);
 
-/* When to call failover_tick() and failover_next_request() again if no other input arrives first. */
+/*
+ * Returns the time at which the caller must next call failover_tick() and failover_next_request(), even if no
+ * response or event has arrived.
+ */
 struct mono failover_next_wakeup(const struct failover *f);
 
 static inline enum election_state failover_state(const struct failover *f)

@@ -5,8 +5,8 @@
 #include "core/lease.h"
 
 /*
- * How many campaigns (one per tick_ms) a node skips in a vacant election, if a node with a better priority is
- * alive.
+ * If the election is vacant and a node with a better priority is alive, this node lets that node campaign
+ * first. It waits for this many ticks (tick_ms each) before it campaigns itself.
  */
 #define DEFER_TICKS 2
 /*
@@ -111,8 +111,9 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
 /* --- applying responses --- */
 
 /*
- * Returns the time from which a granted lease's term is counted: the request's send time, or earlier if
- * necessary so that the lease ends by the deadline that the agent reported.
+ * Returns the start time of a granted lease, from which the node computes the lease deadline. This is
+ * normally the request's send time. If the agent reported an earlier deadline than the send time would give,
+ * the start time is moved back to match the agent's deadline.
  */
 static struct mono lease_start(const struct failover *f, const struct failover_response *response)
 {
@@ -132,8 +133,8 @@ static void update_leader(struct failover *f, const struct failover_response *re
     f->is_held_by_same_name = failover_is_self(f, response->leader);
     if (f->is_held_by_same_name && !is_released) {
         /*
-         * The leader is another process with this node's name. Report no leader, because that name would
-         * suggest to the program that this node leads.
+         * Another process with this node's name is the leader. Report "no leader" to the program. If the
+         * program saw its own node's name, it would conclude that it is the leader.
          */
         failover_clear_leader(f);
     } else if (!is_released) {
@@ -142,8 +143,9 @@ static void update_leader(struct failover *f, const struct failover_response *re
 }
 
 /*
- * Starts leading under the newly granted lease f->token. Releases the lease instead if the response is a
- * failure, the lease has already expired, or the node is closing.
+ * Starts leading under the newly granted lease f->token. `response` belongs to the winning campaign or claim,
+ * or to the FAILOVER_CONFIRM renewal that followed it. The node releases the lease without leading if that
+ * renewal failed, if the lease has already expired, or if the node is closing.
  */
 static void accept_grant(struct failover *f, const struct failover_response *response, struct mono now,
                          struct wall wall)
@@ -170,8 +172,9 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
     }
     f->has_campaigned = true;
     /*
-     * `adopted` means that the campaign renewed an existing lease with this node's name. That lease may
-     * belong to another process with the same name, so treat it as a loss (invariant F4).
+     * `adopted` means that the campaign renewed an existing lease with this node's name. Another process with
+     * the same name may own that lease. Treat the campaign as lost, unless this node's name is known to be
+     * unique (invariant F4).
      */
     if (response->outcome == FAILOVER_LOST || (response->adopted && !f->has_unique_name)) {
         failover_set_state(f, ELECTION_FOLLOWING);
@@ -179,8 +182,9 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
         update_leader(f, response, now);
         if (f->settings.long_poll) {
             /*
-             * If the campaign waited at the agent, send the next one immediately to stay in the agent's
-             * queue. If the agent responded early, as it does in standby, wait for the next tick.
+             * If the campaign waited at the agent for at least half of wait_ms, campaign again immediately to
+             * stay in the agent's queue. Otherwise wait for the next tick. This avoids a busy loop with an
+             * agent that responds immediately, such as a standby agent.
              */
             f->is_request_due = f->is_request_due || mono_sub(now, f->sent_at) >= f->wait_ms * 1000 / 2;
         } else if (f->is_held_by_same_name) {
@@ -194,8 +198,9 @@ static void on_campaign_response(struct failover *f, const struct failover_respo
     }
     f->token = response->token;
     /*
-     * The lease deadline counts from the send time, so after a long wait at the agent little of the lease may
-     * be left. In that case do not lead yet: choose_op() first renews the lease with FAILOVER_CONFIRM.
+     * The lease deadline is computed from the campaign's send time. If the campaign waited at the agent for
+     * more than one tick, that deadline may be very close. In that case the node does not lead yet, and
+     * choose_op() first renews the lease with FAILOVER_CONFIRM.
      */
     if (!f->settings.long_poll || mono_sub(now, f->sent_at) <= f->settings.tick_ms * 1000) {
         accept_grant(f, response, now, wall);
@@ -214,8 +219,8 @@ static void on_renew_response(struct failover *f, const struct failover_response
                             response->held ? "held by another node, or handover in progress"
                                            : "lease not found in the store");
         /*
-         * The rejection may mean that the agent is handing this lease over. Resign once the work has stopped,
-         * which lets that handover complete.
+         * An agent also rejects renewals while a handover is in progress, and the handover then waits for
+         * this node to resign. Resign after the callbacks have returned, in case that was the cause.
          */
         f->must_resign = response->held && f->settings.long_poll;
         return;
