@@ -18,7 +18,7 @@
 
 /* The lease as other threads see it. In a forked child, all members are zero. */
 struct shared_lease {
-    _Atomic uint64_t is_creator; /* 1 in the process that created the instance */
+    _Atomic uint64_t is_creator; /* 1 in the process that called election_run() */
     _Atomic int64_t deadline_us;
     _Atomic uint64_t token;
 };

@@ -62,9 +62,9 @@ struct mono loop_now(const struct loop *loop); /* Returns the time cached at the
 struct wall loop_wall(const struct loop *loop);
 
 /*
- * loop_was_stalled() returns true if the loop recently went at least LOOP_STALL_MS without polling its
- * sockets. This happens when the loop is idle or the process is paused. Input that is read after such a gap
- * may be as old as the gap.
+ * loop_was_stalled() returns true if two recent iterations were at least LOOP_STALL_MS apart. The process may
+ * have been paused, so input that is read now may be as old as that gap. A loop that merely slept for lack
+ * of input looks the same.
  *
  * The result stays true for several iterations, because a new connection is accepted in one iteration and
  * read in a later one.

@@ -86,11 +86,11 @@ struct waiter *queue_find_challenger(const struct scheduler *scheduler, const st
 /* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
 /*
- * Returns the earliest time at which the waiter is allowed to campaign. A preferred candidate at another
- * agent gets to campaign first. Two results are special:
+ * When an election becomes vacant, a preferred candidate at another agent gets a head start. Returns the time
+ * at which that head start ends, so that this waiter can campaign. Two results are special:
  *
- *  0           no preferred candidate waits at another agent
- *  MONO_NEVER  a preferred candidate waits, but the election has not been seen vacant yet
+ *  0           campaign now, because no preferred candidate waits at another agent
+ *  MONO_NEVER  keep waiting, because the head start begins only when a vacancy is seen
  */
 struct mono queue_yields_until(const struct waiter *waiter);
 

@@ -310,7 +310,8 @@ int64_t failover_heartbeat_timeout_us(const struct failover *f);
 bool failover_is_candidate(const struct failover *f, struct mono now);
 
 /*
- * The priority to send in campaigns and heartbeats. Until demoted_until, a follower sends the worst priority.
+ * Returns the priority to send in campaigns and heartbeats. After job_demote(), a follower sends the worst
+ * priority for a while, so that it does not preempt the leader.
  */
 int32_t failover_priority(const struct failover *f, struct mono now);
 /* How long the node has been a candidate without interruption. */

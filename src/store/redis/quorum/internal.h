@@ -260,7 +260,7 @@ struct quorum {
     uint64_t verifying_seq;
     uint64_t verified_ceiling;
     int64_t verified_term_ms;
-    uint64_t seq; /* the sequence number of the last NODE_ command */
+    uint64_t seq; /* counts the maintenance commands (QUORUM_NODE_*) sent to any node, to order them */
 
     uint64_t retries;
     uint64_t claims_low;
