@@ -266,7 +266,7 @@ static bool admit(void *user, const struct stream *stream)
 {
     const struct route_group_server *group_server = user;
     const struct http_counts *counts = http_server_counts(group_server->server);
-    uint64_t open = 0;
+    uint64_t open = atomic_load_explicit(&counts->undecided, memory_order_relaxed);
     for (size_t i = 0; i < 4; i++) {
         open += atomic_load_explicit(&counts->connections[i / 2][i % 2], memory_order_relaxed);
     }

@@ -434,6 +434,22 @@ static void metrics_may_be_switched_off_or_do_without_their_default_port(void **
     }
 }
 
+static void silent_connections_count_toward_the_limit(void **state)
+{
+    enum { LIMIT = 4096 };
+    struct client *clients = mem_zalloc(LIMIT * sizeof *clients);
+    for (size_t i = 0; i < LIMIT; i++) {
+        client_init(&clients[i], LEADER, "");
+    }
+    bool admitted = scene.listeners[LEADER].admit(scene.listeners[LEADER].user, NULL);
+    for (size_t i = 0; i < LIMIT; i++) {
+        client_fini(&clients[i]);
+    }
+    mem_free(clients);
+    assert_false(admitted);
+    assert_true(scene.listeners[LEADER].admit(scene.listeners[LEADER].user, NULL));
+}
+
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -447,6 +463,7 @@ int main(void)
         TEST(a_comment_keeps_proxies_awake_every_15_seconds),
         TEST(who_stalls_is_told_the_newest_state_when_it_reads_again),
         TEST(a_close_ends_every_subscription_and_waits_a_second_for_those_who_stay),
+        TEST(silent_connections_count_toward_the_limit),
         TEST(a_port_in_use_undoes_what_was_opened),
         TEST(metrics_may_be_switched_off_or_do_without_their_default_port),
     };
