@@ -333,7 +333,7 @@ static void wait_for_callbacks(struct election *e)
     struct timespec until;
     int64_t ms = e->settings.failover.close_timeout_ms + FAILOVER_STOP_MS;
     (void)clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec += ms / 1000;
+    until.tv_sec += (ms + 999) / 1000;
     while (e->is_out_of_memory && e->callbacks.is_busy &&
            pthread_cond_clockwait(&e->changed, &e->lock, CLOCK_MONOTONIC, &until) == 0) {
     }
