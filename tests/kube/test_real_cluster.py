@@ -185,7 +185,7 @@ def test_a_program_with_client_go_and_a_candidate_follow_each_other(cluster, pai
 
 # Hundreds of concurrent TLS requests can time out on a busy machine. These tests run on the fake API server only.
 BURSTS = ("hundreds_of_elections_are_apart_and_listed_once", "hundreds_of_tenures_that_end_at_once_are_told_one_by_one",
-          "many_tenures_are_back_on_any_number_of_lanes")
+          "many_tenures_are_back_on_any_number_of_workers")
 
 
 def test_the_store_conforms_on_a_real_api_server(cluster):
