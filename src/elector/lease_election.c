@@ -45,19 +45,19 @@ static void copy_text(char *to, size_t cap, const char *from)
 
 #define COPY(to, from) copy_text((to), sizeof(to), (from))
 
-static bool is_renew(const struct lease_election *c)
+static bool is_renew(const struct lease_election *election)
 {
-    return c->settings.strategy == LEASE_ELECTION_RENEW;
+    return election->settings.strategy == LEASE_ELECTION_RENEW;
 }
 
-static bool lease_exists(const struct lease_election *c)
+static bool lease_exists(const struct lease_election *election)
 {
-    return c->lease.uid[0] != '\0';
+    return election->lease.uid[0] != '\0';
 }
 
-void lease_election_init(struct lease_election *c, const struct lease_election_settings *settings)
+void lease_election_init(struct lease_election *election, const struct lease_election_settings *settings)
 {
-    *c = (struct lease_election){
+    *election = (struct lease_election){
         .settings = *settings,
         .vacant_since = MONO_NEVER,
         .valid_until = {INT64_MIN},
@@ -66,69 +66,72 @@ void lease_election_init(struct lease_election *c, const struct lease_election_s
         .confirmed_at = {INT64_MIN},
         .read_needed = true,
     };
-    holder_init(&c->holder);
-    sm_init(&c->state, lease_election_states, LEASE_ELECTION_STATES, LEASE_ELECTION_STARTING);
-    rng_seed(&c->rng, settings->seed);
+    holder_init(&election->holder);
+    sm_init(&election->state, lease_election_states, LEASE_ELECTION_STATES, LEASE_ELECTION_STARTING);
+    rng_seed(&election->rng, settings->seed);
 }
 
 /* --- the leader --- */
 
-static bool lease_has_our_name(const struct lease_election *c)
+static bool lease_has_our_name(const struct lease_election *election)
 {
-    return lease_exists(c) && strcmp(c->lease.holder, c->settings.candidate) == 0;
+    return lease_exists(election) && strcmp(election->lease.holder, election->settings.candidate) == 0;
 }
 
 /*
  * Returns true if this pod holds the Lease. With --strategy=owner, the Lease's owner must be this pod's UID.
  * With --strategy=renew, the current process must have acquired the Lease.
  */
-static bool lease_is_ours(const struct lease_election *c)
+static bool lease_is_ours(const struct lease_election *election)
 {
-    if (!lease_has_our_name(c)) {
+    if (!lease_has_our_name(election)) {
         return false;
     }
-    if (!is_renew(c)) {
-        return c->pod[0] != '\0' && strcmp(c->lease.owner, c->pod) == 0;
+    if (!is_renew(election)) {
+        return election->pod[0] != '\0' && strcmp(election->lease.owner, election->pod) == 0;
     }
-    return c->has_acquired && strcmp(c->lease.uid, c->acquired_uid) == 0 &&
-           c->lease.transitions == c->acquired_transitions && c->lease.acquired.us == c->acquire_time.us;
+    return election->has_acquired && strcmp(election->lease.uid, election->acquired_uid) == 0 &&
+           election->lease.transitions == election->acquired_transitions &&
+           election->lease.acquired.us == election->acquire_time.us;
 }
 
-bool lease_election_holds(const struct lease_election *c)
+bool lease_election_holds(const struct lease_election *election)
 {
-    return lease_is_ours(c);
+    return lease_is_ours(election);
 }
 
-static bool release_may_be_applied(const struct lease_election *c)
+static bool release_may_be_applied(const struct lease_election *election)
 {
-    return (c->pending == LEASE_ELECTION_UPDATE && c->write.holder[0] == '\0') ||
-           strcmp(c->releasing_version, c->lease.version) == 0;
+    return (election->pending == LEASE_ELECTION_UPDATE && election->write.holder[0] == '\0') ||
+           strcmp(election->releasing_version, election->lease.version) == 0;
 }
 
-static enum lease_election_state derive_state(const struct lease_election *c, struct mono now)
+static enum lease_election_state derive_state(const struct lease_election *election, struct mono now)
 {
-    if (sm_now(&c->state) == LEASE_ELECTION_STOPPED) {
+    if (sm_now(&election->state) == LEASE_ELECTION_STOPPED) {
         return LEASE_ELECTION_STOPPED;
     }
-    if (!lease_exists(c)) {
-        return sm_now(&c->state) == LEASE_ELECTION_STARTING && c->read_needed ? LEASE_ELECTION_STARTING
-                                                                              : LEASE_ELECTION_FREE;
+    if (!lease_exists(election)) {
+        return sm_now(&election->state) == LEASE_ELECTION_STARTING && election->read_needed
+                   ? LEASE_ELECTION_STARTING
+                   : LEASE_ELECTION_FREE;
     }
-    bool valid =
-        !c->unhealthy && (is_renew(c) ? mono_before(now, c->valid_until) : !release_may_be_applied(c));
-    return lease_is_ours(c) && valid ? LEASE_ELECTION_LEADING : LEASE_ELECTION_HELD;
+    bool valid = !election->unhealthy && (is_renew(election) ? mono_before(now, election->valid_until)
+                                                             : !release_may_be_applied(election));
+    return lease_is_ours(election) && valid ? LEASE_ELECTION_LEADING : LEASE_ELECTION_HELD;
 }
 
 /*
  * Returns true if the Lease can be acquired: it has no holder, it has expired, or its holder's pod is gone.
  */
-static bool lease_is_free(const struct lease_election *c, struct mono now)
+static bool lease_is_free(const struct lease_election *election, struct mono now)
 {
-    if (c->lease.holder[0] == '\0') {
+    if (election->lease.holder[0] == '\0') {
         return true;
     }
-    return c->lease.duration_us == 0 ? holder_is_gone(&c->holder, now)
-                                     : !mono_before(now, mono_add_us(c->observed, c->lease.duration_us));
+    return election->lease.duration_us == 0
+               ? holder_is_gone(&election->holder, now)
+               : !mono_before(now, mono_add_us(election->observed, election->lease.duration_us));
 }
 
 /*
@@ -137,62 +140,63 @@ static bool lease_is_free(const struct lease_election *c, struct mono now)
  * A Lease without a duration never expires. At startup, its holder may therefore be a pod that terminated
  * long ago. Such a holder is reported only after the sidecar has tried to read the holder's pod.
  */
-static bool holder_is_reportable(const struct lease_election *c)
+static bool holder_is_reportable(const struct lease_election *election)
 {
-    return c->known || c->lease.duration_us > 0 || c->holder.was_polled;
+    return election->known || election->lease.duration_us > 0 || election->holder.was_polled;
 }
 
-static void report_leader(struct lease_election *c, const char *leader)
+static void report_leader(struct lease_election *election, const char *leader)
 {
-    c->vacant_since = MONO_NEVER;
-    if (strcmp(c->leader, leader) != 0) {
-        COPY(c->leader, leader);
-        c->changes++;
+    election->vacant_since = MONO_NEVER;
+    if (strcmp(election->leader, leader) != 0) {
+        COPY(election->leader, leader);
+        election->changes++;
     }
-    c->known = c->known || leader[0] != '\0';
+    election->known = election->known || leader[0] != '\0';
 }
 
-static void report_vacancy(struct lease_election *c, struct mono now)
+static void report_vacancy(struct lease_election *election, struct mono now)
 {
-    if (strcmp(c->leader, c->settings.candidate) == 0) {
+    if (strcmp(election->leader, election->settings.candidate) == 0) {
         /* This pod must stop reporting itself as the leader now, so skip VACANCY_DELAY_US. */
-        report_leader(c, "");
+        report_leader(election, "");
         return;
     }
-    if (c->leader[0] == '\0') {
+    if (election->leader[0] == '\0') {
         return;
     }
-    if (c->vacant_since.us == INT64_MAX) {
-        c->vacant_since = now;
+    if (election->vacant_since.us == INT64_MAX) {
+        election->vacant_since = now;
     }
-    if (mono_sub(now, c->vacant_since) >= VACANCY_DELAY_US) {
-        report_leader(c, "");
+    if (mono_sub(now, election->vacant_since) >= VACANCY_DELAY_US) {
+        report_leader(election, "");
     }
 }
 
 /* Derives the state and the reported leader from the known facts. Runs after every event. */
-static void update_state(struct lease_election *c, struct mono now)
+static void update_state(struct lease_election *election, struct mono now)
 {
-    enum lease_election_state state = derive_state(c, now);
-    enum lease_election_state previous = (enum lease_election_state)sm_now(&c->state);
+    enum lease_election_state state = derive_state(election, now);
+    enum lease_election_state previous = (enum lease_election_state)sm_now(&election->state);
     if (state != previous) {
-        sm_move(&c->state, state);
-        c->won += state == LEASE_ELECTION_LEADING;
-        c->lost += previous == LEASE_ELECTION_LEADING;
+        sm_move(&election->state, state);
+        election->won += state == LEASE_ELECTION_LEADING;
+        election->lost += previous == LEASE_ELECTION_LEADING;
     }
-    bool held_by_other = lease_exists(c) && !lease_has_our_name(c) && !lease_is_free(c, now);
+    bool held_by_other =
+        lease_exists(election) && !lease_has_our_name(election) && !lease_is_free(election, now);
     if (state == LEASE_ELECTION_LEADING) {
-        report_leader(c, c->settings.candidate);
-    } else if (held_by_other && holder_is_reportable(c)) {
-        report_leader(c, c->lease.holder);
+        report_leader(election, election->settings.candidate);
+    } else if (held_by_other && holder_is_reportable(election)) {
+        report_leader(election, election->lease.holder);
     } else {
-        report_vacancy(c, now);
+        report_vacancy(election, now);
     }
 }
 
-void lease_election_tick(struct lease_election *c, struct mono now)
+void lease_election_tick(struct lease_election *election, struct mono now)
 {
-    update_state(c, now);
+    update_state(election, now);
 }
 
 /* --- events --- */
@@ -221,35 +225,37 @@ static bool is_renewed(const struct lease_snapshot *now, const struct lease_snap
            now->duration_us != before->duration_us || !has_same_holder(now, before);
 }
 
-static bool accept_if_current(struct lease_election *c, const struct lease_snapshot *lease, struct mono now)
+static bool accept_if_current(struct lease_election *election, const struct lease_snapshot *lease,
+                              struct mono now)
 {
-    if (strcmp(lease->uid, c->deleted_uid) == 0 ||
-        (lease_exists(c) && is_older(lease->version, c->lease.version))) {
+    if (strcmp(lease->uid, election->deleted_uid) == 0 ||
+        (lease_exists(election) && is_older(lease->version, election->lease.version))) {
         return false;
     }
-    c->confirmed_at = now;
-    if (lease_exists(c) && strcmp(lease->uid, c->lease.uid) == 0 &&
-        strcmp(lease->version, c->lease.version) == 0) {
+    election->confirmed_at = now;
+    if (lease_exists(election) && strcmp(lease->uid, election->lease.uid) == 0 &&
+        strcmp(lease->version, election->lease.version) == 0) {
         return true; /* This version was seen before. Seeing it again must not postpone the Lease's expiry. */
     }
-    if (!has_same_holder(lease, &c->lease)) {
-        holder_init(&c->holder);
-        c->conflicts = 0;
+    if (!has_same_holder(lease, &election->lease)) {
+        holder_init(&election->holder);
+        election->conflicts = 0;
     }
-    if (is_renewed(lease, &c->lease)) {
-        c->observed = now;
+    if (is_renewed(lease, &election->lease)) {
+        election->observed = now;
     }
-    c->lease = *lease;
-    if (lease->transitions > c->transitions_max) {
-        c->transitions_max = lease->transitions;
+    election->lease = *lease;
+    if (lease->transitions > election->transitions_max) {
+        election->transitions_max = lease->transitions;
     }
     return true;
 }
 
-bool lease_election_observe(struct lease_election *c, const struct lease_snapshot *lease, struct mono now)
+bool lease_election_observe(struct lease_election *election, const struct lease_snapshot *lease,
+                            struct mono now)
 {
-    bool accepted = accept_if_current(c, lease, now);
-    update_state(c, now);
+    bool accepted = accept_if_current(election, lease, now);
+    update_state(election, now);
     return accepted;
 }
 
@@ -257,10 +263,11 @@ bool lease_election_observe(struct lease_election *c, const struct lease_snapsho
  * Called when the Lease was deleted or rolled back. Its holder might be unaware of that and still lead. This
  * pod therefore must not acquire a new Lease until the old Lease would have expired.
  */
-static void delay_until_holder_expires(struct lease_election *c)
+static void delay_until_holder_expires(struct lease_election *election)
 {
-    if (lease_exists(c) && !lease_is_ours(c) && c->lease.holder[0] != '\0') {
-        c->free_at = mono_max(c->free_at, mono_add_us(c->observed, c->lease.duration_us));
+    if (lease_exists(election) && !lease_is_ours(election) && election->lease.holder[0] != '\0') {
+        election->free_at =
+            mono_max(election->free_at, mono_add_us(election->observed, election->lease.duration_us));
     }
 }
 
@@ -270,85 +277,86 @@ static void delay_until_holder_expires(struct lease_election *c)
  * An older version than the known one is stale if the read was sent before c->confirmed_at. If the read was
  * sent later, etcd must have been restored from a backup, and the older version is accepted.
  */
-static bool accept_read(struct lease_election *c, const struct lease_snapshot *lease, struct mono sent,
+static bool accept_read(struct lease_election *election, const struct lease_snapshot *lease, struct mono sent,
                         struct mono now)
 {
-    if (accept_if_current(c, lease, now)) {
+    if (accept_if_current(election, lease, now)) {
         return true;
     }
-    if (mono_before(sent, c->confirmed_at)) {
+    if (mono_before(sent, election->confirmed_at)) {
         return false;
     }
-    delay_until_holder_expires(c);
-    c->rollbacks++;
-    c->deleted_uid[0] = '\0';
-    c->lease.version[0] = '\0'; /* Makes accept_if_current() accept any version. */
-    return accept_if_current(c, lease, now);
+    delay_until_holder_expires(election);
+    election->rollbacks++;
+    election->deleted_uid[0] = '\0';
+    election->lease.version[0] = '\0'; /* Makes accept_if_current() accept any version. */
+    return accept_if_current(election, lease, now);
 }
 
-static void forget_lease(struct lease_election *c, struct mono now)
+static void forget_lease(struct lease_election *election, struct mono now)
 {
-    delay_until_holder_expires(c);
-    COPY(c->deleted_uid, c->lease.uid);
-    c->lease = (struct lease_snapshot){.uid = ""};
-    c->confirmed_at = now;
-    c->has_acquired = false;
+    delay_until_holder_expires(election);
+    COPY(election->deleted_uid, election->lease.uid);
+    election->lease = (struct lease_snapshot){.uid = ""};
+    election->confirmed_at = now;
+    election->has_acquired = false;
 }
 
-void lease_election_observe_deleted(struct lease_election *c, const char *uid, struct mono now)
+void lease_election_observe_deleted(struct lease_election *election, const char *uid, struct mono now)
 {
-    if (lease_exists(c) && strcmp(uid, c->lease.uid) == 0) {
-        forget_lease(c, now);
+    if (lease_exists(election) && strcmp(uid, election->lease.uid) == 0) {
+        forget_lease(election, now);
     }
-    COPY(c->deleted_uid, uid);
-    c->confirmed_at = now;
-    update_state(c, now);
+    COPY(election->deleted_uid, uid);
+    election->confirmed_at = now;
+    update_state(election, now);
 }
 
-void lease_election_request_read(struct lease_election *c, struct mono now)
+void lease_election_request_read(struct lease_election *election, struct mono now)
 {
-    c->read_needed = true;
-    update_state(c, now);
+    election->read_needed = true;
+    update_state(election, now);
 }
 
-void lease_election_set_health(struct lease_election *c, bool healthy, struct mono now)
+void lease_election_set_health(struct lease_election *election, bool healthy, struct mono now)
 {
-    c->unhealthy = !healthy;
-    if (c->unhealthy) {
+    election->unhealthy = !healthy;
+    if (election->unhealthy) {
         /*
          * Invalidate the lease deadline. Even if the application recovers quickly, the pod must acquire the
          * Lease again before it leads.
          */
-        c->valid_until = (struct mono){INT64_MIN};
+        election->valid_until = (struct mono){INT64_MIN};
     }
-    update_state(c, now);
+    update_state(election, now);
 }
 
-void lease_election_stop(struct lease_election *c, struct mono now)
+void lease_election_stop(struct lease_election *election, struct mono now)
 {
-    if (sm_now(&c->state) != LEASE_ELECTION_STOPPED) {
-        c->lost += sm_now(&c->state) == LEASE_ELECTION_LEADING;
-        sm_move(&c->state, LEASE_ELECTION_STOPPED);
-        c->failures = 0;
-        c->retry_at = (struct mono){INT64_MIN};
-        update_state(c, now);
+    if (sm_now(&election->state) != LEASE_ELECTION_STOPPED) {
+        election->lost += sm_now(&election->state) == LEASE_ELECTION_LEADING;
+        sm_move(&election->state, LEASE_ELECTION_STOPPED);
+        election->failures = 0;
+        election->retry_at = (struct mono){INT64_MIN};
+        update_state(election, now);
     }
 }
 
 /* --- requests --- */
 
-static struct lease_write make_write(const struct lease_election *c, const char *holder, bool is_acquisition,
-                                     struct wall wall)
+static struct lease_write make_write(const struct lease_election *election, const char *holder,
+                                     bool is_acquisition, struct wall wall)
 {
     /*
      * Give each write a unique renewTime. If the response is lost, a later read can then tell whether the
      * write was applied.
      */
-    struct wall timestamp = wall.us > c->last_written.us ? wall : (struct wall){c->last_written.us + 1};
+    struct wall timestamp =
+        wall.us > election->last_written.us ? wall : (struct wall){election->last_written.us + 1};
     struct lease_write write = {.renewed = timestamp};
     COPY(write.holder, holder);
-    write.transitions = is_acquisition ? c->transitions_max + 1 : c->lease.transitions;
-    write.acquired = is_acquisition ? timestamp : c->lease.acquired;
+    write.transitions = is_acquisition ? election->transitions_max + 1 : election->lease.transitions;
+    write.acquired = is_acquisition ? timestamp : election->lease.acquired;
     return write;
 }
 
@@ -361,18 +369,19 @@ static struct lease_write make_write(const struct lease_election *c, const char 
  * With --strategy=owner, the pod releases the Lease only when it is unhealthy. It retries until the release
  * succeeds.
  */
-static bool release_is_due(const struct lease_election *c)
+static bool release_is_due(const struct lease_election *election)
 {
-    bool stopped = sm_now(&c->state) == LEASE_ELECTION_STOPPED;
-    bool due = is_renew(c) ? (c->unhealthy || stopped) && !c->released : c->unhealthy && !stopped;
-    return due && lease_is_ours(c);
+    bool stopped = sm_now(&election->state) == LEASE_ELECTION_STOPPED;
+    bool due = is_renew(election) ? (election->unhealthy || stopped) && !election->released
+                                  : election->unhealthy && !stopped;
+    return due && lease_is_ours(election);
 }
 
-static enum lease_election_action owner_action(struct lease_election *c, struct lease_write *write,
+static enum lease_election_action owner_action(struct lease_election *election, struct lease_write *write,
                                                struct mono now, struct wall wall)
 {
-    bool exists = sm_now(&c->state) == LEASE_ELECTION_HELD;
-    if (c->pod[0] == '\0') {
+    bool exists = sm_now(&election->state) == LEASE_ELECTION_HELD;
+    if (election->pod[0] == '\0') {
         /* The pod's UID is needed to own a Lease, and to recognize one that this pod already owns. */
         return LEASE_ELECTION_GET_POD;
     }
@@ -381,15 +390,15 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
      * then acquires the Lease again. That write changes the resourceVersion, so the API server rejects the
      * release if it arrives late.
      */
-    bool available =
-        exists ? lease_is_free(c, now) || lease_is_ours(c) : sm_now(&c->state) == LEASE_ELECTION_FREE;
-    if (c->unhealthy || !available || mono_before(now, c->free_at)) {
+    bool available = exists ? lease_is_free(election, now) || lease_is_ours(election)
+                            : sm_now(&election->state) == LEASE_ELECTION_FREE;
+    if (election->unhealthy || !available || mono_before(now, election->free_at)) {
         return LEASE_ELECTION_NOTHING;
     }
-    if (!c->pod_checked) {
+    if (!election->pod_checked) {
         return LEASE_ELECTION_GET_POD;
     }
-    *write = make_write(c, c->settings.candidate, true, wall);
+    *write = make_write(election, election->settings.candidate, true, wall);
     if (!exists) {
         write->transitions = 0; /* A new Lease has had no transitions. */
     }
@@ -397,35 +406,35 @@ static enum lease_election_action owner_action(struct lease_election *c, struct 
     return exists ? LEASE_ELECTION_UPDATE : LEASE_ELECTION_CREATE;
 }
 
-static enum lease_election_action renew_action(struct lease_election *c, struct lease_write *write,
+static enum lease_election_action renew_action(struct lease_election *election, struct lease_write *write,
                                                struct mono now, struct wall wall)
 {
-    if (c->unhealthy) {
+    if (election->unhealthy) {
         return LEASE_ELECTION_NOTHING;
     }
-    bool may_acquire = !mono_before(now, c->free_at);
-    switch ((enum lease_election_state)sm_now(&c->state)) {
+    bool may_acquire = !mono_before(now, election->free_at);
+    switch ((enum lease_election_state)sm_now(&election->state)) {
     case LEASE_ELECTION_FREE:
-        *write = make_write(c, c->settings.candidate, true, wall);
-        return !may_acquire     ? LEASE_ELECTION_NOTHING
-               : c->pod_checked ? LEASE_ELECTION_CREATE
-                                : LEASE_ELECTION_GET_POD;
+        *write = make_write(election, election->settings.candidate, true, wall);
+        return !may_acquire            ? LEASE_ELECTION_NOTHING
+               : election->pod_checked ? LEASE_ELECTION_CREATE
+                                       : LEASE_ELECTION_GET_POD;
     case LEASE_ELECTION_LEADING:
-        *write = make_write(c, c->settings.candidate, false, wall);
-        return mono_before(now, c->renew_at) ? LEASE_ELECTION_NOTHING : LEASE_ELECTION_UPDATE;
+        *write = make_write(election, election->settings.candidate, false, wall);
+        return mono_before(now, election->renew_at) ? LEASE_ELECTION_NOTHING : LEASE_ELECTION_UPDATE;
     case LEASE_ELECTION_HELD:
-        *write = make_write(c, c->settings.candidate, true, wall);
+        *write = make_write(election, election->settings.candidate, true, wall);
         /*
          * This pod can reacquire its own expired Lease immediately. The update is conditional on the
          * resourceVersion, so it fails if another candidate has acquired the Lease meanwhile.
          */
-        if (lease_is_ours(c)) {
+        if (lease_is_ours(election)) {
             return LEASE_ELECTION_UPDATE;
         }
-        may_acquire = may_acquire && lease_is_free(c, now);
-        return !may_acquire     ? LEASE_ELECTION_NOTHING
-               : c->pod_checked ? LEASE_ELECTION_UPDATE
-                                : LEASE_ELECTION_GET_POD;
+        may_acquire = may_acquire && lease_is_free(election, now);
+        return !may_acquire            ? LEASE_ELECTION_NOTHING
+               : election->pod_checked ? LEASE_ELECTION_UPDATE
+                                       : LEASE_ELECTION_GET_POD;
     case LEASE_ELECTION_STARTING:
     case LEASE_ELECTION_STOPPED:
     case LEASE_ELECTION_STATES:
@@ -434,30 +443,30 @@ static enum lease_election_action renew_action(struct lease_election *c, struct 
     return LEASE_ELECTION_NOTHING;
 }
 
-static bool needs_holder_poll(const struct lease_election *c)
+static bool needs_holder_poll(const struct lease_election *election)
 {
-    return sm_now(&c->state) == LEASE_ELECTION_HELD && c->lease.holder[0] != '\0' &&
-           c->lease.duration_us == 0 && !lease_is_ours(c);
+    return sm_now(&election->state) == LEASE_ELECTION_HELD && election->lease.holder[0] != '\0' &&
+           election->lease.duration_us == 0 && !lease_is_ours(election);
 }
 
-static bool holder_poll_is_due(const struct lease_election *c, struct mono now)
+static bool holder_poll_is_due(const struct lease_election *election, struct mono now)
 {
-    return needs_holder_poll(c) && !mono_before(now, c->holder.poll_at);
+    return needs_holder_poll(election) && !mono_before(now, election->holder.poll_at);
 }
 
-static enum lease_election_action choose_action(struct lease_election *c, struct lease_write *write,
+static enum lease_election_action choose_action(struct lease_election *election, struct lease_write *write,
                                                 struct mono now, struct wall wall)
 {
-    if (mono_before(now, c->retry_at)) {
+    if (mono_before(now, election->retry_at)) {
         return LEASE_ELECTION_NOTHING;
     }
-    bool stopped = sm_now(&c->state) == LEASE_ELECTION_STOPPED;
-    if (c->read_needed && (!stopped || (c->write_unconfirmed && is_renew(c)))) {
+    bool stopped = sm_now(&election->state) == LEASE_ELECTION_STOPPED;
+    if (election->read_needed && (!stopped || (election->write_unconfirmed && is_renew(election)))) {
         return LEASE_ELECTION_READ;
     }
-    if (release_is_due(c)) {
-        *write = make_write(c, "", false, wall);
-        if (!is_renew(c)) {
+    if (release_is_due(election)) {
+        *write = make_write(election, "", false, wall);
+        if (!is_renew(election)) {
             write->renewed = (struct wall){0};
         }
         return LEASE_ELECTION_UPDATE;
@@ -465,228 +474,236 @@ static enum lease_election_action choose_action(struct lease_election *c, struct
     if (stopped) {
         return LEASE_ELECTION_NOTHING;
     }
-    enum lease_election_action action =
-        is_renew(c) ? renew_action(c, write, now, wall) : owner_action(c, write, now, wall);
-    return action == LEASE_ELECTION_NOTHING && holder_poll_is_due(c, now) ? LEASE_ELECTION_GET_HOLDER
-                                                                          : action;
+    enum lease_election_action action = is_renew(election) ? renew_action(election, write, now, wall)
+                                                           : owner_action(election, write, now, wall);
+    return action == LEASE_ELECTION_NOTHING && holder_poll_is_due(election, now) ? LEASE_ELECTION_GET_HOLDER
+                                                                                 : action;
 }
 
-enum lease_election_action lease_election_next_action(struct lease_election *c, struct lease_write *write,
-                                                      struct mono now, struct wall wall)
+enum lease_election_action lease_election_next_action(struct lease_election *election,
+                                                      struct lease_write *write, struct mono now,
+                                                      struct wall wall)
 {
-    if (c->pending != LEASE_ELECTION_NOTHING) {
+    if (election->pending != LEASE_ELECTION_NOTHING) {
         return LEASE_ELECTION_NOTHING;
     }
-    update_state(c, now);
+    update_state(election, now);
     *write = (struct lease_write){.holder = ""};
-    enum lease_election_action action = choose_action(c, write, now, wall);
-    if (!mono_before(now, c->retry_at)) {
+    enum lease_election_action action = choose_action(election, write, now, wall);
+    if (!mono_before(now, election->retry_at)) {
         /*
          * A check of this pod is valid for only one campaign, because the application can fail at any time.
          * The next campaign must read the pod again.
          */
-        c->pod_checked = false;
+        election->pod_checked = false;
     }
     if (action != LEASE_ELECTION_NOTHING) {
-        c->pending = action;
-        c->sent = now;
+        election->pending = action;
+        election->sent = now;
     }
     if (action == LEASE_ELECTION_GET_HOLDER) {
-        COPY(c->polled_holder, c->lease.holder);
+        COPY(election->polled_holder, election->lease.holder);
     }
     if (action == LEASE_ELECTION_CREATE || action == LEASE_ELECTION_UPDATE) {
-        c->write = *write;
+        election->write = *write;
         if (write->renewed.us > 0) {
-            c->last_written = write->renewed;
+            election->last_written = write->renewed;
         }
         if (write->holder[0] == '\0') {
             /*
              * This write releases the Lease. Stop leading now, because the API server may apply the write
              * even if no response arrives.
              */
-            c->valid_until = (struct mono){INT64_MIN};
+            election->valid_until = (struct mono){INT64_MIN};
         }
     }
     return action;
 }
 
-static void schedule_retry(struct lease_election *c, struct mono now)
+static void schedule_retry(struct lease_election *election, struct mono now)
 {
-    int64_t max_us =
-        is_renew(c) && c->settings.interval_us < RETRY_MAX_US ? c->settings.interval_us : RETRY_MAX_US;
-    unsigned conflicts = c->conflicts > IMMEDIATE_RETRIES ? c->conflicts - IMMEDIATE_RETRIES : 0;
-    unsigned doublings = c->failures > conflicts ? c->failures : conflicts;
-    c->failures++;
-    c->retry_at = mono_add_us(now, rng_backoff(&c->rng, RETRY_FIRST_US, max_us, doublings));
+    int64_t max_us = is_renew(election) && election->settings.interval_us < RETRY_MAX_US
+                         ? election->settings.interval_us
+                         : RETRY_MAX_US;
+    unsigned conflicts =
+        election->conflicts > IMMEDIATE_RETRIES ? election->conflicts - IMMEDIATE_RETRIES : 0;
+    unsigned doublings = election->failures > conflicts ? election->failures : conflicts;
+    election->failures++;
+    election->retry_at = mono_add_us(now, rng_backoff(&election->rng, RETRY_FIRST_US, max_us, doublings));
 }
 
 /*
  * Records that c->write, which was sent at `sent`, has been applied. The write is a release, an acquisition
  * or a renewal.
  */
-static void confirm_write(struct lease_election *c, struct mono sent)
+static void confirm_write(struct lease_election *election, struct mono sent)
 {
-    c->write_unconfirmed = false;
-    if (c->write.holder[0] == '\0') {
-        c->has_acquired = false;
-        c->released = true;
+    election->write_unconfirmed = false;
+    if (election->write.holder[0] == '\0') {
+        election->has_acquired = false;
+        election->released = true;
         return;
     }
-    c->has_acquired = true;
-    c->released = false;
-    COPY(c->acquired_uid, c->lease.uid);
-    c->acquired_transitions = c->write.transitions;
-    c->acquire_time = c->write.acquired;
+    election->has_acquired = true;
+    election->released = false;
+    COPY(election->acquired_uid, election->lease.uid);
+    election->acquired_transitions = election->write.transitions;
+    election->acquire_time = election->write.acquired;
     /* Subtract 1% plus 2 ms to allow for clock drift. */
-    int64_t duration = c->settings.duration_us;
-    c->valid_until = mono_add_us(sent, duration - duration / 100 - 2000);
-    c->renew_at = mono_add_us(sent, c->settings.interval_us);
+    int64_t duration = election->settings.duration_us;
+    election->valid_until = mono_add_us(sent, duration - duration / 100 - 2000);
+    election->renew_at = mono_add_us(sent, election->settings.interval_us);
 }
 
 /*
  * Returns true if the Lease contains exactly what the last write sent. No other pod writes this pod's name as
  * the holder, so that write must have been applied.
  */
-static bool lease_matches_last_write(const struct lease_election *c)
+static bool lease_matches_last_write(const struct lease_election *election)
 {
-    return strcmp(c->lease.holder, c->write.holder) == 0 && c->lease.transitions == c->write.transitions &&
-           c->lease.acquired.us == c->write.acquired.us && c->lease.renewed.us == c->write.renewed.us;
+    return strcmp(election->lease.holder, election->write.holder) == 0 &&
+           election->lease.transitions == election->write.transitions &&
+           election->lease.acquired.us == election->write.acquired.us &&
+           election->lease.renewed.us == election->write.renewed.us;
 }
 
-static void complete_write(struct lease_election *c, enum lease_election_outcome outcome,
+static void complete_write(struct lease_election *election, enum lease_election_outcome outcome,
                            const struct lease_snapshot *lease, struct mono sent, struct mono now)
 {
     switch (outcome) {
     case LEASE_ELECTION_DONE:
-        c->failures = c->conflicts = 0;
-        c->write_unconfirmed = false;
-        if (accept_if_current(c, lease, now)) {
-            confirm_write(c, sent);
+        election->failures = election->conflicts = 0;
+        election->write_unconfirmed = false;
+        if (accept_if_current(election, lease, now)) {
+            confirm_write(election, sent);
         }
         break;
     case LEASE_ELECTION_CONFLICT:
-        c->read_needed = true;
-        if (++c->conflicts > IMMEDIATE_RETRIES) {
-            schedule_retry(c, now);
+        election->read_needed = true;
+        if (++election->conflicts > IMMEDIATE_RETRIES) {
+            schedule_retry(election, now);
         }
         break;
     case LEASE_ELECTION_MISSING:
-        c->read_needed = true;
+        election->read_needed = true;
         break;
     case LEASE_ELECTION_UNKNOWN:
-        c->write_unconfirmed = true;
-        c->unconfirmed_sent = sent;
-        if (c->write.holder[0] == '\0') {
-            COPY(c->releasing_version, c->lease.version);
+        election->write_unconfirmed = true;
+        election->unconfirmed_sent = sent;
+        if (election->write.holder[0] == '\0') {
+            COPY(election->releasing_version, election->lease.version);
         }
-        c->read_needed = true;
-        schedule_retry(c, now);
+        election->read_needed = true;
+        schedule_retry(election, now);
         break;
     case LEASE_ELECTION_FAILED:
-        schedule_retry(c, now);
+        schedule_retry(election, now);
         break;
     }
 }
 
-static void complete_read(struct lease_election *c, enum lease_election_outcome outcome,
+static void complete_read(struct lease_election *election, enum lease_election_outcome outcome,
                           const struct lease_snapshot *lease, struct mono now)
 {
     switch (outcome) {
     case LEASE_ELECTION_DONE:
-        c->failures = 0;
-        c->read_needed = false;
-        if (accept_read(c, lease, c->sent, now) && c->write_unconfirmed && lease_matches_last_write(c)) {
-            confirm_write(c, c->unconfirmed_sent);
+        election->failures = 0;
+        election->read_needed = false;
+        if (accept_read(election, lease, election->sent, now) && election->write_unconfirmed &&
+            lease_matches_last_write(election)) {
+            confirm_write(election, election->unconfirmed_sent);
         }
-        c->write_unconfirmed = false;
+        election->write_unconfirmed = false;
         break;
     case LEASE_ELECTION_MISSING:
-        c->failures = 0;
-        c->read_needed = false;
-        c->write_unconfirmed = false;
-        if (lease_exists(c)) {
-            forget_lease(c, now);
+        election->failures = 0;
+        election->read_needed = false;
+        election->write_unconfirmed = false;
+        if (lease_exists(election)) {
+            forget_lease(election, now);
         }
         break;
     case LEASE_ELECTION_CONFLICT:
     case LEASE_ELECTION_FAILED:
     case LEASE_ELECTION_UNKNOWN:
-        schedule_retry(c, now);
+        schedule_retry(election, now);
         break;
     }
 }
 
-void lease_election_complete(struct lease_election *c, enum lease_election_outcome outcome,
+void lease_election_complete(struct lease_election *election, enum lease_election_outcome outcome,
                              const struct lease_snapshot *lease, struct mono now)
 {
-    enum lease_election_action action = c->pending;
+    enum lease_election_action action = election->pending;
     assert(action == LEASE_ELECTION_READ || action == LEASE_ELECTION_CREATE ||
            action == LEASE_ELECTION_UPDATE);
-    c->pending = LEASE_ELECTION_NOTHING;
+    election->pending = LEASE_ELECTION_NOTHING;
     if (action == LEASE_ELECTION_READ) {
-        complete_read(c, outcome, lease, now);
+        complete_read(election, outcome, lease, now);
     } else {
-        complete_write(c, outcome, lease, c->sent, now);
-        if (c->write.holder[0] == '\0' && outcome != LEASE_ELECTION_DONE && c->failures >= RELEASE_TRIES) {
-            c->released = true; /* Give up the release, and let the Lease expire. */
+        complete_write(election, outcome, lease, election->sent, now);
+        if (election->write.holder[0] == '\0' && outcome != LEASE_ELECTION_DONE &&
+            election->failures >= RELEASE_TRIES) {
+            election->released = true; /* Give up the release, and let the Lease expire. */
         }
     }
-    update_state(c, now);
+    update_state(election, now);
 }
 
-void lease_election_complete_pod(struct lease_election *c, enum lease_election_outcome outcome,
+void lease_election_complete_pod(struct lease_election *election, enum lease_election_outcome outcome,
                                  const char *uid, struct mono now)
 {
-    assert(c->pending == LEASE_ELECTION_GET_POD);
-    c->pending = LEASE_ELECTION_NOTHING;
-    bool ours =
-        outcome == LEASE_ELECTION_DONE && uid != NULL && (c->pod[0] == '\0' || strcmp(c->pod, uid) == 0);
-    if (is_renew(c) && (outcome != LEASE_ELECTION_DONE || uid != NULL)) {
+    assert(election->pending == LEASE_ELECTION_GET_POD);
+    election->pending = LEASE_ELECTION_NOTHING;
+    bool ours = outcome == LEASE_ELECTION_DONE && uid != NULL &&
+                (election->pod[0] == '\0' || strcmp(election->pod, uid) == 0);
+    if (is_renew(election) && (outcome != LEASE_ELECTION_DONE || uid != NULL)) {
         /* With --strategy=renew, campaign even if the pod does not exist or could not be read. */
-        c->pod_checked = true;
+        election->pod_checked = true;
     } else if (ours) {
-        c->failures = 0;
-        COPY(c->pod, uid);
-        c->pod_checked = true;
+        election->failures = 0;
+        COPY(election->pod, uid);
+        election->pod_checked = true;
     } else if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
-        schedule_retry(c, now);
+        schedule_retry(election, now);
     } else {
         /*
          * This pod is deleted, terminating or replaced by another of the same name. It can be killed at any
          * time, so it must not campaign.
          */
-        c->retry_at = mono_add_us(now, POD_RETRY_US);
+        election->retry_at = mono_add_us(now, POD_RETRY_US);
     }
-    update_state(c, now);
+    update_state(election, now);
 }
 
-void lease_election_complete_holder(struct lease_election *c, enum lease_election_outcome outcome,
+void lease_election_complete_holder(struct lease_election *election, enum lease_election_outcome outcome,
                                     const struct holder_pod *pod, struct mono now)
 {
     struct holder_pod seen = outcome == LEASE_ELECTION_DONE ? *pod : (struct holder_pod){.uid = NULL};
-    assert(c->pending == LEASE_ELECTION_GET_HOLDER);
-    c->pending = LEASE_ELECTION_NOTHING;
+    assert(election->pending == LEASE_ELECTION_GET_HOLDER);
+    election->pending = LEASE_ELECTION_NOTHING;
     /* Ignore the result if the Lease has changed holders since the request. */
-    if (needs_holder_poll(c) && strcmp(c->polled_holder, c->lease.holder) == 0) {
+    if (needs_holder_poll(election) && strcmp(election->polled_holder, election->lease.holder) == 0) {
         /*
          * This process does not hold the Lease. So if the holder has this pod's name, the holder is an
          * earlier pod of the same name. Treat that pod as terminated.
          */
-        seen.terminated = seen.terminated || lease_has_our_name(c);
+        seen.terminated = seen.terminated || lease_has_our_name(election);
         if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
-            holder_observe(&c->holder, &seen, c->lease.owner, now);
+            holder_observe(&election->holder, &seen, election->lease.owner, now);
         }
-        holder_schedule_poll(&c->holder, now, &c->rng);
+        holder_schedule_poll(&election->holder, now, &election->rng);
     }
-    update_state(c, now);
+    update_state(election, now);
 }
 
-void lease_election_back_off(struct lease_election *c, int64_t us, struct mono now)
+void lease_election_back_off(struct lease_election *election, int64_t us, struct mono now)
 {
-    if (is_renew(c) && lease_election_leads(c) && us > c->settings.interval_us) {
-        us = c->settings.interval_us; /* A leader must retry in time to renew its Lease. */
+    if (is_renew(election) && lease_election_leads(election) && us > election->settings.interval_us) {
+        us = election->settings.interval_us; /* A leader must retry in time to renew its Lease. */
     }
-    c->retry_at = mono_max(c->retry_at, mono_add_us(now, us + rng_range(&c->rng, 0, us / 8)));
+    election->retry_at =
+        mono_max(election->retry_at, mono_add_us(now, us + rng_range(&election->rng, 0, us / 8)));
 }
 
 /* Lowers *wake to `at`. Does nothing if `at` has passed, because past deadlines were already handled. */
@@ -697,29 +714,30 @@ static void wake_at(struct mono *wake, struct mono at, struct mono now)
     }
 }
 
-struct mono lease_election_next_wakeup(const struct lease_election *c, struct mono now)
+struct mono lease_election_next_wakeup(const struct lease_election *election, struct mono now)
 {
     struct mono wake = MONO_NEVER;
-    if (c->vacant_since.us != INT64_MAX) {
-        wake_at(&wake, mono_add_us(c->vacant_since, VACANCY_DELAY_US), now);
+    if (election->vacant_since.us != INT64_MAX) {
+        wake_at(&wake, mono_add_us(election->vacant_since, VACANCY_DELAY_US), now);
     }
-    if (is_renew(c)) {
-        wake_at(&wake, c->valid_until, now);
-        wake_at(&wake, c->renew_at, now);
+    if (is_renew(election)) {
+        wake_at(&wake, election->valid_until, now);
+        wake_at(&wake, election->renew_at, now);
     }
-    wake_at(&wake, c->free_at, now);
-    if (needs_holder_poll(c)) {
-        wake_at(&wake, c->holder.poll_at, now);
-        wake_at(&wake, c->holder.free_from, now);
-    } else if (lease_exists(c)) {
-        wake_at(&wake, mono_add_us(c->observed, c->lease.duration_us), now);
+    wake_at(&wake, election->free_at, now);
+    if (needs_holder_poll(election)) {
+        wake_at(&wake, election->holder.poll_at, now);
+        wake_at(&wake, election->holder.free_from, now);
+    } else if (lease_exists(election)) {
+        wake_at(&wake, mono_add_us(election->observed, election->lease.duration_us), now);
     }
-    wake_at(&wake, c->retry_at, now);
+    wake_at(&wake, election->retry_at, now);
     return wake;
 }
 
-bool lease_election_is_finished(const struct lease_election *c)
+bool lease_election_is_finished(const struct lease_election *election)
 {
-    return sm_now(&c->state) == LEASE_ELECTION_STOPPED && c->pending == LEASE_ELECTION_NOTHING &&
-           !release_is_due(c) && !(c->write_unconfirmed && is_renew(c) && c->failures < RELEASE_TRIES);
+    return sm_now(&election->state) == LEASE_ELECTION_STOPPED &&
+           election->pending == LEASE_ELECTION_NOTHING && !release_is_due(election) &&
+           !(election->write_unconfirmed && is_renew(election) && election->failures < RELEASE_TRIES);
 }

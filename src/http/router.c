@@ -101,26 +101,26 @@ static void write_allow(struct route_pattern *pattern)
     pattern->allow[at] = '\0';
 }
 
-void router_add(struct router *router, enum http_method method, const char *text, int route)
+void router_add(struct router *router, enum http_method method, const char *pattern, int route)
 {
     assert(method < HTTP_METHOD_OTHER);
-    struct route_pattern *pattern = mem_zalloc(sizeof *pattern);
-    parse_pattern(pattern, text);
-    struct route_pattern **at = &router->patterns[pattern->n];
-    while (*at != NULL && compare(*at, pattern) < 0) {
+    struct route_pattern *parsed = mem_zalloc(sizeof *parsed);
+    parse_pattern(parsed, pattern);
+    struct route_pattern **at = &router->patterns[parsed->n];
+    while (*at != NULL && compare(*at, parsed) < 0) {
         at = &(*at)->next;
     }
-    if (*at != NULL && compare(*at, pattern) == 0) {
-        mem_free(pattern);
-        pattern = *at;
+    if (*at != NULL && compare(*at, parsed) == 0) {
+        mem_free(parsed);
+        parsed = *at;
     } else {
-        pattern->next = *at;
-        *at = pattern;
+        parsed->next = *at;
+        *at = parsed;
     }
-    assert(!pattern->has[method]);
-    pattern->has[method] = true;
-    pattern->route[method] = route;
-    write_allow(pattern);
+    assert(!parsed->has[method]);
+    parsed->has[method] = true;
+    parsed->route[method] = route;
+    write_allow(parsed);
 }
 
 /*

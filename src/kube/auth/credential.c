@@ -126,11 +126,11 @@ static enum err get_from_file(struct kube *kube, struct error *error)
 
 /* --- from a plugin --- */
 
-void kube_plugin_output_fini(struct kube_plugin_output *parsed)
+void kube_plugin_output_fini(struct kube_plugin_output *output)
 {
-    kube_wipe(&parsed->token);
-    kube_wipe(&parsed->cert);
-    kube_wipe(&parsed->key);
+    kube_wipe(&output->token);
+    kube_wipe(&output->cert);
+    kube_wipe(&output->key);
 }
 
 static enum err invalid_output(const char *what, struct error *error)
