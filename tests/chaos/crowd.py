@@ -106,7 +106,7 @@ class Crowd:
             member.spawn()
         self.watcher.start()
         self.stalls.start()
-        wait_for(self.file.exists, "the first member to begin")
+        wait_for(self.history_file.exists, "the first member to begin")
         wait_for(all_led(self.history_file, 1, 0), "a leader", 20)
 
     def check_alive(self):
