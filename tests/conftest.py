@@ -37,7 +37,7 @@ STDERR = pytest.StashKey[int]()  # the one that is not captured
 
 
 def pytest_addoption(parser):
-    parser.addoption("--selection-file", help="write the number of deferred tests and the files with timed tests here, for tools/test.py")
+    parser.addoption("--selection-file", help="write the number of deferred tests and the files with timed or serial tests here, for tools/test.py")
 
 
 def pytest_configure(config):
@@ -101,11 +101,11 @@ def pytest_collection_modifyitems(config, items):
         config.hook.pytest_deselected(items=[item for item in items if is_thorough(item) == (part == "quick")])
         items[:] = [item for item in items if is_thorough(item) != (part == "quick")]
     # The longest units of work start first.
-    items.sort(key=lambda item: (item.path.parent.name != "production", not item.get_closest_marker("xdist_group")))
+    items.sort(key=lambda item: not item.get_closest_marker("xdist_group"))
     file = config.getoption("selection_file")
     if file and os.environ.get("PYTEST_XDIST_WORKER", "gw0") == "gw0":
-        timed = sorted({str(item.path) for item in items if item.get_closest_marker("timed")})
-        pathlib.Path(file).write_text(json.dumps({"deferred": collected - len(items), "timed_files": timed}))
+        files = {mark: sorted({str(item.path) for item in items if item.get_closest_marker(mark)}) for mark in ("timed", "serial")}
+        pathlib.Path(file).write_text(json.dumps({"deferred": collected - len(items), "files": files}))
 
 
 def pytest_assertrepr_compare(op, left, right):

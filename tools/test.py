@@ -8,9 +8,9 @@
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
-Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then chaos.
-Later builds, linters and long simulations run meanwhile at idle priority. A test that fails is never retried. Randomized tests
-derive their seeds from EA_TEST_SEED, which is printed at the start.
+Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then those
+marked `serial`, one at a time, then chaos. Later builds and linters run meanwhile at idle priority, and the long simulations run last.
+A test that fails is never retried. Randomized tests derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
 import argparse
 import concurrent.futures
@@ -108,9 +108,8 @@ def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
     directory, base = ROOT / BUILDS[name]["dir"], "-".join(sorted(suites))
     log = directory / "meson-logs" / f"{base}.json"
     log.unlink(missing_ok=True)
-    # Timeouts are meant for hangs, not for a busy machine. The long simulations use virtual time and may wait for the CPU.
-    priority, patience = (IDLE, "16") if suites == {"long"} else ([], "4")
-    result = run([*priority, "meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--logbase", base, "--timeout-multiplier", patience,
+    # Timeouts are meant for hangs, not for a busy machine.
+    result = run(["meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--logbase", base, "--timeout-multiplier", "8",
                   "--num-processes", str(CORES), *tests], {**os.environ, **SANITIZERS}, IDLE_SILENCE_S)
     results = [json.loads(line) for line in log.read_text().splitlines()] if log.exists() else []
     total = Counts()
@@ -163,13 +162,13 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
     jobs = min(JOBS_MAX, CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE))
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
-                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed", "-n", str(jobs), *DISTRIBUTION))
+                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed and not serial", "-n", str(jobs), *DISTRIBUTION))
     file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
-    selection = json.loads(file.read_text()) if file.exists() else {"timed_files": [], "deferred": 0}  # missing only after a reported failure
+    selection = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}  # missing only after a reported failure
     total.deferred = selection["deferred"]
-    if selection["timed_files"]:
-        total += run_pass(f"{name}, timed",
-                          python("timed", *selection["timed_files"], "-m", "timed", "-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION))
+    for mark, workers in (("timed", ["-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION]), ("serial", [])):
+        if files := selection["files"].get(mark):
+            total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *workers))
     if chaos:
         total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", "-n", "3", *DISTRIBUTION, part="all" if part == "all" else "quick"))
     return total
@@ -205,11 +204,7 @@ def main() -> int:
     background = concurrent.futures.ThreadPoolExecutor(1)
     try:
         built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}
-        checks = []
-        if "lint" in wanted:
-            checks.append(background.submit(run_pass, "lint", functools.partial(lint, quick)))
-        if "release" in wanted and not quick and built["release"].result():
-            checks.append(background.submit(run_pass, "long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"})))
+        linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
         for name in names:
             if not built[name].result():
                 total.failed += 1
@@ -222,7 +217,11 @@ def main() -> int:
                 total += counts
             if quick and not options.pattern:
                 total.deferred = counts.deferred + len(c_tests(name, {"thorough", "long"}))
-        total = sum((check.result() for check in checks), total)
+        # Not in the background: Meson starts a session for each test, and idle priority has no effect between sessions.
+        if "release" in wanted and not quick and built["release"].result():
+            total += run_pass("long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"}))
+        if linted:
+            total += linted.result()
     finally:
         background.shutdown(cancel_futures=True)
     if total.passed + total.failed == 0:

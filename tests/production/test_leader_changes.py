@@ -13,7 +13,7 @@ from harness.stalls import now
 from shared_stores import STORES
 from workloads import TERM_MS
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.serial]
 
 CHANGES = 200
 

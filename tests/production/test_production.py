@@ -20,7 +20,7 @@ from observers import GrpcObserver, StatusPage, Watch
 from shared_stores import STORES
 from workloads import CLIENTS, TERM_MS, Workload
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.serial]
 
 
 def poll(condition, what):
@@ -80,7 +80,13 @@ class Scenario:
     def expect_work(self):
         since = time.monotonic()
         for workload in self.workloads:
-            wait_for(lambda: workload.has_worked(self.leases[workload.election], since), f"{workload.election} to keep working")
+            def has_worked():
+                if workload.has_worked(self.leases[workload.election], since):
+                    return True
+                self.deadline(workload.election)  # fails with an explanation if the lease is lost
+                return False
+
+            poll(has_worked, f"{workload.election} to keep working")
 
     def move_canary(self, leader):
         """Gives observers a change to miss, while the clients' elections stay as they are."""

@@ -7,7 +7,7 @@ from deployment import Deployment
 from harness.shard_workers import Group, command
 from shared_stores import STORES
 
-pytestmark = pytest.mark.thorough
+pytestmark = [pytest.mark.thorough, pytest.mark.serial]
 
 LANGUAGES = ["go", "python", "typescript", "java"]
 
