@@ -204,6 +204,7 @@ static void send_request(struct agent_call *call)
                                        .json = buf_str(&json),
                                        .deadline = deadline,
                                        .idempotent = is_idempotent(request) || request->op == OP_CAMPAIGN,
+                                       .caller_retries = is_idempotent(request),
                                        .done = on_response,
                                        .user = call};
     http_send(client->http_client, &call->http);

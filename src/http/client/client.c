@@ -351,7 +351,11 @@ static void on_connected(void *user, struct stream *stream, enum err err, const 
     }
 }
 
-/* Connects to t->server. The remaining time is divided evenly among the servers not tried yet. */
+/*
+ * Connects to t->server. The remaining time is divided evenly among the servers not tried yet, unless the
+ * caller has already reserved time for its own retries. Dividing twice would leave too little time for a TLS
+ * handshake on an overloaded host.
+ */
 static void try_server(struct http_transfer *t)
 {
     const struct http_endpoint *server = &t->client->servers[t->server];
@@ -359,7 +363,7 @@ static void try_server(struct http_transfer *t)
     struct mono deadline = t->request->deadline;
     unsigned untried = t->client->n - t->tried++;
     t->request->server = t->server;
-    if (deadline.us != MONO_NEVER.us) {
+    if (deadline.us != MONO_NEVER.us && !t->request->caller_retries) {
         deadline = mono_add_us(now, mono_sub(deadline, now) / (int64_t)untried);
     }
     struct tls_context *tls = server->tls ? tls_identity_acquire(t->client->tls) : NULL;

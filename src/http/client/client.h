@@ -92,6 +92,11 @@ struct http_request {
     bool status_only; /* Finish as soon as the status code is known. */
     bool idempotent;  /* Executing the request twice is harmless, so it may use a keep-alive connection. */
     /*
+     * Set this if the caller retries at the next server after a timeout. Connecting to one server may then
+     * take all the time until the deadline. Otherwise that time is divided among the servers.
+     */
+    bool caller_retries;
+    /*
      * Called when the request has completed or failed. `body` is valid only during the call. Never called
      * from within http_send().
      */

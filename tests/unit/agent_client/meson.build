@@ -10,3 +10,11 @@ foreach path : [
     timeout: 120,
   )
 endforeach
+
+test(
+  'unit-agent_client-retries',
+  executable('test_agent_client_retries', 'test_retries.c', '../http/dial.c', dependencies: [agent_client_dep, memstream_dep, cmocka_dep]),
+  suite: 'unit',
+  protocol: 'exitcode',
+  timeout: 60,
+)
