@@ -64,6 +64,8 @@ def synchronize(primary, *replicas):
     mark = str(primary.call("INCR", "synchronized"))
     clock.advance_until(lambda: all("master_link_status:up" in replica.call("INFO", "replication") and
                                     replica.call("GET", "synchronized") == mark for replica in replicas), "replication", 90)
+    # After a diskless transfer, a replica has the data before the primary counts it for min-replicas-to-write.
+    clock.advance_until(lambda: primary.call("INFO", "replication").count("state=online") >= len(replicas), "the replicas to be online", 90)
 
 
 class Sentinel(Server):
