@@ -164,7 +164,8 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
                      python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed and not serial", "-n", str(jobs), *DISTRIBUTION))
     file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
-    selection = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}  # missing only after a reported failure
+    # The file is missing only after a reported failure.
+    selection: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}
     total.deferred = selection["deferred"]
     for mark, workers in (("timed", ["-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION]), ("serial", [])):
         if files := selection["files"].get(mark):
