@@ -167,8 +167,10 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     # The file is missing only after a reported failure.
     selection: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}
     total.deferred = selection["deferred"]
-    for mark, workers in (("timed", ["-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION]), ("serial", [])):
-        if files := selection["files"].get(mark):
+    for mark in ("timed", "serial"):
+        workers: list[str] = ["-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION] if mark == "timed" else []
+        files: list[str] = selection["files"].get(mark, [])
+        if files:
             total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *workers))
     if chaos:
         total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", "-n", "3", *DISTRIBUTION, part="all" if part == "all" else "quick"))
