@@ -302,12 +302,11 @@ def test_a_paused_node_is_dropped_and_comes_back(agents, servers, clock):
     nodes[2].pause()
     for i in range(10):
         status, won = campaign(agent, f"e{i}", "a")
-        assert (status, won["elected"]) == (200, True)
+        assert status == 200 and won["elected"], f"{won}\n{agent.output}"
     clock.wait_for(lambda: says(agent, str(nodes[2].port), "no response for"), "the silent node to be dropped", 10)
     nodes[2].go_on()
     clock.wait_for(lambda: ready_at_last(agent, nodes[2]), "its return")
-    clients = nodes[2].call("CLIENT", "LIST").count("name=election-agent")
-    assert clients <= 2, "the old connection was killed"
+    wait_for(lambda: nodes[2].call("CLIENT", "LIST").count("name=election-agent") <= 2, "the old connection to be closed")
 
 
 def test_the_agent_starts_without_its_servers_and_says_so(agents, servers):

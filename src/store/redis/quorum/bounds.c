@@ -125,10 +125,14 @@ void bounds_confirm(struct quorum *q, struct node *node, uint64_t ceiling, int64
     node->confirmed_ceiling = max_u64(node->confirmed_ceiling, ceiling);
     node->confirmed_term_ms = max_i64(node->confirmed_term_ms, max_term_ms);
     bool is_second_read = node->last_read_seq > q->verifying_seq;
-    if (q->is_verifying && is_second_read && ceiling >= q->verifying_ceiling &&
-        max_term_ms >= q->verifying_term_ms) {
+    bool stores_bounds =
+        q->is_verifying && ceiling >= q->verifying_ceiling && max_term_ms >= q->verifying_term_ms;
+    if (stores_bounds && is_second_read) {
         node->has_verified = true;
         finish_verification(q);
+    } else if (stores_bounds && !node->has_verified) {
+        /* Read this node too, because a node that confirmed earlier may have stopped responding. */
+        node->needs_read = true;
     }
     start_verification(q);
 }

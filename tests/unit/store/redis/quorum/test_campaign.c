@@ -756,6 +756,40 @@ static void a_token_above_the_ceiling_is_sent_only_when_a_quorum_knows_the_highe
     rig_free(rig);
 }
 
+static void reply_to_node_read(struct rig *rig, unsigned node, uint64_t ceiling)
+{
+    rig_expect(rig, node, QUORUM_NODE_READ);
+    struct quorum_reply reply = R(OK, .ceiling = ceiling, .max_term_ms = RIG_MAX_TERM_MS);
+    reply.marker = rig->marker[node];
+    reply.node_us = rig->now.wall.us;
+    rig_reply(rig, node, reply);
+}
+
+static void a_node_that_stores_the_ceiling_late_replaces_a_silent_node(void **state)
+{
+    struct rig *rig = rig_new(3);
+    struct ask a = {0};
+    uint64_t high = (UINT64_C(1) << 52) + 100000000;
+    uint64_t raised = high + 200000000;
+    rig->manual = true;
+    rig_advance_ms(rig, 1100); /* a poll, which keeps node 2 busy */
+    reply_to_node_read(rig, 0, rig->ceiling[0]);
+    reply_to_node_read(rig, 1, rig->ceiling[1]);
+    rig_campaign(rig, &a, "a");
+    rig_exchange(rig, 0, 1, QUORUM_SET, R(NEW, .fence = high));
+    rig_exchange(rig, 0, 1, QUORUM_NODE_RAISE, R(OK, .ceiling = raised, .max_term_ms = RIG_MAX_TERM_MS));
+    reply_to_node_read(rig, 0, raised); /* node 1 is silent from now on */
+
+    reply_to_node_read(rig, 2, rig->ceiling[2]); /* the poll */
+    rig_exchange(rig, 2, 2, QUORUM_SET, R(NEW, .fence = high));
+    reply_to_node_read(rig, 2, rig->ceiling[2]); /* the verification, which precedes the raise */
+    rig_exchange(rig, 2, 2, QUORUM_NODE_RAISE, R(OK, .ceiling = raised, .max_term_ms = RIG_MAX_TERM_MS));
+    rig_expect_nothing(rig, 0);
+    reply_to_node_read(rig, 2, raised);
+    rig_expect(rig, 0, QUORUM_CLAIM);
+    rig_free(rig);
+}
+
 static void a_late_undo_of_a_lost_attempt_names_only_its_own(void **state)
 {
     struct rig *rig = rig_new(3); /* scenario 1 */
@@ -851,6 +885,7 @@ int main(void)
         cmocka_unit_test(an_amnesiac_answer_puts_the_node_under_suspicion),
         cmocka_unit_test(a_term_longer_than_the_nodes_remember_is_raised_before_it_is_sent),
         cmocka_unit_test(a_token_above_the_ceiling_is_sent_only_when_a_quorum_knows_the_higher_one),
+        cmocka_unit_test(a_node_that_stores_the_ceiling_late_replaces_a_silent_node),
         cmocka_unit_test(a_late_undo_of_a_lost_attempt_names_only_its_own),
         cmocka_unit_test(where_a_majority_refuses_writes_nobody_waits_for_the_reason),
         cmocka_unit_test(stopping_answers_everything_and_the_undos_still_go_out),
