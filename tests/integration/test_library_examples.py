@@ -126,7 +126,8 @@ def test_a_fenced_file_refuses_a_leader_that_was_stopped_in_the_middle_of_a_writ
     nodes[first].signal(signal.SIGCONT)
     assert int(nodes[first].says(REFUSED)[1]) == first_token
     tokens = [int(line.split()[0]) for line in file.read_text().splitlines()]
-    assert tokens == sorted(tokens) and set(tokens) == {first_token, written(file)[second]}
+    # The successor may be elected more than once, because the moving clock can outrun its renewals.
+    assert tokens == sorted(tokens) and tokens[0] == first_token < tokens[-1]
     assert all(node.ctrl_c() == 0 for node in nodes.values())
 
 
