@@ -1,12 +1,12 @@
 # Entry points for meson.build and the scripts in tools/. On Debian, targets install the packages they need.
 #
 #   make run        Build the agent and run it with the embedded store (gRPC 50051, HTTP 8080)
-#   make build      Build optimized programs in build/
+#   make build      Build the optimized programs, libelection and its examples in build/
 #   make test       Run the quick tests (a few minutes)
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
 #   make lint       Check formatting, module dependencies and generated files; run static analysis
-#   make format     Format all C files
+#   make format     Format all C files with clang-format 19
 #   make docs       Regenerate the reference and man pages
 #   make bench      Run the benchmarks
 #   make fuzz       Fuzz each target for FUZZ_SECONDS (60)
@@ -34,7 +34,7 @@ FAILOVERS    ?= 2
 CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 
-.PHONY: help run test test-all test-cluster build lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist clean deps deps-test deps-all
+.PHONY: help run test test-all test-cluster build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -53,6 +53,9 @@ test-cluster:
 	@tests/cluster/run.sh $(BUILD) $(PYTHON) -B -m pytest -v -s -p no:cacheprovider tests/cluster/scenarios.py $(TEST_ARGS)
 
 build: deps
+	@BUILD_TARGETS=programs tools/build.sh $(BUILD) $(RELEASE)
+
+build-tests: deps-test
 	@tools/build.sh $(BUILD) $(RELEASE)
 
 deps:
@@ -64,44 +67,46 @@ deps-test:
 deps-all:
 	@tools/deps.sh build test all
 
-lint: deps-all
+lint:
+	@tools/deps.sh build lint
 	@tools/lint.sh
 
 format:
-	@clang-format -i $$(git ls-files '*.c' '*.h' '*.cpp')
+	@clang-format-19 -i $$(git ls-files '*.c' '*.h' '*.cpp')
 
-docs: build
+docs:
+	@tools/deps.sh build docs
+	@BUILD_TARGETS="gen_docs gen_docs_electctl" tools/build.sh $(BUILD) $(RELEASE)
 	@./$(BUILD)/gen_docs docs
 	@./$(BUILD)/gen_docs_electctl docs
 	@tools/gen_docs_api.py
 
-bench: build
-	@tools/deps.sh test all bench
+bench: build-tests
+	@tools/deps.sh all bench
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/compare.py)
 	@$(PYTHON) bench/run.py $(BENCH_ARGS)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/shards.py)
 
-fuzz: deps-all
+fuzz:
+	@tools/deps.sh build fuzz
 	@tools/fuzz.sh $(FUZZ_SECONDS)
 
-sim: build
+sim: build-tests
 	@./$(BUILD)/tests/sim/sim --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/quorum/qsim --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/quorum/qsim --replicated --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/record/rsim --seeds $$(($(SIM_SEEDS) / 10 + 1))
 	@./$(BUILD)/tests/sim/session/ssim --seeds $$(($(SIM_SEEDS) / 10 + 1))
 
-chaos: build
-	@tools/deps.sh test
+chaos: build-tests
 	@$(PYTHON) tests/chaos/run.py --seconds $(CHAOS_SECONDS) $(if $(CHAOS_SEED),--seed $(CHAOS_SEED)) $(CHAOS_ARGS)
 	@$(MAKE) --no-print-directory failovers
 
-failovers: build
-	@tools/deps.sh test chaos
+failovers: build-tests
+	@tools/deps.sh chaos
 	@$(PYTHON) tests/chaos/store_failovers.py --failovers $(FAILOVERS) $(FAILOVERS_ARGS)
 
-crowd: build
-	@tools/deps.sh test
+crowd: build-tests
 	@$(PYTHON) tests/chaos/crowd.py --seconds $(CROWD_SECONDS) $(if $(CROWD_SEED),--seed $(CROWD_SEED)) $(CROWD_ARGS)
 
 install: deps

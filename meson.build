@@ -80,6 +80,9 @@ if not llhttp_dep.found()
   llhttp_dep = declare_dependency(link_with: llhttp_lib, include_directories: llhttp_inc)
 endif
 
+# One line for each optional part whose requirements are missing. tools/build.sh and tools/test.py read them.
+unbuilt = []
+
 # The library and what it consists of.
 subdir('src/base')
 subdir('src/core')
@@ -92,14 +95,16 @@ subdir('src/store/redis')
 subdir('src/http')
 subdir('src/agent_client')
 subdir('src/client')
-meson.override_dependency('election', election_dep)
 if meson.is_subproject()
   subdir_done() # who builds with the library wants neither agent nor tests, nor what these need
 endif
 
 protobuf_c_dep = dependency('libprotobuf-c', version: '>=1.4')
 yaml_dep = dependency('yaml-0.1')
-lmdb_dep = dependency('lmdb', version: '>=0.9.24')
+lmdb_dep = dependency('lmdb', version: '>=0.9.24', required: false)
+if not lmdb_dep.found() # its authors provide no .pc file
+  lmdb_dep = cc.find_library('lmdb', has_headers: ['lmdb.h'])
+endif
 
 subdir('src/auth')
 subdir('src/config')
@@ -113,7 +118,7 @@ subdir('src/agent')
 subdir('src/elector')
 subdir('src/electctl')
 
-installed = [election_lib, election_archive]
+installed = election_libs
 installed += executable('election-agent', 'src/agent/main.c', dependencies: agent_dep, install: true)
 installed += executable('elector', elector_sources, dependencies: elector_dep, include_directories: src_inc, install: true)
 electctl = executable('electctl', 'src/electctl/main.c', dependencies: electctl_dep, install: true)
@@ -206,6 +211,12 @@ configure_file(
   install_dir: get_option('prefix') / 'lib/systemd/system',
 )
 
+cmocka = dependency('cmocka', version: '>=1.1.5', required: false, disabler: true)
+if get_option('tests') and not cmocka.found()
+  unbuilt += 'The C unit tests are not built: cmocka 1.1.5 or later is not installed'
+endif
+configure_file(output: 'unbuilt.txt', command: ['printf', '%s\\n', unbuilt], capture: true)
+
 if not get_option('tests')
   subdir_done() # for packagers
 endif
@@ -235,15 +246,18 @@ test('docs-stale-electctl', gen_docs_electctl, args: ['--check', meson.current_s
 test('docs-stale-bites', gen_docs, args: ['--check', meson.current_source_dir() / 'src'], suite: 'lint', should_fail: true)
 
 # The library's examples, as a program of one's own is built; the tests run them.
-foreach example : ['either', 'minimal', 'priority', 'fenced', 'service']
-  executable('example-' + example, 'examples' / 'c' / example + '.c', dependencies: [election_dep, threads_dep])
+examples = []
+foreach example : election_dep.found() ? ['either', 'minimal', 'priority', 'fenced', 'service'] : []
+  examples += executable('example-' + example, 'examples' / 'c' / example + '.c', dependencies: [election_dep, threads_dep])
 endforeach
 
 # Test code is not optimized, and its 250 programs are linked with gold where it exists. That halves the time to build the tests.
 cmocka_dep = declare_dependency(
-  dependencies: dependency('cmocka', version: '>=1.1.5'),
+  dependencies: cmocka,
   compile_args: '-O0',
   link_args: cc.get_supported_link_arguments('-fuse-ld=gold'),
 )
 subdir('tests')
 subdir('bench')
+
+alias_target('programs', installed + examples + load_generators) # what `make build` builds

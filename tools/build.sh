@@ -24,6 +24,7 @@ set_werror() {
     echo "$1" >"$dir/.werror"
 }
 
+configured=false
 options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     find "$dir/" -mindepth 1 -delete
@@ -33,9 +34,15 @@ if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} -Dwerror=true "${others[@]}" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
     printf '%s' "$options" >"$dir/.options"
     echo true >"$dir/.werror"
+    configured=true
 elif [ ! -e "$dir/.werror" ] || { $werror && ! grep -q true "$dir/.werror"; }; then
     set_werror $werror
 fi
+# Meson does not notice when a missing optional library has been installed.
+if ! $configured && grep -qs . "$dir/unbuilt.txt"; then
+    meson setup --reconfigure "$dir" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
+fi
+grep -s '^libelection' "$dir/unbuilt.txt" || true
 # shellcheck disable=SC2086 # a list
 steps=$(ninja -C "$dir" -n ${BUILD_TARGETS:-} 2>/dev/null | tail -1 | sed -n 's/^\[[0-9]*\/\([0-9]*\)\].*/\1/p') || steps=0 # what is wrong is told below
 [ "${steps:-0}" -lt 10 ] || echo "Building ${BUILD_TARGETS:-all programs} ($steps steps)"

@@ -1,5 +1,5 @@
 # Structs and descriptors of the messages, from the .proto files.
-protoc_c = find_program('protoc-c')
+protoc_c_plugin = '--plugin=protoc-gen-c=' + find_program('protoc-gen-c').full_path()
 protoc = find_program('protoc')
 api_protos = ['election_agent.proto', 'health.proto', 'reflection.proto', 'reflection_v1alpha.proto']
 # protoc wants its files named from the path it searches.
@@ -16,7 +16,7 @@ foreach name : ['election_agent', 'health', 'reflection']
     name + '.pb-c',
     input: '../../api' / name + '.proto',
     output: [name + '.pb-c.c', name + '.pb-c.h'],
-    command: [protoc_c, api_proto_path, '--c_out=@OUTDIR@', '@PLAINNAME@'],
+    command: [protoc, protoc_c_plugin, api_proto_path, '--c_out=@OUTDIR@', '@PLAINNAME@'],
   )
 endforeach
 

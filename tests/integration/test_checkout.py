@@ -51,31 +51,31 @@ def test_warnings_fail_only_the_test_build_and_alternating_builds_keep_their_obj
     assert (tmp_path / "build/marker").exists()
 
 
-def test_without_apt_the_build_proceeds_or_lists_everything_that_is_missing(tmp_path):
-    for name in ("bash", "dirname", "cc", "meson", "ninja", "pkg-config", "python3", "protoc", "protoc-c"):
-        (tmp_path / name).symlink_to(shutil.which(name, path=os.defpath) or shutil.which(name))
-    result = run(ROOT / "tools/deps.sh", "build", env={"PATH": tmp_path})
-    assert (result.returncode, result.stderr) == (0, "")
-    (tmp_path / "ninja").unlink()
-    result = run(ROOT / "tools/deps.sh", "build", env={"PATH": tmp_path, "PKG_CONFIG_LIBDIR": tmp_path})
-    assert result.returncode == 1 and all(name in result.stderr for name in ("ninja", "libuv >= 1.44", "lmdb"))
-    assert "meson" not in result.stderr
+@pytest.mark.thorough
+def test_the_programs_are_configured_without_optional_libraries_and_the_rest_once_those_are_installed(tmp_path):
+    """The wrappers hide cmocka and the static jansson while the file `hidden` exists. LMDB has no .pc file throughout."""
+    hidden, out = tmp_path / "hidden", tmp_path / "out"
+    hidden.touch()
+    for name, script in {"cc": f'[ "$1" = -print-file-name=libjansson.a -a -e {hidden} ] && exec echo libjansson.a',
+                         "pkg-config": f'case $* in *lmdb*) exit 1 ;; *cmocka*) [ -e {hidden} ] && exit 1 ;; esac'}.items():
+        (tmp_path / name).write_text(f'#!/bin/sh\n{script}\nPATH=${{PATH#*:}} exec {name} "$@"\n')
+        (tmp_path / name).chmod(0o755)
+    env = {**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}", "CC": "cc", "CMAKE": "false", "BUILD_TARGETS": "build.ninja"}
 
+    def configure():
+        result = run(ROOT / "tools/build.sh", out, env=env)
+        assert result.returncode == 0, result.stderr
+        return re.findall("^libelection.*", result.stdout, re.M), set(re.findall(r"^build (\S+):", (out / "build.ninja").read_text(), re.M))
 
-def test_where_npm_cannot_install_only_the_javascript_tests_are_skipped(tmp_path):
-    (tmp_path / "tools").mkdir()
-    shutil.copy(ROOT / "tools/deps.sh", tmp_path / "tools")
-    (tmp_path / "tests/integration/js").mkdir(parents=True)
-    (tmp_path / "tests/integration/js/package-lock.json").write_text("{}")
-    programs = tmp_path / "bin"
-    programs.mkdir()
-    # All packages are there; this test is about what comes after them.
-    for name, script in (("npm", "echo 'npm ERR! code SELF_SIGNED_CERT_IN_CHAIN' >&2; exit 1"), ("dpkg-query", "echo install ok installed")):
-        (programs / name).write_text(f"#!/bin/sh\n{script}\n")
-        (programs / name).chmod(0o755)
-    told = run(tmp_path / "tools/deps.sh", "build", "test", env={**os.environ, "PATH": f"{programs}:{os.environ['PATH']}"})
-    assert told.returncode == 0
-    assert all(words in told.stderr for words in ("SELF_SIGNED_CERT_IN_CHAIN", "skipped", "NODE_EXTRA_CA_CERTS"))
+    programs, optional = {"election-agent", "electctl", "elector"}, {"src/client/libelection.a", "example-minimal", "tests/conformance/conformance"}
+    assert run(ROOT / "tools/check_requirements.sh", env=env).stderr == ""
+    messages, targets = configure()
+    assert messages == ["libelection is not built: it needs the static libjansson.a, which this system lacks"]
+    assert targets & (programs | optional) == programs
+    hidden.unlink()
+    messages, targets = configure()
+    assert messages == [] and programs | optional <= targets
+    assert "tests/" not in run("ninja", "-C", out, "-t", "commands", "programs").stdout.replace(str(ROOT), "")
 
 
 @pytest.mark.thorough

@@ -30,7 +30,7 @@ redis_scripts = custom_target(
     'schema/scripts/undo.lua',
   ),
   output: 'redis_scripts.c',
-  command: [find_program('/usr/bin/python3'), files('schema/embed.py'), '@OUTPUT@', '@INPUT@'],
+  command: [find_program('/usr/bin/python3', 'python3'), files('schema/embed.py'), '@OUTPUT@', '@INPUT@'],
 )
 store_redis_lib = static_library(
   'store_redis',
