@@ -1,0 +1,129 @@
+"""tools/deps.sh on simulated machines: what it installs, what it reports, and what it leaves behind."""
+import pathlib
+import re
+import shutil
+import subprocess
+
+import pytest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+UTILITIES = "bash cat chmod cmp comm cp dirname echo find grep ln mv rm sed sort tail xargs".split()
+
+
+class Machine:
+    """Every requirement is met until a test replaces a program. The file `absent` lists the packages that are not installed."""
+
+    def __init__(self, home):
+        self.home = home
+        for directory in ("tools", "bin", "usr/sbin", "etc/systemd/system/multi-user.target.wants"):
+            (home / directory).mkdir(parents=True)
+        for script in ("deps.sh", "check_requirements.sh", "apt_install.sh"):
+            shutil.copy(ROOT / "tools" / script, home / "tools")
+        deps = home / "tools/deps.sh"
+        deps.write_text(re.sub("/usr/(?=sbin|lib)", f"{home}/usr/", deps.read_text()))  # hides this machine's servers
+        for name in UTILITIES:
+            (home / "bin" / name).symlink_to(shutil.which(name))
+        for name in ("cc", "ninja", "pkg-config", "python3", "protoc", "protoc-gen-c"):
+            self.program(name, "")
+        self.program("meson", "echo 1.10.0")
+        self.program("id", "echo 0")
+        self.program("apt-get", 'echo "apt-get $*" >>calls')
+        self.program("apt-cache", "echo '  Candidate: 1:99.0-1'")
+        self.program("dpkg-query", '[ $# = 4 ] && ! grep -qsx "$4" absent && echo install ok installed; exit 0')
+
+    def program(self, name, script):
+        (self.home / "bin" / name).write_text(f"#!/bin/sh\n{script}\n")
+        (self.home / "bin" / name).chmod(0o755)
+
+    def lack(self, *packages):
+        (self.home / "absent").write_text("".join(f"{package}\n" for package in packages))
+
+    def run(self, script, *arguments):
+        return subprocess.run([self.home / "tools" / script, *arguments], cwd=self.home, capture_output=True, text=True, timeout=120,
+                              env={"PATH": self.home / "bin", "EA_TEST_SYSTEM_ROOT": self.home})
+
+    def installed(self):
+        calls = self.home / "calls"
+        return calls.read_text().partition("--no-remove")[2].split() if calls.exists() else []
+
+
+@pytest.fixture
+def machine(tmp_path):
+    return Machine(tmp_path)
+
+
+def test_without_apt_everything_that_is_missing_or_too_old_is_listed(machine):
+    (machine.home / "bin/apt-get").unlink()
+    result = machine.run("deps.sh", "build")
+    assert (result.returncode, result.stderr) == (0, "")
+    (machine.home / "bin/ninja").unlink()
+    machine.program("meson", "echo 0.61.2")
+    machine.program("pkg-config", '[ "$2" != libuv ]')
+    result = machine.run("deps.sh", "build")
+    assert result.returncode == 1
+    assert result.stderr.split("\n    ")[1:] == ["meson >= 1.0.0 (program)", "ninja (program)", "libuv >= 1.44 (development files)\n"]
+
+
+def test_only_what_the_target_lacks_is_installed(machine):
+    machine.lack("libcmocka-dev", "nginx-light", "clang")
+    machine.program("pkg-config", '[ "$2" != libuv ]')
+    machine.program("nginx", "")  # another build of it
+    for sets, expected in (["build"], ["libuv1-dev"]), (["build", "test"], ["libuv1-dev", "libcmocka-dev"]):
+        (machine.home / "calls").unlink(missing_ok=True)
+        result = machine.run("deps.sh", *sets)
+        assert (result.returncode, machine.installed()) == (0, expected), result.stderr
+
+
+def test_a_system_that_is_too_old_learns_what_it_lacks_before_anything_is_installed(machine):
+    machine.program("pkg-config", "exit 1")
+    machine.program("apt-cache", 'case $2 in libuv1-dev) v=1.43.0-1 ;; libcurl4-*) v=1:7.81.0-1 ;; *) v=99 ;; esac; echo "  Candidate: $v"')
+    result = machine.run("deps.sh", "build")
+    assert (result.returncode, machine.installed()) == (1, [])
+    assert result.stderr.splitlines()[1:] == ["    libcurl4-openssl-dev 7.87 or later is required, but this system offers 7.81.0-1",
+                                              "    libuv1-dev 1.44 or later is required, but this system offers 1.43.0-1"]
+
+
+def test_without_root_the_missing_packages_are_listed_and_only_those_of_the_build_stop_it(machine):
+    machine.program("id", "echo 1000")
+    machine.program("sudo", "exit 1")
+    machine.lack("haproxy", "pgbouncer")
+    result = machine.run("deps.sh", "build", "test")
+    assert result.returncode == 0 and "apt_install.sh haproxy pgbouncer\n" in result.stderr and "skipped" in result.stderr
+    (machine.home / "bin/ninja").unlink()
+    result = machine.run("deps.sh", "build", "test")
+    assert result.returncode == 1 and "apt_install.sh ninja-build haproxy pgbouncer\n" in result.stderr
+    assert machine.installed() == []
+
+
+@pytest.mark.parametrize("status", [0, 100])
+def test_a_new_server_is_neither_started_nor_enabled_and_an_existing_one_is_left_alone(machine, status):
+    wants, policy = machine.home / "etc/systemd/system/multi-user.target.wants", machine.home / "usr/sbin/policy-rc.d"
+    cluster = machine.home / "etc/postgresql/15/main/start.conf"
+    cluster.parent.mkdir(parents=True)
+    for name in ("nginx", "postgresql"):
+        (wants / f"{name}.service").symlink_to(f"/lib/systemd/system/{name}.service")
+    policy.write_text("#!/bin/sh\nexit 0\n")
+    policy.chmod(0o755)
+    (machine.home / "packages").write_text("installed nginx\ninstalled postgresql-common\nconfig-files haproxy\n")
+    machine.program("dpkg-query", 'if [ "$1" = -L ]; then printf "/etc/init.d/$2\\n/lib/systemd/system/$2.service\\n"; else cat packages; fi')
+    machine.program("update-rc.d", 'echo "$*" >>calls')
+    machine.program("apt-get", f"""
+        printf 'installed haproxy\\ninstalled postgresql-15\\n' >>packages
+        ln -s /lib/systemd/system/haproxy.service {wants}
+        echo auto >{cluster}
+        {policy} haproxy start && echo started >>calls
+        exit {status}""")
+    assert machine.run("apt_install.sh", "haproxy", "postgresql").returncode == status
+    assert sorted(link.name for link in wants.iterdir()) == ["nginx.service", "postgresql.service"]
+    assert (machine.home / "calls").read_text() == "haproxy disable\npostgresql-15 disable\n"
+    assert cluster.read_text() == "manual\n"
+    assert [(path.name, path.read_text()) for path in policy.parent.iterdir()] == [("policy-rc.d", "#!/bin/sh\nexit 0\n")]
+
+
+def test_where_npm_cannot_install_only_the_javascript_tests_are_skipped(machine):
+    (machine.home / "tests/integration/js").mkdir(parents=True)
+    (machine.home / "tests/integration/js/package-lock.json").write_text("{}")
+    machine.program("npm", "echo 'npm ERR! code SELF_SIGNED_CERT_IN_CHAIN' >&2; exit 1")
+    result = machine.run("deps.sh", "build", "test")
+    assert result.returncode == 0
+    assert all(words in result.stderr for words in ("SELF_SIGNED_CERT_IN_CHAIN", "skipped", "NODE_EXTRA_CA_CERTS"))
