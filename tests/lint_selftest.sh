@@ -58,7 +58,7 @@ rm -r "$tmp/src/net"
 includes && fail "a tree with nothing to check passes"
 
 printf 'int  main( void ){return 0;}\n' >"$tmp/bad.c"
-clang-format --style=file:.clang-format --dry-run -Werror "$tmp/bad.c" 2>/dev/null && fail "clang-format accepts anything"
+clang-format-19 --style=file:.clang-format --dry-run -Werror "$tmp/bad.c" 2>/dev/null && fail "clang-format accepts anything"
 
 printf 'int f(int *p) { int x; if (p) x = 1; return x; }\n' >"$tmp/bad.c"
 printf '[{"directory": "%s", "file": "%s/bad.c", "arguments": ["cc", "-c", "bad.c"]}]\n' "$tmp" "$tmp" >"$tmp/compile_commands.json"

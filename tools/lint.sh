@@ -61,13 +61,14 @@ finish() {
 
 check "include directions" /usr/bin/python3 tools/check_includes.py .
 check "vocabulary and struct names" /usr/bin/python3 tools/check_names.py .
-check "layout (make format)" clang-format --dry-run -Werror "${files[@]}"
 check "files over 800 lines" too_long
 check "documents wider than 100 columns" wide
 if [ "${1:-}" = quick ]; then
     check "generated documents" meson test -C build --no-rebuild --suite lint --logbase lintlog --quiet # tests run at the same time, and have the other one
     finish
 fi
+# Each version of clang-format lays out macros differently. Debian 12 and 13 both have this one.
+check "layout (make format)" clang-format-19 --dry-run -Werror "${files[@]}"
 check "every gate bites" bash tests/lint_selftest.sh
 # Nothing of it is run but what checks the documents: to read the sources, generated headers suffice.
 check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/elector/version.h" \
