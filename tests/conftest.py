@@ -12,18 +12,22 @@ import subprocess
 
 import pytest
 
+import prerequisites
+
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 HERE = pathlib.Path(__file__).parent
 
 # A developer's own settings must not reach the programs under test.
 for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "ELECTOR_", "ELECTION_", "NOTIFY_SOCKET", "WATCHDOG_"))]:
     del os.environ[variable]
+# An ordinary user's PATH on Debian lacks the directories of servers such as nginx.
+os.environ["PATH"] += ":/usr/sbin:/sbin"
 # A background job ignores SIGINT, and the programs under test would inherit that.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)
 
 # Nothing in them depends on how our programs were compiled.
-ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
+ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_dependencies", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
         "test_metrics", "test_operate", "test_real_cluster",
         "test_redis_scripts", "test_runner", "test_tour"}
 # Only these start programs with several threads.
@@ -42,6 +46,7 @@ def pytest_addoption(parser):
 
 def pytest_configure(config):
     config.stash[STDERR] = os.dup(2)
+    config.pluginmanager.register(prerequisites)
 
 
 def allow(config, seconds):

@@ -1,15 +1,18 @@
 """Counts test results from cmocka output and pytest reports. In CI, a skip that is not expected counts as a failure."""
+import collections
 import dataclasses
 import os
 import pathlib
 import re
 import xml.etree.ElementTree as ElementTree
 
-EXPECTED_SKIPS = pathlib.Path(__file__).resolve().parent.parent / "tests/expected_skips.txt"
+EXPECTED_SKIPS = pathlib.Path(__file__).resolve().parent.parent / os.environ.get("EA_TEST_EXPECTED_SKIPS", "tests/expected_skips.txt")
 
 CMOCKA_OK = re.compile(r"^\[       OK \] ", re.M)
 CMOCKA_FAILED = re.compile(r"^\[  FAILED  \] (?!tests?:|\d+ test)(\S+)", re.M)  # printed at the failure and again in the summary
 CMOCKA_SKIPPED = re.compile(r"^\[  SKIPPED \] (?!tests?:|\d+ test)(\S+)", re.M)
+
+skip_reasons: collections.Counter[str] = collections.Counter()
 
 
 @dataclasses.dataclass
@@ -29,12 +32,10 @@ class Counts:
 def count_skip(variant: str, test: str, reason: str) -> Counts:
     patterns = [line for line in EXPECTED_SKIPS.read_text().splitlines() if line.strip() and not line.startswith("#")]
     description = f"{variant}: {test}: {reason}"
-    if any(re.fullmatch(pattern, description) for pattern in patterns):
-        return Counts(skipped=1)
-    if os.environ.get("CI"):
+    if os.environ.get("CI") and not any(re.fullmatch(pattern, description) for pattern in patterns):
         print(f"unexpected skip in CI (see tests/{EXPECTED_SKIPS.name}): {description}", flush=True)
         return Counts(failed=1)
-    print(f"skipped: {description}", flush=True)
+    skip_reasons[reason] += 1
     return Counts(skipped=1)
 
 
@@ -59,7 +60,7 @@ def count_junit(variant: str, report: pathlib.Path) -> Counts:
         if case.find("failure") is not None or case.find("error") is not None:
             counts.failed += 1
         elif skip is not None:
-            reason = skip.get("message", "") if case.get("classname") else " ".join((skip.text or "").split())
+            reason = skip.get("message", "") if case.get("classname") else (skip.text or "").rpartition("Skipped: ")[2].rstrip("'\")")
             counts += count_skip(variant, f"{case.get('classname')}.{case.get('name')}".lstrip("."), reason)
         else:
             counts.passed += 1

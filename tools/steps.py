@@ -2,6 +2,7 @@
 import contextlib
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import tempfile
@@ -16,6 +17,8 @@ running: set[int] = set()  # process groups
 
 def members(group: int) -> str:
     """Its living processes, and what each waits for."""
+    if not shutil.which("ps"):
+        return ""
     table = subprocess.run(["ps", "-eww", "--forest", "-o", "pgid=,stat=,pid=,etime=,wchan:20=,args="], capture_output=True, text=True).stdout
     rows = (line.split(None, 1) for line in table.splitlines())
     return "".join(f"    {row[:200]}\n" for its, row in rows if int(its) == group and not row.startswith("Z"))

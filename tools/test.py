@@ -15,16 +15,19 @@ A test that fails is never retried. Randomized tests derive their seeds from EA_
 import argparse
 import concurrent.futures
 import functools
+import glob
+import importlib.util
 import json
 import os
 import random
 import re
+import shutil
 import sys
 import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from results import Counts, count_junit, count_program
+from results import Counts, count_junit, count_program, count_skip, skip_reasons
 from steps import ROOT, SILENCE_S, handle_signals, run
 
 PYTHON = "/usr/bin/python3"
@@ -61,6 +64,9 @@ BUILDS: dict[str, dict[str, Any]] = {
     },
 }
 
+# C tests that start another program, by the beginning of their names. tests/conftest.py skips the Python tests that lack one.
+C_TEST_PROGRAMS = {"conformance-redis": "redis-server", "conformance-postgres": "postgres", "unit-kube-tls": "openssl"}
+
 SANITIZERS = {
     "ASAN_OPTIONS": "abort_on_error=1:detect_leaks=1:detect_stack_use_after_return=1:strict_string_checks=1",
     "UBSAN_OPTIONS": "print_stacktrace=1:halt_on_error=1:abort_on_error=1",
@@ -70,6 +76,17 @@ SANITIZERS = {
 
 def report(text: str) -> None:
     print(text, flush=True)
+
+
+def has_program(name: str) -> bool:
+    return bool(shutil.which(name) or glob.glob(f"/usr/lib/postgresql/*/bin/{name}"))
+
+
+def has_module(name: str) -> bool:
+    try:
+        return importlib.util.find_spec(name) is not None
+    except ModuleNotFoundError:  # its parent package
+        return False
 
 
 def c_tests(name: str, suites: set[str], pattern: str | None = None) -> dict[str, str]:
@@ -103,8 +120,13 @@ def build(name: str, priority: Sequence[str]) -> bool:
 
 def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
     tests = c_tests(name, suites, pattern)
+    total = Counts()
+    for prefix, program in C_TEST_PROGRAMS.items():
+        for skipped in [test for test in tests if test.startswith(prefix) and not has_program(program)]:
+            total += count_skip(name, skipped, f"{program} is not installed")
+            del tests[skipped]
     if not tests:
-        return Counts()
+        return total
     directory, base = ROOT / BUILDS[name]["dir"], "-".join(sorted(suites))
     log = directory / "meson-logs" / f"{base}.json"
     log.unlink(missing_ok=True)
@@ -112,7 +134,6 @@ def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
     result = run(["meson", "test", "-C", str(directory), "--no-rebuild", "--quiet", "--logbase", base, "--timeout-multiplier", "8",
                   "--num-processes", str(CORES), *tests], {**os.environ, **SANITIZERS}, IDLE_SILENCE_S)
     results = [json.loads(line) for line in log.read_text().splitlines()] if log.exists() else []
-    total = Counts()
     for test in results:
         program, output = test["name"].rpartition(" / ")[2], test.get("stdout", "") + test.get("stderr", "")
         counts = count_program(name, program, test["result"], output)
@@ -126,6 +147,8 @@ def run_c_tests(name: str, pattern: str | None, suites: set[str]) -> Counts:
 
 
 def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part: str = "all") -> Counts:
+    if not has_module("pytest"):
+        return count_skip(name, what, "pytest is not installed, so no Python test ran")
     directory = ROOT / BUILDS[name]["dir"]
     junit, selection = directory / f"pytest-{what}-{part}.xml", directory / f"pytest-{what}-{part}.json"
     junit.unlink(missing_ok=True)
@@ -144,6 +167,11 @@ def run_pytest(name: str, pattern: str | None, what: str, *arguments: str, part:
     return counts
 
 
+def workers(count: int) -> list[str]:
+    """pytest's arguments for that many processes."""
+    return ["-n", str(min(JOBS_MAX, count)), *DISTRIBUTION] if has_module("xdist") else []
+
+
 def run_pass(title: str, *jobs: Callable[[], Counts]) -> Counts:
     """Runs the jobs concurrently and prints their sum."""
     start = time.monotonic()
@@ -160,24 +188,25 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
 
     # The thorough C tests are further store configurations. --rest runs them only in the sanitizer builds.
     suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
-    jobs = min(JOBS_MAX, CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE))
+    jobs = CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE)
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
-                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed and not serial", "-n", str(jobs), *DISTRIBUTION))
+                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed and not serial", *workers(jobs)))
     file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
-    # The file is missing only after a reported failure.
+    # The file is missing only after a reported failure or skip.
     selection: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}
     total.deferred = selection["deferred"]
     for mark in ("timed", "serial"):
-        workers: list[str] = ["-n", str(min(JOBS_MAX, CORES)), *DISTRIBUTION] if mark == "timed" else []
         files: list[str] = selection["files"].get(mark, [])
         if files:
-            total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *workers))
+            total += run_pass(f"{name}, {mark}", python(mark, *files, "-m", mark, *(workers(CORES) if mark == "timed" else [])))
     if chaos:
-        total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", "-n", "3", *DISTRIBUTION, part="all" if part == "all" else "quick"))
+        total += run_pass(f"{name}, chaos", python("chaos", "tests/chaos", *workers(3), part="all" if part == "all" else "quick"))
     return total
 
 
 def lint(quick: bool) -> Counts:
+    if quick and not (has_program("git") and (ROOT / ".git").exists() and has_module("yaml") and has_module("google.protobuf")):
+        return count_skip("lint", "quick checks", "the lint checks need a git checkout, python3-yaml and python3-protobuf")
     # `make lint` sets no limit for the analyzer.
     result = run([*IDLE, "tools/lint.sh", *(["quick"] if quick else [])], {"TIDY_NODES": "10000", **os.environ}, IDLE_SILENCE_S)
     match = re.search(r"^lint: (\d+) passed, (\d+) failed\n\Z", result.stdout, re.M)
@@ -213,6 +242,8 @@ def main() -> int:
                 total.failed += 1
                 continue
             report(f"{name}: built after {time.monotonic() - began:.0f} s")
+            for reason in filter(None, (ROOT / BUILDS[name]["dir"] / "unbuilt.txt").read_text().splitlines()):
+                total += count_skip(name, "build", reason)
             # Thorough tests are slow under a sanitizer and cover little more code. Those marked `sanitized` run anyway.
             part = "quick" if quick or (name != "release" and not options.only) else "rest" if options.rest else "all"
             for _ in range(options.repeat):
@@ -230,6 +261,8 @@ def main() -> int:
     if total.passed + total.failed == 0:
         report("no test ran")
         total.failed = 1
+    for reason, count in skip_reasons.most_common():
+        report(f"{count} skipped: {reason}")
     if quick and total.deferred:
         report(f"{total.deferred} tests were left to `make test-all`, which also runs chaos tests, sanitizers and static analysis")
     report(f"in {time.monotonic() - began:.0f} s")

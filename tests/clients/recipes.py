@@ -59,7 +59,7 @@ class Service:
         return lambda: wait_for(lambda: relay.accepted or not replica.running(), "the replica to campaign", STARTUP)
 
     def ticks(self):
-        import psycopg2  # only `make test-all` installs it
+        import psycopg2
 
         time.sleep(0.1)
         self.connection = self.connection or psycopg2.connect(self.database.url())

@@ -43,7 +43,7 @@ def test_good():
 
 
 def run_hanging(folder, *words):
-    for name in ("conftest.py", "pytest.ini"):
+    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(ROOT / "tests" / name, folder)
     (folder / "test_it.py").write_text(HANGING)
     own = f"--basetemp={folder / 'its'}"  # else it ends by removing the files of earlier runs, however many
@@ -77,6 +77,7 @@ def test_a_step_ends_though_its_child_keeps_the_output_open():
     wait_for(lambda: not is_alive(int(done.stdout)), "the child to end")
 
 
+@pytest.mark.skipif(not shutil.which("ps"), reason="ps is not installed")
 def test_a_silent_step_is_named_and_killed():
     done = steps.run(["sh", "-c", "kill -STOP $$"], silence_s=0.3)
     assert done.returncode == -signal.SIGKILL and re.match(r"silent for 0.3 s, and killed:\n.*kill -STOP", done.stdout)

@@ -214,8 +214,10 @@ def test_a_program_can_be_linked_statically(tmp_path):
     include = os.path.join(os.path.dirname(__file__), "..", "..", "include")
     sanitizer = {"asan": ["clang", "-fsanitize=address,undefined"], "tsan": ["clang", "-fsanitize=thread"]}.get(VARIANT, ["cc"])
     program = tmp_path / "program"
-    subprocess.run([*sanitizer, "-I", include, "-o", program, source, BUILD / "src/client/libelection.a", "-lssl", "-lcrypto",
-                    "-lhiredis", "-lpthread", "-ldl", "-lrt"], check=True)
+    archive = BUILD / "src/client/libelection.a"
+    flags = subprocess.check_output(["pkg-config", "--static", "--libs", BUILD / "meson-private/election.pc"], text=True, timeout=60).split()
+    subprocess.run([*sanitizer, "-I", include, "-o", program, source, *(archive if flag == "-lelection" else flag for flag in flags)],
+                   check=True, timeout=120)
     subprocess.run([program], check=True, timeout=30)
 
 

@@ -33,7 +33,7 @@ def test_help_version_print_and_check(tmp_path):
     again = run("--print-config", EA_CONFIG_FILE=str(file))
     # The comments say where a value came from, which differs.
     assert re.sub(r" *#.*", "", again.stdout) == re.sub(r" *#.*", "", printed.stdout)
-    assert run("--check-config", cwd=tmp_path).returncode == 0
+    assert run("--check-config", EA_EMBEDDED_PATH=str(tmp_path / "data")).returncode == 0
 
 
 @pytest.mark.parametrize("args, env, words", [
@@ -55,7 +55,7 @@ def test_a_wrong_setting_is_named_with_what_would_be_right(args, env, words):
 
 
 def test_an_unknown_variable_is_a_warning_only():
-    result = run("--check-config", EA_SERVICE_PORT="80")
+    result = run("--check-config", EA_SERVICE_PORT="80", EA_EMBEDDED_PATH=":memory:")
     assert result.returncode == 0 and "EA_SERVICE_PORT" in result.stderr
 
 

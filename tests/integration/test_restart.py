@@ -82,7 +82,7 @@ class Steady:
                         (("grpcio", self.grpcio), ("requests, one session", self.session), ("requests, new connections", self.fresh),
                          ("curl", self.curl))]
         self.node = None
-        if (js.MODULES / ".installed").exists():
+        if js.has_packages():
             self.node = subprocess.Popen(["node", js.MODULES.parent / "steady.mjs", proto.API, agent.grpc_target], stdin=subprocess.PIPE,
                                          stdout=subprocess.PIPE, text=True)
         for thread in self.threads:
@@ -209,7 +209,7 @@ def test_the_watchdog_hears_while_every_loop_runs(agents, tmp_path, monkeypatch)
 
 def test_a_socket_that_nobody_asked_for_ends_the_start(kept):
     agent = kept()
-    agent.settings["HTTP_PORT"] = 1
+    agent.settings["HTTP_PORT"] = free_port()
     agent.spawn()
     assert agent.process.wait(20) == 78
     agent.reader.join()

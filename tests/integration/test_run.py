@@ -172,7 +172,11 @@ def test_a_stopped_keeper_goes_on_and_a_stopped_front_disturbs_nothing(start, cl
     first = start(command="echo leads; read line; exit 0", term=f"{term}s", stdin=subprocess.PIPE)
     first.says("leads")
     second = start(term=f"{term}s")
+    # SIGSTOP takes effect later, and the frontend undoes it immediately. Only with the frontend paused can the test see both steps.
+    first.pause()
     os.kill(first.keeper, signal.SIGSTOP)
+    wait_for(lambda: stat_of(first.keeper)[0] == "T", "the keeper to stop")
+    first.go_on()
     wait_for(lambda: stat_of(first.keeper)[0] != "T", "the keeper to go on")
     first.pause()
     clock.advance(1.5 * term)

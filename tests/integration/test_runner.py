@@ -28,7 +28,7 @@ def run_suite(directory, source, expected_skips="", **env):
     shutil.copytree(TESTS.parent / "tools", directory / "tools")
     tests = directory / "tests"
     tests.mkdir(exist_ok=True)
-    for name in ("conftest.py", "pytest.ini"):
+    for name in ("conftest.py", "prerequisites.py", "pytest.ini"):
         shutil.copy(TESTS / name, tests)
     (tests / "expected_skips.txt").write_text(expected_skips)
     (tests / "test_sample.py").write_text(source)
@@ -59,6 +59,18 @@ def test_a_skip_at_import_fails_in_ci(tmp_path):
     (tmp_path / "tests/test_other.py").write_text("def test_it(): pass\n")
     source = "import pytest\npytest.importorskip('no_such_module')\ndef test_it(): pass\n"
     assert run_suite(tmp_path, source, CI="true") == "1 passed, 1 failed, 0 skipped"
+
+
+def test_a_test_whose_program_or_module_is_not_installed_is_skipped(tmp_path):
+    (tmp_path / "tests").mkdir()
+    (tmp_path / "tests/test_other.py").write_text("import google.not_installed\n")
+    source = """
+import subprocess
+def test_server(): subprocess.run(["nginx"], env={"PATH": "/nonexistent"})
+def test_misspelled_program(): subprocess.run(["ngnix"])
+def test_misspelled_module(): import ymal
+"""
+    assert run_suite(tmp_path, source) == "0 passed, 2 failed, 2 skipped"
 
 
 @pytest.mark.parametrize("result, output, summary", [

@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from harness import servers
+from harness import sdk, servers
 from harness.agent import SLOW, wait_for
 from harness.js import MODULES, needs_packages
 from harness.program import Program
@@ -76,13 +76,9 @@ def test_grpcurl_lists_describes_and_calls_everything(agent):
     assert holder.ended() == 0, holder.output
 
 
-def go():
-    return shutil.which("go") or servers.program("go-nocgo", "go")
-
-
 @pytest.mark.thorough
 def test_the_examples_in_go_are_as_go_wants_them():
-    tool = pathlib.Path(go())
+    tool = sdk.go()
     files = sorted(ROOT.glob("examples/*/*.go"))
     assert len(files) >= 2
     for file in files:

@@ -2,15 +2,14 @@
 import os
 import pathlib
 import re
-import shutil
 import subprocess
 import sys
 
 import pytest
 
 from elector import BUILD, SLOW, wait_for
+from harness import js, sdk
 from harness.program import Program
-from harness.servers import program
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 EXAMPLES = ROOT / "examples" / "elector"
@@ -33,7 +32,8 @@ class Application(Program):
         wait_for(lambda: self.log[:len(words)] == list(words), f"{words}, not {self.log}")
 
 
-@pytest.fixture(params=[[sys.executable, str(EXAMPLES / "leader.py")], ["node", str(EXAMPLES / "leader.mjs")]], ids=["python", "javascript"])
+@pytest.fixture(params=[[sys.executable, str(EXAMPLES / "leader.py")], pytest.param(["node", str(EXAMPLES / "leader.mjs")], marks=js.needs_node)],
+                ids=["python", "javascript"])
 def applications(request):
     made = []
 
@@ -80,12 +80,12 @@ def test_the_shell_example_tells_leading_from_following_and_from_not_knowing(kub
 COMPILED = {
     "c": ("leader.c", lambda source, out: ["cc", "-Wall", "-Wextra", "-Werror", source, "-o", out / "leader", "-lcurl"], lambda out: [out / "leader"]),
     "java": ("Leader.java", lambda source, out: ["javac", "-Xlint:all", "-Werror", "-d", out, source], lambda out: ["java", "-cp", out, "Leader"]),
-    "go": ("leader.go", lambda source, out: [shutil.which("go") or program("go-nocgo", "go"), "build", "-o", out / "leader", source], lambda out: [out / "leader"]),
+    "go": ("leader.go", lambda source, out: [sdk.go(), "build", "-o", out / "leader", source], lambda out: [out / "leader"]),
 }
 
 
 @pytest.mark.parametrize("language", [pytest.param(language, marks=[] if language == "c" else pytest.mark.thorough)
-                                      for language in COMPILED if language != "java" or shutil.which("javac")])
+                                      for language in COMPILED if language != "java" or sdk.has_jdk()])
 def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_path, language):
     name, compiler, command = COMPILED[language]
     subprocess.run(compiler(EXAMPLES / name, tmp_path), check=True)

@@ -48,7 +48,8 @@ def generate(home, names):
                 "-extfile", f"{name}.ext", "-out", f"{name}.crt")
 
     for ca in ("ca", "other-ca"):
-        openssl("req", "-x509", *new_key(ca), "-days", "2", "-subj", f"/CN={ca}", "-out", f"{ca}.crt")
+        openssl("req", "-x509", *new_key(ca), "-days", "2", "-subj", f"/CN={ca}", "-addext", "keyUsage=critical,keyCertSign,cRLSign",
+                "-out", f"{ca}.crt")
     signed("server", "ca", f"subjectAltName={names}")
     signed("client", "ca", "extendedKeyUsage=clientAuth", group="/O=testers")
     signed("worker", "ca", "extendedKeyUsage=clientAuth\nsubjectAltName=DNS:worker-1,URI:spiffe://test/worker")

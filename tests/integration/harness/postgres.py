@@ -2,6 +2,7 @@
 
 As a program, `python3 -m harness.postgres direct|pooled` prints a URL and serves until its standard input is closed.
 """
+import errno
 import fcntl
 import os
 import pathlib
@@ -26,7 +27,8 @@ def program(name):
     versions = sorted(pathlib.Path("/usr/lib/postgresql").glob("*/bin"), reverse=True)
     path = [os.environ.get("EA_TEST_POSTGRES"), *map(str, versions), os.environ["PATH"], "/usr/sbin"]
     found = shutil.which(name, path=":".join(filter(None, path)))
-    assert found, f"{name} is not installed; run tools/deps.sh test"
+    if not found:
+        raise FileNotFoundError(errno.ENOENT, "not installed; run tools/deps.sh test", name)
     return found
 
 

@@ -20,9 +20,10 @@ def load():
     with open(out / ".lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (out / ".done").exists():
+            plugin = pathlib.Path("/usr/bin/grpc_python_plugin").resolve(strict=True)
             subprocess.run(
                 ["protoc", f"-I{API}", f"--python_out={out}", f"--grpc_out={out}",
-                 "--plugin=protoc-gen-grpc=/usr/bin/grpc_python_plugin", *map(str, sources)],
+                 f"--plugin=protoc-gen-grpc={plugin}", *map(str, sources)],
                 check=True)
             (out / ".done").touch()
     if str(out) not in sys.path:

@@ -1,7 +1,6 @@
 """What stands between clients and an agent: nginx, HAProxy, Traefik and Caddy, as they are usually configured."""
 import os
 import pathlib
-import shutil
 import socket
 import subprocess
 
@@ -104,11 +103,7 @@ class Proxy:
         file = self.directory / "conf.yaml"  # Traefik goes by the name
         file.write_text({"nginx": NGINX, "haproxy": HAPROXY, "traefik": TRAEFIK, "caddy": CADDY}[kind].format(**values))
         (self.directory / "routes.yaml").write_text(ROUTES.format(**values))
-        if kind in ("traefik", "caddy"):
-            path = program(kind, kind)
-        else:
-            path = shutil.which(kind, path=os.environ["PATH"] + ":/usr/sbin")
-            assert path, f"{kind} is not installed"
+        path = program(kind, kind) if kind in ("traefik", "caddy") else kind
         command = {"nginx": [path, "-p", self.directory, "-c", file], "haproxy": [path, "-db", "-f", file], "traefik": [path, f"--configFile={file}"],
                    "caddy": [path, "run", "--adapter", "caddyfile", "--config", file]}[kind]
         with open(self.directory / "out", "w") as out:

@@ -50,7 +50,7 @@ import urllib.parse
 
 import pytest
 
-from harness import servers
+from harness import js, servers
 from harness.program import BUILD, Program, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
@@ -87,6 +87,8 @@ def go():
         version = re.search(r"go1\.(\d+)", execute(system, "version", cwd="/"))
         if version and int(version[1]) >= 21:
             return pathlib.Path(system)
+    if not (servers.INSTALLED / "go-nocgo/bin/go").exists():
+        pytest.skip("Go 1.21 or later is not installed")
     return servers.program("go-nocgo", "go")
 
 
@@ -95,7 +97,9 @@ def require_toolchain(language):
         go()
     elif language == "java" and not has_jdk():
         pytest.skip("JDK 17 or later is not installed; run tools/deps.sh clients")
-    elif language == "typescript" and not (TSC.exists() and shutil.which("node")):
+    elif language == "typescript" and not js.has_node():
+        pytest.skip(js.NO_NODE)
+    elif language == "typescript" and not TSC.exists():
         pytest.skip("the TypeScript compiler is not installed; run tools/deps.sh clients")
 
 

@@ -1,6 +1,5 @@
 """gRPC connections with streams that last: what an honest client does, and little more. One thread reads thousands of them, which grpcio could
 not."""
-import ctypes
 import resource
 import select
 import socket
@@ -10,6 +9,8 @@ from harness import h2
 
 SERVICE = b"/grpc.election_agent.v1.Election/"
 WINDOW = (1 << 31) - 1  # nobody has to be granted more in a run
+
+IP_MINTTL = 21
 
 
 def allow_files(count: int) -> None:
@@ -21,11 +22,8 @@ def allow_files(count: int) -> None:
 
 def vanish(connection: socket.socket) -> None:
     """From now on nothing that is sent to it is received or confirmed: to its peer it looks like a host without power."""
-    class Program(ctypes.Structure):
-        _fields_ = [("n", ctypes.c_ushort), ("code", ctypes.c_void_p)]
-
-    drop_all = ctypes.create_string_buffer(b"\6" + bytes(7), 8)  # BPF_RET | BPF_K: 0 bytes of a packet are wanted
-    connection.setsockopt(socket.SOL_SOCKET, 26, bytes(Program(1, ctypes.addressof(drop_all))))  # SO_ATTACH_FILTER
+    # The kernel drops packets with a lower TTL than this. Unlike a socket filter, that needs no privilege.
+    connection.setsockopt(socket.IPPROTO_IP, IP_MINTTL, 255)
 
 
 class Link:

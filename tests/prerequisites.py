@@ -1,0 +1,59 @@
+"""A pytest plugin that skips a test if a program or module that it needs is not installed.
+
+`make test` cannot install packages without root or without apt, and then runs every test that it can. In CI such a skip is a failure.
+"""
+import os
+import pathlib
+import re
+
+import pytest
+
+BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[1] / "build"))
+MODULES = {"google", "grpc", "psycopg2", "requests", "yaml"}
+PROGRAMS = {"g++", "git", "grpc_python_plugin", "haproxy", "initdb", "nginx", "node", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
+            "redis-cli", "redis-server"}
+LINKED_WITH_LIBELECTION = ("crowd_member", "election_", "example-", "library_worker")
+
+
+def missing_module(message):
+    found = re.search(r"No module named '(\w+)", message)
+    return f"the Python module {found[1]} is not installed" if found and found[1] in MODULES else None
+
+
+def missing_libelection():
+    unbuilt = BUILD / "unbuilt.txt"
+    return "libelection is not built" if unbuilt.exists() and "libelection" in unbuilt.read_text() else None
+
+
+def missing_program(path):
+    name = os.path.basename(path)
+    if name in PROGRAMS:
+        return f"{name} is not installed"
+    return missing_libelection() if name.startswith(LINKED_WITH_LIBELECTION) else None
+
+
+def skip(report, reason):
+    if reason:
+        report.outcome, report.longrepr = "skipped", (report.fspath, 0, f"Skipped: {reason}")
+
+
+def pytest_runtest_setup(item):
+    if item.path.name.startswith("test_library") and (reason := missing_libelection()):
+        pytest.skip(reason)
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_make_collect_report():
+    report = (yield).get_result()
+    if report.failed:
+        skip(report, missing_module(str(report.longrepr)))
+
+
+@pytest.hookimpl(hookwrapper=True)
+def pytest_runtest_makereport(call):
+    report = (yield).get_result()
+    error = call.excinfo and call.excinfo.value
+    if isinstance(error, ModuleNotFoundError):
+        skip(report, missing_module(str(error)))
+    elif isinstance(error, FileNotFoundError) and error.filename:
+        skip(report, missing_program(error.filename))
