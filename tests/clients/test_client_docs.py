@@ -159,7 +159,7 @@ def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
         wait_for(lambda: is_healthy(first) and is_healthy(second), "the health checks to pass")
     if language == "python":
         observer = project.spawn(bare_rig, "python follow.py")
-        wait_for(lambda: f"leader: {first}" in observer.output, "the observer to report the leader")
+        observer.wait_for(lambda: f"leader: {first}" in observer.output, "the observer to report the leader")
     terminate(leader)
     check_scheduler(bare_rig, follower)
 

@@ -25,7 +25,7 @@ def works(program, steps=1):
 
 
 def waits(program, leader):
-    wait_for(lambda: re.search(f"waiting for leadership.*{leader}", program.output), "the example to wait")
+    program.wait_for(lambda: re.search(f"waiting for leadership.*{leader}", program.output), "the example to wait")
 
 
 @pytest.mark.parametrize("example", ["python", "hold", *(pytest.param(name, marks=pytest.mark.thorough) for name in ("typescript", "go", "java"))])

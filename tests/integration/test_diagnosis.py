@@ -248,7 +248,7 @@ def test_a_hold_off_and_its_candidates_are_visible_everywhere(on, store, url, pr
     skip(2)
     for name, target in [("remote", ["--host", Electctl(first).host]), ("direct", direct)]:
         run = background(ELECTCTL, "run", "-v", *target, "--candidate", name, "job", "--", "true")
-        wait_for(lambda: "blocked by a hold-off" in run.output, f"the {name} candidate to report the hold-off", 20)
+        run.wait_for(lambda: "blocked by a hold-off" in run.output, f"the {name} candidate to report the hold-off", 20)
     for agent in (first, second):
         wait_for(lambda: info(agent).get("blocked") == "hold_off" and candidates(info(agent)) == {"remote", "direct"}, "the candidates")
         assert info(agent)["leader"] == "" and 0 < info(agent)["blocked_for"] <= 310000

@@ -180,7 +180,7 @@ class Watch(Program):
         self.run(BUILD / "electctl", "watch", *words, env={**os.environ, **env})
 
     def sees(self, pattern):
-        return wait_for(lambda: next((m for m in map(re.compile(pattern).search, list(self.log)) if m), None), f"{pattern!r} in {self.log}", 20)
+        return self.wait_for(lambda: next((m for m in map(re.compile(pattern).search, list(self.log)) if m), None), repr(pattern), 20)
 
 
 @pytest.fixture

@@ -224,7 +224,7 @@ def test_hold_off_does_not_count_against_wait(way, redis, agents, clock):
             redis.start()
         run = Program().run(BUILD / "electctl", *words, "-v", "--", "echo", "ran", env={**os.environ, **clock.environment()})
         stack.callback(run.kill)
-        wait_for(lambda: "blocked by a hold-off" in run.output, "the hold-off")
+        run.wait_for(lambda: "blocked by a hold-off" in run.output, "the hold-off")
         clock.advance(10)
         assert run.running() and "ran" not in run.log
         advance_until_exit(run.process, 30)

@@ -29,7 +29,7 @@ class Application(Program):
 
     def says(self, *words):
         """First of all this; an elector that is going may still have told who leads now."""
-        wait_for(lambda: self.log[:len(words)] == list(words), f"{words}, not {self.log}")
+        self.wait_for(lambda: self.log[:len(words)] == list(words), words)
 
 
 @pytest.fixture(params=[[sys.executable, str(EXAMPLES / "leader.py")], pytest.param(["node", str(EXAMPLES / "leader.mjs")], marks=js.needs_node)],

@@ -8,7 +8,7 @@ import urllib.request
 
 from harness.clock import environment as clock_environment
 from harness.ports import free_port
-from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, Program, wait_for
+from harness.program import BUILD, PATIENCE, SANITIZER, SLOW, VARIANT, NotYet, Program, wait_for
 
 __all__ = ["BUILD", "SANITIZER", "SLOW", "VARIANT", "free_port", "wait_for"]  # passed on
 
@@ -66,15 +66,17 @@ class Agent(Program):
         self.spawn(*args)
         if clock:
             clock.watch(self.pid)
-        (clock.wait_for if clock else wait_for)(lambda: self.ready() or self.process.poll() is not None, "the agent to be ready")
-        assert self.process.poll() is None, f"the agent ended with {self.process.returncode}:\n" + "\n".join(self.log)
+        self.wait_for(self.ready, "the agent to be ready", *((60, clock.wait_for) if clock else ()))
+        assert self.running(), f"the agent exited with status {self.process.returncode}:\n{self.final_output()}"
+        self.require_running()
         return self
 
     def ready(self):
         try:
-            return self.http("GET", "/readyz")[0] == 200
-        except OSError:
-            return False
+            status, _, body = self.http("GET", "/readyz")
+        except OSError as error:
+            return NotYet(error)
+        return status == 200 or NotYet(f"HTTP {status}: {body}")
 
     def events(self):
         """The log as objects."""

@@ -19,7 +19,7 @@ import tempfile
 import threading
 import time
 
-from harness.program import BUILD, wait_for
+from harness.program import BUILD, check_children, wait_for
 
 LIBRARY = BUILD / "tests/conformance/server_clock.so"
 # Shorter than the agent's timeouts and its stall detection, so a request that is in flight during one step does not fail.
@@ -118,6 +118,7 @@ class Clock:
         for _ in range(round(seconds / step)):
             if value := condition():
                 return value
+            check_children(what)
             self.advance(step, step=step)
         return wait_for(condition, f"{what}, after advancing the clock by {seconds} s", 2)
 

@@ -1,5 +1,4 @@
 """A program that uses libelection (election_rig.c): its events as lines, its commands on its standard input."""
-import contextlib
 import os
 import subprocess
 import threading
@@ -7,7 +6,7 @@ import time
 
 from harness import clock
 from harness.agent import Agent
-from harness.program import BUILD, SANITIZER, Program, wait_for
+from harness.program import BUILD, PATIENCE, SANITIZER, Program
 
 
 class Node(Program):
@@ -23,11 +22,18 @@ class Node(Program):
         self.complaints.start()
 
     def hear(self, line):
+        super().hear(line)
         at, _, text = line.partition(" ")
+        if text == "run":  # before this line, it may reject its configuration and exit
+            self.require_running()
         self.lines.append((int(at), text))
 
     def read_errors(self):
         self.errors = self.process.stderr.read()
+
+    def final_output(self):
+        self.complaints.join(PATIENCE)
+        return super().final_output() + self.errors
 
     def find(self, begins, after=0):
         """The first line from number `after` on that begins so: (its number, time, text)."""
@@ -37,24 +43,18 @@ class Node(Program):
         return None
 
     def wait(self, begins, after=0, seconds=15):
-        try:
-            return wait_for(lambda: self.find(begins, after), f"{self.name} to say: {begins}", seconds)
-        except AssertionError:
-            raise AssertionError("\n".join(f"{at} {text}" for at, text in self.lines) + f"\n{self.errors}\nwaited for: {begins}") from None
+        return self.wait_for(lambda: self.find(begins, after), f"{self.name} to print {begins!r}", seconds)
 
     def advance_to(self, begins, after=0, seconds=60):
         """Like wait(), but advances the test's clock meanwhile."""
-        with contextlib.suppress(AssertionError):
-            return clock.current.wait_for(lambda: self.find(begins, after), begins, seconds)
-        return self.wait(begins, after, 0)
+        return self.wait_for(lambda: self.find(begins, after), f"{self.name} to print {begins!r}", seconds, clock.current.wait_for)
 
     def token(self, after=0):
         """The fencing token of its next leadership."""
         return int(self.wait("start", after)[2].split()[1])
 
     def tell(self, command):
-        self.process.stdin.write(command + "\n")
-        self.process.stdin.flush()
+        self.write_line(command)
 
     def ask(self, command, answer, seconds=15):
         after = len(self.lines)

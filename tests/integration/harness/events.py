@@ -4,6 +4,7 @@ import subprocess
 import threading
 
 from harness.agent import wait_for
+from harness.program import NotYet
 
 
 class Events:
@@ -33,7 +34,7 @@ class Events:
         return [" ".join(x for x in (e["action"], e.get("election"), e["leader"]) if x) for e in list(self.told)]
 
     def wait(self, *words):
-        wait_for(lambda: len(self.told) >= len(words), f"{words}, got {self.words()}")
+        wait_for(lambda: not self.reader.is_alive() or len(self.told) >= len(words) or NotYet(self.words()), words)
         assert self.words()[:len(words)] == list(words)
         return self
 

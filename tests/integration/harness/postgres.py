@@ -67,8 +67,8 @@ class Server(Program):
         self.log.clear()
         env = env or clock.environment()
         self.run(*UNPRIVILEGED, "env", *(f"{k}={v}" for k, v in env.items()), *command, cwd=self.directory)
-        wait_for(lambda: ready in self.output or not self.running(), f"{self.name} to start", 20)
-        assert self.running(), self.output
+        self.wait_for(lambda: ready in self.output, f"{self.name} to start", 20)
+        self.require_running()
         return self
 
     def shut_down(self, number=signal.SIGINT):
@@ -135,7 +135,7 @@ class Postgres(Server):
         """kill -9 of a server process: the postmaster ends all others and recovers from the WAL."""
         before = self.output.count("is ready to accept")
         os.kill(int(self.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")), signal.SIGKILL)
-        wait_for(lambda: self.output.count("is ready to accept") > before, "crash recovery")
+        self.wait_for(lambda: self.output.count("is ready to accept") > before, "crash recovery")
 
 
 class PgBouncer(Server):

@@ -19,16 +19,72 @@ SEED = int(os.environ.get("EA_TEST_SEED", 1))  # tools/test.py draws one per run
 SANITIZER = re.compile(r"(AddressSanitizer|LeakSanitizer|ThreadSanitizer|UndefinedBehaviorSanitizer|runtime error:|Assertion .* failed)")
 
 
+monitored = {}  # by Popen object; see monitor()
+
+
+class NotYet:
+    """A false result of a condition, with the reason that wait_for() shows if it times out."""
+
+    def __init__(self, reason):
+        self.reason = reason
+
+    def __bool__(self):
+        return False
+
+    def __repr__(self):
+        return str(self.reason)
+
+
+def current_test():
+    return os.environ.get("PYTEST_CURRENT_TEST", "").rpartition(" ")[0]
+
+
+def is_error(status):
+    """Tests send SIGKILL in many ways, also to whole process groups."""
+    return status not in (0, -signal.SIGKILL)
+
+
+def is_crash(status):
+    return -status in (signal.SIGABRT, signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGSEGV)
+
+
+def monitor(process, name, output, is_failure=is_error):
+    """Once the process has failed, any wait of the current test fails with `output()`."""
+    monitored[process] = current_test(), name, output, is_failure
+
+
+def allow_exit(process):
+    monitored.pop(process, None)
+
+
+def exit_error(what, process, name, output):
+    return AssertionError(f"while waiting for: {what}\n{name} exited with status {process.returncode}:\n{output[-4000:]}")
+
+
+def check_children(what):
+    """Reports each failure once, so that the waits of the test's cleanup still work."""
+    if threading.current_thread() is not threading.main_thread():
+        return
+    for process, (test, name, output, is_failure) in monitored.copy().items():
+        if test != current_test():
+            allow_exit(process)
+        elif process.poll() is not None:
+            allow_exit(process)
+            if is_failure(process.returncode):
+                raise exit_error(what, process, name, output())
+
+
 def wait_for(condition, what, seconds=10):
-    """Waits for a condition, not for a time. Returns its truthy value."""
+    """Waits until the condition returns a true value, and returns that value. Fails early if a monitored process has failed."""
     end = time.monotonic() + seconds * PATIENCE
     pause = 0.002
     while True:
         value = condition()
         if value:
             return value
+        check_children(what)
         if time.monotonic() > end:
-            raise AssertionError(f"waited {seconds * PATIENCE} s for: {what}")
+            raise AssertionError(f"waited {seconds * PATIENCE} s for: {what}" + (f"\nlast result: {value}" if isinstance(value, NotYet) else ""))
         time.sleep(pause)
         pause = min(pause * 1.3, 0.03)  # most conditions hold soon, and polling the others costs CPU
 
@@ -73,6 +129,7 @@ class Program:
             "stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT, "text": True, "errors": "replace", **options})
         self.reader = threading.Thread(target=self.read, args=(self.process,), daemon=True)
         self.reader.start()
+        monitor(self.process, self.name, self.final_output, is_crash)
         return self
 
     def read(self, process):
@@ -93,7 +150,39 @@ class Program:
     def running(self):
         return self.process is not None and self.process.poll() is None
 
+    def final_output(self):
+        """Call after the exit. The wait is limited, because a child process may hold the pipe open."""
+        self.reader.join(PATIENCE)
+        return self.output
+
+    def require_running(self):
+        """From now on, an error status fails the test's waits, as a crash always does. signal() and ended() undo this."""
+        monitor(self.process, self.name, self.final_output)
+
+    def wait_for(self, condition, what, seconds=10, wait=wait_for):
+        """Waits for something that this program does. Fails with its output on a timeout, or as soon as it has exited."""
+        def check():
+            is_over = not self.reader.is_alive() and not self.running()  # read first, so that the condition sees the last line
+            if value := condition():
+                return value
+            if is_over:
+                allow_exit(self.process)
+                raise exit_error(what, self.process, self.name, self.final_output())
+            error = f"{value}\n" if isinstance(value, NotYet) else ""
+            return NotYet(f"{error}output of {self.name}:\n{self.output[-4000:]}")
+
+        return wait(check, what, seconds)
+
+    def write_line(self, line):
+        """For a program that was started with stdin=PIPE."""
+        try:
+            print(line, file=self.process.stdin, flush=True)
+        except BrokenPipeError:
+            self.wait_for(lambda: False, f"{self.name} to read {line!r}")
+
     def signal(self, number):
+        if number not in (signal.SIGSTOP, signal.SIGCONT, signal.SIGHUP):
+            allow_exit(self.process)
         self.process.send_signal(number)
 
     def pause(self):
@@ -116,6 +205,7 @@ class Program:
 
     def ended(self, seconds=20):
         """Waits for its end; the code."""
+        allow_exit(self.process)
         if not exits(self.process, seconds * SLOW):
             self.signal(signal.SIGABRT)
             self.process.wait()

@@ -6,6 +6,7 @@ import subprocess
 
 from harness import clock
 from harness.agent import free_port, wait_for
+from harness.program import NotYet, monitor
 from harness.servers import program
 
 NGINX = """
@@ -109,7 +110,8 @@ class Proxy:
         with open(self.directory / "out", "w") as out:
             self.process = subprocess.Popen([str(word) for word in command], stdin=subprocess.DEVNULL, stdout=out, stderr=out,
                                             env=os.environ | (clock.environment() if kind == "nginx" else {}))
-        wait_for(self.answers, f"{kind} to answer: {(self.directory / 'out').read_text()}")
+        monitor(self.process, kind, (self.directory / "out").read_text)
+        wait_for(self.answers, f"{kind} to answer")
 
     @property
     def grpc_target(self):
@@ -128,8 +130,8 @@ class Proxy:
                 return True
             with urllib.request.urlopen(self.url + "/livez", timeout=5) as answer:
                 return answer.status == 200
-        except OSError:
-            return False
+        except OSError as error:
+            return NotYet(f"{error}\n{(self.directory / 'out').read_text()[-4000:]}")
 
     def stop(self):
         self.process.kill()

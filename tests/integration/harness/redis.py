@@ -7,6 +7,7 @@ import subprocess
 
 from harness import clock
 from harness.agent import free_port, wait_for
+from harness.program import NotYet, monitor
 
 PROGRAM = os.environ.get("EA_TEST_REDIS", "redis-server")
 
@@ -110,7 +111,12 @@ class Server:
              "--daemonize", "no", "--dir", str(self.directory), *rate, *self.options],
             stdin=subprocess.DEVNULL, stdout=log, stderr=log, cwd=self.directory, env={**os.environ, **clock.environment()})
         log.close()
-        wait_for(self.answers, f"redis-server on port {self.port}")
+        return self.wait_until_ready()
+
+    def wait_until_ready(self):
+        name = f"redis-server on port {self.port}"
+        wait_for(self.answers, name)
+        monitor(self.process, name, lambda: (self.directory / "log").read_text(errors="replace"))
         return self
 
     def answers(self):
@@ -118,14 +124,14 @@ class Server:
             raise AssertionError(f"redis-server ended:\n{(self.directory / 'log').read_text()[-2000:]}")
         try:
             client = Client(self.port)
-        except OSError:
-            return False
+        except OSError as error:
+            return NotYet(error)
         try:
             client.call("PING")
         except RedisError:
             pass  # it wants a password, or loads its data: it answers
-        except OSError:
-            return False
+        except OSError as error:
+            return NotYet(error)
         finally:
             client.close()
         return True

@@ -6,7 +6,6 @@ import subprocess
 import threading
 
 from harness import clock
-from harness.agent import wait_for
 from harness.redis import Server
 
 FAST_SYNC = ("--repl-diskless-sync-delay", "0")
@@ -81,8 +80,7 @@ class Sentinel(Server):
         with open(self.directory / "log", "ab") as log:
             self.process = subprocess.Popen([self.program, "sentinel.conf", "--sentinel"], stdin=subprocess.DEVNULL,
                                             stdout=log, stderr=log, cwd=self.directory, env={**os.environ, **clock.environment()})
-        wait_for(self.answers, "the Sentinel")
-        return self
+        return self.wait_until_ready()
 
     def monitor(self, primary):
         """Makes it report another primary, without a failover."""

@@ -7,7 +7,7 @@ import subprocess
 
 from harness import clock
 from harness.electctl import advance_until_exit
-from harness.program import BUILD, SANITIZER, SLOW, Program, exits, wait_for
+from harness.program import BUILD, SANITIZER, SLOW, Program, exits
 
 ELECTCTL = BUILD / "electctl"
 UNAVAILABLE, HELD, ABORTED, ATTEMPTS_USED, MISCONFIGURED, TIMED_OUT = 69, 73, 75, 76, 78, 124
@@ -73,7 +73,7 @@ class Run(Program):
         self.run(ELECTCTL, "run", election, "--term", term, *words, "--", "sh", "-c", command, env=env, **options)
 
     def says(self, text, seconds=15):
-        return wait_for(lambda: text in self.output, f"{text!r} in:\n{self.output}", seconds)
+        return self.wait_for(lambda: text in self.output, repr(text), seconds)
 
     def crash(self):
         """As when its host fails: neither process reacts to the death of the other, so the lease is left to expire."""
@@ -89,12 +89,12 @@ class Run(Program):
 
     @property
     def keeper(self):
-        return wait_for(lambda: keeper_of(self.pid), "a keeper")
+        return self.wait_for(lambda: keeper_of(self.pid), "a keeper")
 
     @property
     def command(self):
         """The process id of the command."""
-        return wait_for(lambda: children(self.keeper), "a command")[0]
+        return self.wait_for(lambda: children(self.keeper), "a command")[0]
 
     def end(self):
         """Of a test, whatever state it is in: nothing is left."""

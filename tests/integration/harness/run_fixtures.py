@@ -56,10 +56,7 @@ class Shell(Terminal):
         os.write(self.master, keys.encode())
 
     def hears(self, pattern):
-        try:
-            return self.says(pattern, self.after)
-        except AssertionError:
-            raise AssertionError(f"waited for {pattern!r} in:\n{self.output}") from None
+        return self.says(pattern, self.after)
 
 
 @pytest.fixture

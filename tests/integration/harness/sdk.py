@@ -51,7 +51,7 @@ import urllib.parse
 import pytest
 
 from harness import js, servers
-from harness.program import BUILD, Program, wait_for
+from harness.program import BUILD, Program
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 SOURCES = ROOT / "tests/clients/adapters"
@@ -247,6 +247,7 @@ class Adapter(Program):
         self.command = tuple(command)
         self.reusable = not env and "resolve" not in options
         self.run(*command, *self.begin(options), stdin=subprocess.PIPE, env=environment(**(env or {})))
+        self.require_running()
         self.send("run")
 
     def begin(self, options):
@@ -260,10 +261,11 @@ class Adapter(Program):
         self.go_on()
         self.send("reset")
         with contextlib.suppress(AssertionError):
-            return bool(wait_for(lambda: self.all("reset"), "the reset", 2))
+            return bool(self.wait_for(lambda: self.all("reset"), "the reset", 2))
         return False
 
     def reuse(self, **options):
+        self.require_running()
         self.send(" ".join(["configure", *(urllib.parse.quote(argument, safe="") for argument in self.begin(options))]))
         self.send("run")
         return self
@@ -275,23 +277,19 @@ class Adapter(Program):
 
     def send(self, command):
         self.reusable = self.reusable and not command.startswith("block")
-        print(command, file=self.process.stdin, flush=True)
+        self.write_line(command)
 
     def all(self, *names):
         return [event for event in list(self.events) if event["event"] in names]
 
     def expect(self, name):
         """Waits for the next event of this type."""
-        try:
-            wait_for(lambda: len(self.all(name)) > self.consumed[name] or not self.reader.is_alive(), name)
-            event = self.all(name)[self.consumed[name]]
-        except (AssertionError, IndexError):
-            raise AssertionError(f"no {name!r} event:\n{self.output[-4000:]}") from None
+        event = self.wait_for(lambda: self.all(name)[self.consumed[name]:], f"the event {name!r}")[0]
         self.consumed[name] += 1
         return event
 
     def logs(self, text, times=1):
-        wait_for(lambda: self.output.count(text) >= times, f"the log message {text!r}")
+        self.wait_for(lambda: self.output.count(text) >= times, f"the log message {text!r}")
 
     def query(self, command="query"):
         self.send(command)

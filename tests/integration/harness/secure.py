@@ -9,6 +9,7 @@ import pytest
 
 from harness import certificates
 from harness.agent import Agent
+from harness.program import NotYet
 
 
 class SecureAgent(Agent):
@@ -27,9 +28,10 @@ class SecureAgent(Agent):
         try:
             connection.sock = self.context("worker").wrap_socket(socket.create_connection(("127.0.0.1", self.http_port), 20), server_hostname="localhost")
             connection.request("GET", "/readyz")
-            return connection.getresponse().status == 200
-        except OSError:
-            return False
+            response = connection.getresponse()
+            return response.status == 200 or NotYet(f"HTTP {response.status}: {response.read().decode()}")
+        except OSError as error:
+            return NotYet(error)
         finally:
             connection.close()
 

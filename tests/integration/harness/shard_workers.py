@@ -63,7 +63,13 @@ class Worker(Program):
         self.tenures, self.events, self.replies = {}, [], queue.Queue()
         # Linux shares CPU time between sessions first, so a starting JVM does not starve the other members. A worker exits when stdin ends.
         self.run(*program, stdin=subprocess.PIPE, stderr=subprocess.PIPE, env=sdk.environment(**env), start_new_session=True)
-        threading.Thread(target=lambda: self.log.extend(line.rstrip("\n") for line in self.process.stderr), daemon=True).start()
+        self.error_reader = threading.Thread(target=lambda: self.log.extend(line.rstrip("\n") for line in self.process.stderr), daemon=True)
+        self.error_reader.start()
+        self.require_running()
+
+    def final_output(self):
+        self.error_reader.join(PATIENCE)
+        return self.output
 
     def hear(self, line):
         if not line.endswith("}"):  # cut off by kill -9
@@ -82,13 +88,11 @@ class Worker(Program):
             self.tenures[key] = Tenure(self, event)
 
     def send(self, *words):
-        print(*words, file=self.process.stdin, flush=True)
+        self.write_line(" ".join(map(str, words)))
 
     def reply(self):
-        try:
-            return self.replies.get(timeout=15 * PATIENCE)
-        except queue.Empty:
-            raise AssertionError(f"{self.name} did not reply:\n{self.output[-4000:]}") from None
+        self.wait_for(self.replies.qsize, f"{self.name} to reply", 15)
+        return self.replies.get()
 
     def call(self, *words):
         self.send(*words)
@@ -109,7 +113,7 @@ class Worker(Program):
 
     def event(self, name):
         """Waits for the next event of this type."""
-        event = wait_for(lambda: next((one for one in self.events if one["event"] == name), None), f"{name} from {self.name}")
+        event = self.wait_for(lambda: next((one for one in self.events if one["event"] == name), None), f"{name} from {self.name}")
         self.events.remove(event)
         return event
 
@@ -117,7 +121,7 @@ class Worker(Program):
         return any(tenure.shard == shard and tenure.active for tenure in list(self.tenures.values()))
 
     def logs(self, text):
-        wait_for(lambda: text in self.output, f"{self.name} to log {text!r}")
+        self.wait_for(lambda: text in self.output, f"{self.name} to log {text!r}")
 
 
 class Group:

@@ -5,7 +5,7 @@ import re
 import shutil
 
 from harness import clock
-from harness.program import SANITIZER, Program, wait_for
+from harness.program import SANITIZER, Program
 
 
 class Terminal(Program):
@@ -32,7 +32,7 @@ class Terminal(Program):
 
     def says(self, pattern, after=0):
         """Waits for a line of this pattern behind the first `after` characters; its match."""
-        return wait_for(lambda: re.compile(f"^{pattern}$", re.M).search(self.output, after), f"{pattern!r} in:\n{self.output}", 20)
+        return self.wait_for(lambda: re.compile(f"^{pattern}$", re.M).search(self.output, after), repr(pattern), 20)
 
     def ctrl_c(self):
         os.write(self.master, b"\x03")
