@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -27,6 +28,8 @@
 
 #define WAKE_EVENT     UINT64_C(0xc10cc10cc10cc10c) /* neither a descriptor nor a pointer */
 #define TIMERFD_MAX_US 20000
+#define TIMER_FDS_MAX  256
+#define POLL_FDS_MAX   16
 
 #define EXPORT __attribute__((visibility("default")))
 
@@ -35,6 +38,7 @@ static int (*next_clock_gettime)(clockid_t, struct timespec *);
 static int (*next_epoll_pwait)(int, struct epoll_event *, int, int, const sigset_t *);
 static char pids_path[PATH_MAX];
 static int wake_fd = -1;
+static _Atomic int64_t timer_due_us[TIMER_FDS_MAX]; /* by descriptor; 0 unless it is an absolute timer */
 
 /*
  * A running CLOCK_MONOTONIC moves only in threads with an event loop, from their first wait on. Other threads pass
@@ -159,6 +163,13 @@ EXPORT int epoll_wait(int fd, struct epoll_event *events, int capacity, int time
     return epoll_pwait(fd, events, capacity, timeout_ms, NULL);
 }
 
+static int64_t boot_us(void)
+{
+    struct timespec now;
+    (void)clock_gettime(CLOCK_BOOTTIME, &now);
+    return to_us(now);
+}
+
 /*
  * The kernel cannot move a timer when the test moves the clock, so an absolute timer expires early instead. Its users,
  * electctl and libelection, use CLOCK_BOOTTIME, read the clock when they wake up, and set the timer again.
@@ -166,15 +177,92 @@ EXPORT int epoll_wait(int fd, struct epoll_event *events, int capacity, int time
 EXPORT int timerfd_settime(int fd, int flags, const struct itimerspec *value, struct itimerspec *old)
 {
     struct itimerspec early = *value;
-    if (shared->running && (flags & TFD_TIMER_ABSTIME) &&
-        (value->it_value.tv_sec || value->it_value.tv_nsec)) {
-        struct timespec now;
-        (void)clock_gettime(CLOCK_BOOTTIME, &now);
-        int64_t left_us = to_us(value->it_value) - to_us(now);
+    int64_t due_us = shared->running && (flags & TFD_TIMER_ABSTIME) ? to_us(value->it_value) : 0;
+    if (fd >= 0 && fd < TIMER_FDS_MAX) {
+        timer_due_us[fd] = due_us;
+    }
+    if (due_us != 0) {
+        int64_t left_us = due_us - boot_us();
         early.it_value = from_us(left_us < 1 ? 1 : left_us < TIMERFD_MAX_US ? left_us : TIMERFD_MAX_US);
         flags &= ~TFD_TIMER_ABSTIME;
     }
     return (int)syscall(SYS_timerfd_settime, fd, flags, &early, old);
+}
+
+static void expire_timers(const struct pollfd *fds, nfds_t count, int64_t now_us)
+{
+    for (nfds_t i = 0; i < count; i++) {
+        int fd = fds[i].fd;
+        int64_t due_us = fd >= 0 && fd < TIMER_FDS_MAX ? timer_due_us[fd] : 0;
+        if (due_us != 0 && due_us <= now_us) {
+            /* If the descriptor is no longer a timer, this fails without effect. */
+            (void)timerfd_settime(fd, 0, &(struct itimerspec){.it_value.tv_nsec = 1}, NULL);
+        }
+    }
+}
+
+/* Returns a descriptor that becomes readable when the test changes the time, or -1. */
+static int watch_clock(void)
+{
+    int fd = wake_fd >= 0 ? epoll_create1(EPOLL_CLOEXEC) : -1;
+    if (fd >= 0 &&
+        epoll_ctl(fd, EPOLL_CTL_ADD, wake_fd, &(struct epoll_event){.events = EPOLLIN | EPOLLET}) != 0) {
+        (void)close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/*
+ * poll() with a timeout on the shared clock. The test takes a sleeping thread for idle, and can advance by many seconds
+ * during a few milliseconds of real time. A negative timeout never expires.
+ */
+static int poll_us(struct pollfd *fds, nfds_t count, int64_t timeout_us)
+{
+    struct timespec left = from_us(timeout_us);
+    int watch = timeout_us != 0 && count <= POLL_FDS_MAX ? watch_clock() : -1;
+    if (watch < 0) {
+        return ppoll(fds, count, timeout_us < 0 ? NULL : &left, NULL);
+    }
+    struct pollfd all[POLL_FDS_MAX + 1];
+    for (nfds_t i = 0; i < count; i++) {
+        all[i] = fds[i];
+    }
+    all[count] = (struct pollfd){.fd = watch, .events = POLLIN};
+    int64_t end_us = boot_us() + timeout_us;
+    int ready;
+    do {
+        (void)next_epoll_pwait(watch, &(struct epoll_event){0}, 1, 0, NULL);
+        int64_t now_us = boot_us();
+        expire_timers(all, count, now_us);
+        left = from_us(end_us > now_us ? end_us - now_us : 0);
+        ready = ppoll(all, count + 1, timeout_us < 0 ? NULL : &left, NULL);
+    } while (ready == 1 && all[count].revents != 0);
+    for (nfds_t i = 0; i < count; i++) {
+        fds[i].revents = all[i].revents;
+    }
+    (void)close(watch);
+    return ready > 0 && all[count].revents != 0 ? ready - 1 : ready;
+}
+
+EXPORT int poll(struct pollfd *fds, nfds_t count, int timeout_ms)
+{
+    return poll_us(fds, count, timeout_ms * INT64_C(1000));
+}
+
+/* Only short sleeps are on the clock, because tests use commands such as `sleep 1000` for work that never ends. */
+EXPORT int nanosleep(const struct timespec *duration, struct timespec *remaining)
+{
+    if (wake_fd < 0 || duration->tv_sec != 0) {
+        return (int)syscall(SYS_nanosleep, duration, remaining);
+    }
+    int64_t end_us = boot_us() + to_us(*duration);
+    int result = poll_us(NULL, 0, to_us(*duration));
+    if (result != 0 && remaining != NULL) {
+        int64_t left_us = end_us - boot_us();
+        *remaining = from_us(left_us > 0 ? left_us : 0);
+    }
+    return result;
 }
 
 EXPORT int gettimeofday(struct timeval *restrict out, void *restrict zone)

@@ -121,13 +121,12 @@ def test_a_fenced_file_refuses_a_leader_that_was_stopped_in_the_middle_of_a_writ
         fcntl.flock(held, fcntl.LOCK_EX)
         wait_for(lambda: waits_for_a_lock(nodes[first].process.pid), "the leader to be in the middle of its write")
         nodes[first].pause()
-    clock.advance(4)
-    wait_for(lambda: written(file).get(second), "the other's line", 20)
+    # The example steps down after 0.5 s without a renewal, so the usual step would leave it only 0.1 s.
+    clock.wait_for(lambda: written(file).get(second), "the other's line", 20, step=0.05)
     nodes[first].signal(signal.SIGCONT)
     assert int(nodes[first].says(REFUSED)[1]) == first_token
     tokens = [int(line.split()[0]) for line in file.read_text().splitlines()]
-    # The successor may be elected more than once, because the moving clock can outrun its renewals.
-    assert tokens == sorted(tokens) and tokens[0] == first_token < tokens[-1]
+    assert tokens == sorted(tokens) and set(tokens) == {first_token, written(file)[second]}
     assert all(node.ctrl_c() == 0 for node in nodes.values())
 
 
