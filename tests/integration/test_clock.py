@@ -1,10 +1,13 @@
 """The movable clock. Other tests conclude from an advance that nothing happened, so it must really reach the programs."""
 import contextlib
+import os
+import sys
 
 import pytest
 
 from harness.events import Events
 from harness.postgres import Postgres
+from harness.program import Program
 from harness.redis import Server
 from test_redis import campaign
 
@@ -30,3 +33,43 @@ def test_a_lease_expires_on_the_clock_without_a_request(agents, clock, tmp_path,
         observer.wait("vacant job", "elected job a", "expired job a")
         assert [event for event in agent.events()[before:] if event["level"] != "info"] == []
         agent.stop()
+
+
+SLEEPS = {
+    "nanosleep": "libc.nanosleep((ctypes.c_long * 2)(0, 900_000_000), None)",
+    "poll": "libc.poll(None, 0, 900)",
+    "timerfd": "fd = libc.timerfd_create(time.CLOCK_BOOTTIME, 0); due = divmod(time.clock_gettime_ns(time.CLOCK_BOOTTIME) + 900_000_000, 10**9);"
+               "libc.timerfd_settime(fd, 1, (ctypes.c_long * 4)(0, 0, *due), None); libc.poll((ctypes.c_int * 2)(fd, 1), 1, -1)",
+}
+WORKERS = {
+    "thread": "t = threading.Thread(target=hashlib.pbkdf2_hmac, args=('sha256', b'', b'', 100000)); t.start(); t.join()",
+    "child": "subprocess.run([sys.executable, '-Sc', 'sum(range(10**6))'], env={})",  # like any child before it has loaded the library
+}
+
+
+def start_script(clock, script):
+    """Returns when the script has blocked. It prints "done" at its end."""
+    program = Program().run(sys.executable, "-uSc", f"import ctypes, hashlib, subprocess, sys, threading, time; libc = ctypes.CDLL(None); print('begun')\n"
+                            f"{script}\nprint('done')", env={**os.environ, **clock.environment()})
+    program.wait_for(lambda: program.log, "the script to begin")
+    return program
+
+
+@pytest.mark.parametrize("sleep", SLEEPS)
+def test_a_sleep_ends_when_the_clock_passes_its_deadline(clock, sleep):
+    program = start_script(clock, SLEEPS[sleep])
+    clock.advance(1.2)
+    assert program.log == ["begun", "done"]
+
+
+@pytest.mark.parametrize("worker", WORKERS)
+def test_a_step_waits_for_threads_and_processes_that_start_during_it(clock, worker):
+    program = start_script(clock, f"{SLEEPS['poll']}; {WORKERS[worker]}")
+    clock.advance(20)
+    assert program.log == ["begun", "done"]
+
+
+def test_a_step_waits_for_a_program_that_is_still_starting(clock):
+    program = Program().run(sys.executable, "-Sc", "sum(range(10**6)); print('done')")
+    clock.advance(20)
+    assert program.log == ["done"]

@@ -29,7 +29,6 @@ def test_agents_and_servers_may_fail_meanwhile(agents, servers, clock):  # noqa:
     fleet = [agents(name, **on(nodes)).start() for name in ("a", "b")]
     running = Program().run(BUILD / "electctl", "simulate", *QUICK, "-d", "20s", "-o", "json",
                             env={**os.environ, **clock.environment(), "ELECTCTL_HOST": Electctl(*fleet).host})
-    clock.watch(running.pid)
     clock.wait_for(lambda: any(" of 3 led" in line and " 0 of 3" not in line for line in running.log), "leaders", 10, step=0.1)
     fleet[0].kill()
     fleet[0].start()

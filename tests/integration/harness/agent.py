@@ -64,8 +64,6 @@ class Agent(Program):
     def start(self, *args, clock=None):
         """With `clock`, the agent's own waits during startup, such as for an unreachable node, take no real time."""
         self.spawn(*args)
-        if clock:
-            clock.watch(self.pid)
         self.wait_for(self.ready, "the agent to be ready", *((60, clock.wait_for) if clock else ()))
         assert self.running(), f"the agent exited with status {self.process.returncode}:\n{self.final_output()}"
         self.require_running()

@@ -42,6 +42,12 @@ def advance_until(condition, what, seconds=60):
     return current.wait_for(condition, what, seconds) if current else wait_for(condition, what, seconds)
 
 
+def children_of(pid, thread):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError), open(f"/proc/{pid}/task/{thread}/children", "rb", buffering=0) as file:
+        return set(map(int, file.read().split()))
+    return set()
+
+
 class Shared(ctypes.Structure):
     """struct server_clock."""
     _fields_ = [("mono_us", ctypes.c_int64), ("wall_us", ctypes.c_int64), ("running", ctypes.c_int64)]
@@ -64,6 +70,10 @@ class Clock:
         for path in [self.directory, *self.directory.iterdir()]:
             path.chmod(0o666 if path.suffix == ".pids" else 0o755)
         self.pids = {os.getpid()}  # for proxies and fake servers that are threads of the test
+        # Earlier tests have left these for reuse.
+        self.older_children = set().union(*(children_of(os.getpid(), thread) for thread in os.listdir("/proc/self/task")))
+        self.loadavg = os.open("/proc/loadavg", os.O_RDONLY)
+        self.known_id = None  # find_threads() has seen every thread up to this ID
         self.threads = {}
         self.unwatched = set()
         self.moved = threading.Condition()
@@ -72,6 +82,7 @@ class Clock:
         self.forget_threads()
         self.new_pids.close()
         os.close(self.wake)
+        os.close(self.loadavg)
         shutil.rmtree(self.directory)
 
     def environment(self):
@@ -87,13 +98,8 @@ class Clock:
         """The programs' Unix time, in seconds."""
         return time.time() + (self.shared.mono_us + self.shared.wall_us) / 1e6
 
-    def watch(self, pid):
-        """Each step also waits for this process, such as a fake server, which is not on the clock."""
-        self.pids.add(pid)
-
     def advance(self, seconds, each=None, step=STEP_S):
         """Lets the time pass as if the test had slept: in steps, each followed by the work that became due and by `each()`."""
-        self.find_threads()
         self.settle(1)
         left_us = round(seconds * 1e6)
         while left_us > 0:
@@ -127,7 +133,6 @@ class Clock:
         pool = concurrent.futures.ThreadPoolExecutor(1)
         future = pool.submit(function, *arguments, **keywords)
         pool.shutdown(wait=False)
-        self.find_threads()
         self.settle()
         return future
 
@@ -153,21 +158,24 @@ class Clock:
         self.settle()
 
     def settle(self, passes=2):
-        """Waits until all threads sleep. A message on loopback wakes its receiver before the sender can sleep, so none is in flight then.
-        One pass can miss a message to a thread that it has already checked."""
+        """Waits until all threads of the test and its descendants sleep. A message on loopback wakes its receiver before the sender can
+        sleep, so none is in flight then. One pass can miss a message to a thread that it has already checked."""
         end = time.monotonic() + BUSY_S
         idle_passes = 0
         while idle_passes < passes and time.monotonic() < end:
             idle_passes += 1
-            if new := self.new_pids.read():
-                self.pids.update(array.array("i", new))
-                self.find_threads()
+            if idle_passes == passes:
+                newest_id = os.pread(self.loadavg, 128, 0).split()[-1]
+                if newest_id != self.known_id:  # searching every time would double the cost of a step
+                    self.find_threads()
             for thread in self.threads.keys() - {threading.get_native_id()}:
                 pause = 0.0002
                 while self.is_busy(thread) and time.monotonic() < end:
                     idle_passes = 0
                     time.sleep(pause)
                     pause = min(pause * 2, 0.005)
+        if idle_passes == passes:  # a busy thread may have been creating one that has an ID but is not listed yet
+            self.known_id = newest_id
 
     def is_busy(self, thread):
         try:
@@ -183,15 +191,22 @@ class Clock:
         return rest[0] in b"RD"
 
     def find_threads(self):
-        for pid in list(self.pids):
+        self.pids.update(array.array("i", self.new_pids.read()))  # includes orphans, which are no longer descendants
+        pending = list(self.pids)
+        while pending:
+            pid = pending.pop()
             try:
-                threads = os.listdir(f"/proc/{pid}/task")
+                threads = set(map(int, os.listdir(f"/proc/{pid}/task"))) - self.unwatched
             except (FileNotFoundError, ProcessLookupError):
                 self.pids.remove(pid)
                 continue
-            for thread in set(map(int, threads)) - self.threads.keys() - self.unwatched:
-                with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                    self.threads[thread] = os.open(f"/proc/{pid}/task/{thread}/stat", os.O_RDONLY)
+            for thread in threads:
+                children = children_of(pid, thread) - self.pids - self.older_children
+                self.pids |= children
+                pending += children
+                if thread not in self.threads:
+                    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                        self.threads[thread] = os.open(f"/proc/{pid}/task/{thread}/stat", os.O_RDONLY)
 
     def forget_threads(self):
         while self.threads:

@@ -11,7 +11,6 @@ YES, NO, WRONG_USE, UNREACHABLE = range(4)
 
 def advance_until_exit(process, seconds):
     if seconds:
-        clock.current.watch(process.pid)  # it may not have registered itself yet
         end = clock.current.monotonic() + seconds
         while process.poll() is None and clock.current.monotonic() < end:
             clock.current.advance(clock.STEP_S)
