@@ -30,6 +30,8 @@ def reserve_block():
 def free_port():
     for port in itertools.islice(reserve_block(), BLOCK):
         with socket.socket() as probe:
+            # As the servers do. Otherwise TIME_WAIT blocks each used port for a minute, and a fast run exhausts its block.
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
                 probe.bind(("127.0.0.1", port))
                 return port
