@@ -3,6 +3,7 @@
  * responding while that clock stands still, because the kernel times its sleep in epoll_wait().
  */
 #undef _FILE_OFFSET_BITS /* else fopen() would be another name of fopen64() */
+#undef _FORTIFY_SOURCE   /* it would define poll() inline */
 #include "server_clock.h"
 
 #include <dlfcn.h>
