@@ -54,6 +54,13 @@ void arena_reset(struct arena *arena)
         mem_free(block);
     }
     rewind_to_first_block(arena);
+    POISON(arena->first, arena->first_bytes);
+}
+
+void arena_fini(struct arena *arena)
+{
+    arena_reset(arena);
+    UNPOISON(arena->first, arena->first_bytes);
 }
 
 /*
@@ -107,7 +114,8 @@ struct str arena_format(struct arena *arena, const char *format, ...)
 {
     va_list args;
     va_start(args, format);
-    size_t available = (size_t)(arena->end - arena->at);
+    /* Free space may be poisoned, and then cannot be written before it is allocated. */
+    size_t available = POISON_ENABLED ? 0 : (size_t)(arena->end - arena->at);
     va_list args_copy;
     va_copy(args_copy, args);
     int length = vsnprintf(arena->at, available, format, args);

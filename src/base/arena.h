@@ -11,6 +11,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "base/poison.h"
 #include "base/str.h"
 
 struct arena_block;
@@ -36,8 +37,17 @@ void arena_init(struct arena *arena, void *block, size_t bytes);
  */
 void arena_init_exact(struct arena *arena, void *block, size_t bytes);
 
-/* Frees all heap blocks. The arena can be used again, starting with the caller's block. */
+/*
+ * Frees all heap blocks. The arena can be used again, starting with the caller's block. AddressSanitizer
+ * reports any access to that block until it is allocated again.
+ */
 void arena_reset(struct arena *arena);
+
+/*
+ * Like arena_reset(), but returns the block to the caller. Use this if the block is on the stack or in a
+ * pool, where AddressSanitizer would otherwise report the next user of that memory.
+ */
+void arena_fini(struct arena *arena);
 
 /* The slow path of arena_alloc(): allocates `n` bytes from a new heap block. */
 void *arena_alloc_slow(struct arena *arena, size_t n) __attribute__((returns_nonnull));
@@ -53,6 +63,7 @@ static inline void *arena_alloc(struct arena *arena, size_t n)
     }
     void *p = arena->at;
     arena->at += (n + 15) & ~(size_t)15;
+    UNPOISON(p, n);
     return p;
 }
 

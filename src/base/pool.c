@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/mman.h>
 
+#include "base/poison.h"
+
 #define UNIT_BYTES   ((size_t)16)
 #define STEPS        4  /* the number of size classes per power of two */
 #define LARGEST_BITS 26 /* the largest block is 64 MiB */
@@ -56,6 +58,8 @@ bool pool_init(struct pool *pool, size_t bytes)
 void pool_fini(struct pool *pool)
 {
     if (pool->first != NULL) {
+        /* Blocks that were never freed can be poisoned, and the next mapping may get their addresses. */
+        UNPOISON(pool->first, (size_t)(pool->at - pool->first));
         (void)munmap(pool->first, (size_t)(pool->end - pool->first));
     }
     memset(pool, 0, sizeof *pool);

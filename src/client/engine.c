@@ -615,7 +615,7 @@ void engine_free(struct election *e)
             loop_timer_stop(e->loop, &e->timer);
             loop_free(e->loop);
         }
-        arena_reset(&e->arena);
+        arena_fini(&e->arena);
     }
     e->store = NULL;
     e->loop = NULL;

@@ -109,7 +109,7 @@ static void release_caller(struct loop *loop, struct loop_message *message)
 {
     struct checkpoint_call *call = CONTAINER_OF(message, struct checkpoint_call, release);
     struct election *e = call->election;
-    arena_reset(&call->arena);
+    arena_fini(&call->arena);
     (void)pthread_mutex_lock(&e->lock);
     call->done = true;
     (void)pthread_cond_broadcast(&e->changed);

@@ -207,7 +207,7 @@ static enum err submit(struct direct *direct, const struct election_request *req
     while (!direct->done) {
         run_for(direct->loop, REQUEST_MS);
     }
-    arena_reset(&arena);
+    arena_fini(&arena);
     copy->arena = NULL;
     return copy->err;
 }

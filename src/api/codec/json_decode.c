@@ -321,7 +321,7 @@ enum err json_decode(ProtobufCMessage *message, struct str body, uint64_t *assig
     const struct json_setter set = {.message = message, .assigned = assigned, .arena = arena, .error = error};
     enum err err = read_object(&set, body);
     parse_arena = NULL;
-    arena_reset(&values);
+    arena_fini(&values);
     return err != EA_OK ? error_wrap(error, "body") : EA_OK;
 }
 

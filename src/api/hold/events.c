@@ -27,7 +27,7 @@ static void send_event(struct hold_session *session, PB(HoldResponse) * response
         (void)call_send_event(call, STR(""), buf_str(&event));
         buf_fini(&event);
     }
-    arena_reset(&arena);
+    arena_fini(&arena);
 }
 
 static PB(HoldResponse) lease_event(const struct hold_session *session, const char *action)

@@ -58,7 +58,7 @@ struct observe_change *change_new(const struct change_fields *fields)
     change->packed = change_copy_str(&at, packed);
     change->event = change_copy_str(&at, buf_str(&event));
     buf_fini(&event);
-    arena_reset(&arena);
+    arena_fini(&arena);
     return change;
 }
 

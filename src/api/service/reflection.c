@@ -181,7 +181,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
     size_t backlog = 0;
     struct error error = ERROR_NONE;
     enum err err = respond(grpc, message, &arena, &backlog, &error);
-    arena_reset(&arena);
+    arena_fini(&arena);
     if (err != EA_OK) {
         grpc_finish(grpc, GRPC_INVALID_ARGUMENT, str_of(error.text));
     } else if (backlog > REFLECTION_BACKLOG_BYTES) {

@@ -137,7 +137,7 @@ static void on_message(struct grpc_call *grpc, struct str message)
     if (err == EA_OK && call->on_message != NULL) {
         call->on_message(call, request);
     }
-    arena_reset(&memory.arena);
+    arena_fini(&memory.arena);
 }
 
 static void on_client_end(struct grpc_call *grpc)

@@ -9,6 +9,7 @@
 
 #include "base/arena.h"
 #include "base/random.h"
+#include "helpers.h"
 
 static _Alignas(16) char block[512];
 
@@ -156,6 +157,41 @@ static void an_exact_one_uses_the_callers_block_to_its_end(void **state)
     arena_reset(&arena);
 }
 
+#if POISON_ENABLED
+static void read_byte(void *p)
+{
+    (void)*(volatile char *)p;
+}
+
+static bool read_is_reported(void *p)
+{
+    struct buf output = {0};
+    bool reported = run_in_child(read_byte, p, &output) != 0 && strstr(output.p, "AddressSanitizer") != NULL;
+    buf_fini(&output);
+    return reported;
+}
+
+static void asan_reports_a_read_after_a_reset(void **state)
+{
+    struct arena arena;
+    arena_init(&arena, block, sizeof block);
+    char *first = arena_zalloc(&arena, 16);
+    char *last = arena_zalloc(&arena, sizeof block - 16);
+    char *on_heap = arena_zalloc(&arena, 16);
+    assert_false(read_is_reported(first));
+    arena_reset(&arena);
+    assert_true(read_is_reported(first));
+    assert_true(read_is_reported(on_heap));
+
+    /* A new allocation makes only its own bytes accessible. */
+    assert_ptr_equal(arena_format(&arena, "%d", 1).p, first);
+    assert_false(read_is_reported(first));
+    assert_true(read_is_reported(last));
+    arena_fini(&arena);
+    assert_false(read_is_reported(last));
+}
+#endif
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -168,6 +204,9 @@ int main(void)
         cmocka_unit_test(formatting_without_a_block_works),
         cmocka_unit_test(an_exact_one_takes_what_it_is_asked_for),
         cmocka_unit_test(an_exact_one_uses_the_callers_block_to_its_end),
+#if POISON_ENABLED
+        cmocka_unit_test(asan_reports_a_read_after_a_reset),
+#endif
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

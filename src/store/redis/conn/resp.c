@@ -176,7 +176,7 @@ void resp_reader_init(struct resp_reader *reader)
 void resp_reader_fini(struct resp_reader *reader)
 {
     close_reader(reader);
-    arena_reset(&reader->arena);
+    arena_fini(&reader->arena);
 }
 
 void resp_reader_reset(struct resp_reader *reader)
