@@ -130,6 +130,12 @@ void http_server_held(struct http_server *server, int change);
 bool http_reject_tls(struct stream *stream, const uint8_t *bytes, size_t n);
 
 /*
+ * Removes the exchange's pointers into its connection. A connection must call this when it drops an exchange,
+ * finished or not, because a handler's reference can keep the exchange alive after the connection is freed.
+ */
+void http_exchange_detach(struct exchange *ex);
+
+/*
  * Notifies the handler, through on_gone, that the client of an unfinished exchange has disconnected. This
  * call frees the exchange if no exchange_hold() reference exists. The caller must therefore clear its own
  * pointers to the exchange first.

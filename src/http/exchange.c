@@ -167,6 +167,16 @@ void http_exchange_drain(struct exchange *ex)
     }
 }
 
+void http_exchange_detach(struct exchange *ex)
+{
+    ex->stream = NULL;
+    ex->conn_caller = NULL;
+    /* The log names the caller of an operation that completes later, such as a handover. */
+    if (ex->names.n > 0) {
+        ex->names = arena_str(&ex->arena, ex->names);
+    }
+}
+
 void http_exchange_gone(struct exchange *ex)
 {
     assert(!is_done(ex));

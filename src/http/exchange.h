@@ -127,7 +127,7 @@ struct exchange {
     struct str query; /* Still percent-encoded, without the '?'. */
     struct str host;  /* The :authority or Host header. */
     uint64_t peer;    /* A hash of the client's IP address. */
-    /* The names in the client's certificate (tls_stream_names()). Owned by the connection. */
+    /* The names in the client's certificate (tls_stream_names()). Valid as long as the exchange. */
     struct str names;
     /* Indexed by enum http_header. An absent header has p == NULL. Repeated headers are joined with ", ". */
     struct str *header;
@@ -137,7 +137,7 @@ struct exchange {
 
     /* The connection's client. Valid only in on_head and on_request. */
     struct http_caller *conn_caller;
-    /* The connection's stream. Valid until the response is complete or the client disconnects. */
+    /* The connection's stream, or NULL once the connection has dropped the exchange. */
     const struct stream *stream;
 
     /* --- set by the handler, in on_head or on_request --- */

@@ -22,7 +22,7 @@ static void record_denial(struct api_worker *worker, const struct exchange *ex, 
     atomic_fetch_add_explicit(&worker->denied, 1, memory_order_relaxed);
     if (log_limit_allow(&worker->api->denials, loop_now(worker->loop), &suppressed)) {
         char peer[64];
-        size_t n = ex->stream != NULL && !ex->gone ? stream_peer(ex->stream, peer, sizeof peer) : 0;
+        size_t n = ex->stream != NULL ? stream_peer(ex->stream, peer, sizeof peer) : 0;
         log_warning("auth", "request denied", LOG_STR("client", str_from(peer, n)),
                     LOG_TEXT("caller", caller), LOG_STR("why", reason),
                     LOG_INT("suppressed", (int64_t)suppressed));

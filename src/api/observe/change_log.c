@@ -273,7 +273,7 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
     cause->expires = mono_add_ms(now, CAUSE_RETENTION_MS);
     cause->method = call->method;
     authorize_identity(call, cause->caller);
-    if (ex->stream != NULL && !ex->gone) {
+    if (ex->stream != NULL) {
         cause->client[stream_peer(ex->stream, cause->client, sizeof cause->client - 1)] = '\0';
     }
     pthread_mutex_lock(&log->lock);

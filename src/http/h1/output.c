@@ -36,6 +36,7 @@ void h1_detach_exchange(struct h1_conn *h1)
     }
     h1->hx = NULL;
     hx->h1 = NULL;
+    http_exchange_detach(&hx->ex);
     if (!hx->ex.finished) {
         http_exchange_gone(&hx->ex);
     } else if (hx->ex.holds == 0) {

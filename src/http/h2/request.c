@@ -122,6 +122,7 @@ void h2_stream_detach(struct h2_stream *stream)
         }
     }
     struct exchange *ex = &stream->ex;
+    http_exchange_detach(ex);
     if (!ex->finished && !ex->gone) {
         http_exchange_gone(ex);
     }
