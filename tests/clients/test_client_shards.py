@@ -3,9 +3,12 @@ import contextlib
 import json
 import pathlib
 import re
+import signal
+import time
 
 import pytest
 
+from fault_proxy import forward, replace
 from harness import previous
 from harness.program import wait_for
 from harness.shard_workers import VARIANTS, Group
@@ -40,18 +43,56 @@ def moves(group, agent, count, reason):
         assert len(set(group.tenures()) - earlier) == count
 
 
-def test_all_languages_share_a_group_and_map_keys_to_the_same_shards(bare_rig):
-    with Group([bare_rig.agent.url], count=7) as group:
+def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
+    """One test, because starting the workers costs more than any of its steps."""
+    rig = bare_rig
+    rig.agent = rig.new_agent(AUTH_TOKENS_FILE=rig.tokens_file(member="candidate *")).start()
+    with Group([rig.proxy.url], {"ELECTION_BEARER": "member"}, count=7) as group:
         workers = [group.worker(variant) for variant in VARIANTS]
         for worker in workers:
             for key, digest in KEYS.items():
                 for count in (1, 7, 255):
                     assert worker.call("key", count, "x" + key.encode("utf-16-be", "surrogatepass").hex()) == {"shard": int(digest, 16) % count}, key
+        # Unlike supervise, run ends if an agent rejects its first requests. Later rejections must not end it.
+        group.balanced(*(worker.join(mode="run") for worker in workers))
+        for fault in (the_token_is_revoked, another_count_takes_over):
+            fault(rig, group, workers)
+            group.balanced(*workers)
         for worker in workers:
-            worker.join()
+            assert not worker.events, "run has ended"
+            worker.leave()
+            worker.join(mode="supervise")
         while workers:
             group.balanced(*workers)
             workers.pop().leave()
+
+
+def all_stop_and_report(group, workers, error):
+    for worker in workers:
+        wait_for(lambda: (state := worker.call("state"))["running"] and not state["held"] and error in state["last_error"],
+                 f"{worker.name} to give up its shards and report {error!r}")
+    wait_for(lambda: all(tenure.stopped for tenure in group.tenures()), "all work to stop")
+
+
+def the_token_is_revoked(rig, group, workers):
+    def reload(status, **rules):
+        rig.tokens_file(**rules)
+        rig.agent.signal(signal.SIGHUP)
+        wait_for(lambda: rig.agent.http("GET", "/status", headers={"Authorization": "Bearer member"})[0] == status, "the reload")
+
+    reload(401, other="candidate *")
+    expiry = time.monotonic() + group.options["term"] / 1000
+    all_stop_and_report(group, workers, "HTTP 401")
+    assert max(tenure.until for tenure in group.tenures()) <= expiry, "a refused renewal extended a lease"
+    reload(200, member="candidate *")
+
+
+def another_count_takes_over(rig, group, workers):
+    """Renewals still succeed, so only the response to Assign can stop the work."""
+    mismatch = replace(409, '{"code":"HELD","message":"shard count mismatch"}')
+    rig.proxy.default = lambda exchange: (mismatch if exchange.path.startswith("/groups/") else forward)(exchange)
+    all_stop_and_report(group, workers, "shard count mismatch")
+    rig.proxy.default = forward
 
 
 @pytest.mark.thorough
