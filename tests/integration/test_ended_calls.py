@@ -27,7 +27,7 @@ class RawCall:
     """A call on its own connection. Unlike a gRPC library, it leaves the deadline to the agent."""
 
     def __init__(self, agent, protocol, name, fields, headers, grpc_timeout):
-        self.protocol, self.name = protocol, name
+        self.protocol, self.name, self.fields = protocol, name, fields
         method = METHODS[name]
         target, body = Client.route(method, fields)
         if protocol == "http1.1":
@@ -167,7 +167,7 @@ def test_calls_that_wait_for_the_store(scenario, redis, clock, cause):
     calls = []
     for protocol in PROTOCOLS:
         for number, key in enumerate(keys):
-            name, fields = request(key, election=f"{protocol}-{number}", group=f"{protocol}-{number}", token="0")
+            name, fields = request(key, election=f"{protocol}-{number}", group=f"{protocol}-{number}", token="0", **{"from": None})
             calls.append((protocol, name, fields | ({"wait": fields["term"] // 3} if "wait" in fields else {})))
     redis.pause()
     scenario.start_calls(calls, grpc_timeout="20S")
@@ -179,13 +179,16 @@ def test_calls_that_wait_for_the_store(scenario, redis, clock, cause):
         scenario.revoke()
     elif cause == "shutdown":
         agent.signal(signal.SIGTERM)
-    scenario.close_connections(lambda call: call.name == "Handover" if cause == "revocation" else cause == "deadline" and call.protocol == "grpc")
+    ended = {"deadline": ENDED["deadline"], "revocation": lambda call: call.name in ("Handover", "Hold", "Observe") or "wait" in call.fields}
+    scenario.close_connections(ended.get(cause, ENDED["disconnect"]))
     if cause != "shutdown":
         scenario.reuse_connection_memory()
     redis.go_on()
     if cause != "shutdown":
-        clock.wait_for(lambda: scenario.pending() == 0 and changes(agent, "Campaign"), "the operations to complete")
-        assert {change["client"] for method in ("Campaign", "Handover") for change in changes(agent, method)} == {""}
+        clock.wait_for(lambda: scenario.pending() == 0, "the operations to complete")
+        scenario.cleanup.close()  # open connections would delay the shutdown
+        agent.stop()  # writes the remaining log lines
+        assert {change["client"] for method in METHODS for change in changes(agent, method)} == {""}
 
 
 def test_a_handover_is_logged_with_the_certificate_of_a_closed_connection(secure, pki, clock):  # noqa: F811
