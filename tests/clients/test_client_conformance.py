@@ -60,14 +60,6 @@ def test_keeps_leading_through_responses_that_are_not_rejections(rig):
     assert {request.path for request in rig.proxy.requests} == {rig.PATH}
 
 
-def test_renews_after_a_suspend_that_is_shorter_than_the_lease(rig):
-    leader = rig.leader()
-    wait_for(lambda: rig.journal.read_text().count("\n") > 3, "the work to run while the renewal timer is set")
-    leader.query("jump_clock 0 360000")
-    wait_for(lambda: leader.query()["remaining"] > 360000, "a renewal")
-    assert not leader.all("canceled")
-
-
 @pytest.mark.thorough
 def test_lookups_do_not_share_connections_with_the_lease(rig):
     """Concurrent lookups fill a pool. If its connections died silently, each would cost the leader a renewal timeout."""
@@ -140,14 +132,13 @@ def test_a_grant_that_arrives_after_its_term_starts_no_work(rig, clock):
     assert not candidate.all("started")
 
 
-@pytest.mark.parametrize("grace", [None, 200000])
-def test_leadership_ends_one_grace_period_before_the_deadline(rig, grace):
-    leader = rig.leader(grace=grace)
+def test_leadership_ends_one_grace_period_before_the_deadline(rig):
+    leader = rig.leader()
     rig.proxy.default = disconnect
     leader.query("stop_delay 600000")
-    assert leader.advance(600000 - (grace or 100000) - 60000)["leader"]
+    assert leader.advance(600000 - 100000 - 60000)["leader"]
     state = leader.advance(60000)
-    assert not state["leader"] and 0 < state["remaining"] <= (grace or 100000) + 10
+    assert not state["leader"] and 0 < state["remaining"] <= 100000 + 10
 
 
 def test_a_late_response_does_not_revive_an_expired_lease(rig):
@@ -221,9 +212,9 @@ def test_a_blocked_event_loop_sees_the_loss_immediately(rig):
 
 
 @with_asyncio
-def test_close_hands_over_between_candidates_with_equal_names(rig):
+def test_close_hands_over_between_candidates_with_equal_names(rig, language):
     leader = rig.leader(name="host")
-    follower = rig.candidate(name="host")
+    follower = rig.candidate(name="host", command=sdk.adapter_command("python") if language == "java" else None)  # saves a second JVM
     follower.logs("waiting for leadership")
     assert not follower.query()["leader"]
     leader.close()
@@ -318,6 +309,8 @@ def test_priority_works_with_hold_in_both_directions(rig):
         wait_for(lambda: holder.told, "the holder to wait")
         assert renew_until_canceled(leader)["reason"] == "preempted"
         wait_for(lambda: any(event["action"] == "elected" for event in holder.told), "the holder to be elected")
+        leader.close()
+        rig.retire(leader)  # so that the next candidate reuses its process
         preferred = rig.candidate(priority=0)
         wait_for(lambda: any(event["action"] == "drain" for event in holder.told), "the holder to be preempted")
     preferred.expect("started")

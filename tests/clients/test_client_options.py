@@ -1,6 +1,7 @@
 """Close, cancellation, retries and failures, under each option that changes them, as leader and as waiter.
 
 With an exact name, the rival has the client's name, so only the fencing token protects its lease. The `rig` fixture checks that lease.
+That is the stricter case, so a scenario also runs with a suffix only if the client then sends other requests.
 """
 import threading
 import time
@@ -18,8 +19,7 @@ MODES = {"close": "supervise", "cancel": "run"}  # the mode in which each comman
 with_both_names = pytest.mark.parametrize("exact_name", [None, 1], ids=["suffix", "exact"])
 with_both_phases = pytest.mark.parametrize("phase", ["request", "backoff"])
 # Python's threaded client is canceled by KeyboardInterrupt, which test_client_runtimes.py covers.
-with_each_stop = pytest.mark.parametrize("language, stop", [(language, stop) for language in [*sdk.LANGUAGES, "asyncio"] for stop in MODES
-                                                            if (language, stop) != ("python", "cancel")])
+STOPS = [(language, stop) for language in [*sdk.LANGUAGES, "asyncio"] for stop in MODES if (language, stop) != ("python", "cancel")]
 
 
 def wait_until_ended(adapter):
@@ -56,10 +56,9 @@ def interrupted_campaign(rig, phase, *, granted, **options):
     return candidate, disconnected
 
 
-@with_both_names
-@with_each_stop
-def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, stop, exact_name):
-    leader = rig.leader(name=NAME, exact_name=exact_name, mode=MODES[stop])
+@pytest.mark.parametrize("language, stop", STOPS)
+def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, stop):
+    leader = rig.leader(name=NAME, exact_name=1, mode=MODES[stop])
     leader.query("stop_delay 600000")
     leader.send("close 0" if stop == "close" else stop)
     assert leader.expect("canceled")["reason"] == "closed"
@@ -71,9 +70,8 @@ def test_a_stopped_leader_renews_until_its_work_returns_and_then_resigns(rig, st
     assert resigned_tokens(rig) == {leader.token} and not campaigns_after_resigning(rig)
 
 
-@with_both_names
 @with_both_phases
-@with_each_stop
+@pytest.mark.parametrize("language, stop, exact_name", [(*case, 1) for case in STOPS] + [(*case, None) for case in STOPS if case[1] == "cancel"])
 def test_a_stopped_waiter_disconnects_and_leaves_the_lease_alone(rig, stop, phase, exact_name):
     rig.rival_wins(NAME)
     waiter, disconnected = interrupted_campaign(rig, phase, granted=False, exact_name=exact_name, mode=MODES[stop])
@@ -116,20 +114,18 @@ def test_a_retried_campaign_takes_over_an_unreceived_grant_only_under_a_unique_n
     assert (candidate.expect("started")["token"] > granted) == bool(exact_name)
 
 
-@with_both_names
-def test_a_grant_that_cannot_be_confirmed_is_resigned_without_work(rig, exact_name):
+def test_a_grant_that_cannot_be_confirmed_is_resigned_without_work(rig):
     rig.proxy.faults.update(POST=[forward, hang], PATCH=[replace(502, "")])
-    candidate = rig.candidate(name=NAME, exact_name=exact_name, mode="supervise")
+    candidate = rig.candidate(name=NAME, exact_name=1, mode="supervise")
     wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation")
     rig.rival_wins(NAME)
     candidate.close()
     assert not candidate.all("started", "on_stop") and rig.proxy.sent("DELETE")[0].body["token"] == rig.proxy.sent("PATCH")[0].body["token"]
 
 
-@with_both_names
 @with_asyncio
-def test_supervise_resigns_after_on_stop_when_the_work_fails(rig, exact_name):
-    leader = rig.leader(name=NAME, exact_name=exact_name, mode="supervise", on_stop="wait")
+def test_supervise_resigns_after_on_stop_when_the_work_fails(rig):
+    leader = rig.leader(name=NAME, exact_name=1, mode="supervise", on_stop="wait")
     rig.proxy.faults["POST"] = [hang] * 100
     ask(leader, "fail", "on_stop")
     assert not leader.query()["leader"] and not rig.proxy.sent("DELETE")
@@ -139,10 +135,9 @@ def test_supervise_resigns_after_on_stop_when_the_work_fails(rig, exact_name):
     assert rig.proxy.sent("DELETE")[0].body["token"] == leader.token and len(leader.all("on_stop")) == 1
 
 
-@with_both_names
-def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock, exact_name):
+def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock):
     rig.stale_writes_allowed = float("inf")  # only the agent's clock moves, which no client can tolerate
-    leader = rig.leader(name=NAME, exact_name=exact_name)
+    leader = rig.leader(name=NAME, exact_name=1)
     leader.query("stop_delay 600000")
     clock.jump(600)
     rig.rival_wins(NAME)

@@ -178,16 +178,21 @@ PYTHON = {
         assert seen == [("inherited", True)], seen
     """,
 }
+# Starting an interpreter costs more than these cases. Those that disable logging or replace the resolver come last.
+IN_ONE_PROCESS = ["metadata that is not text is rejected", "a failing log handler does not affect the election",
+                  "a failure after cancellation does not end the run", "each cancellation callback runs once, even if another fails",
+                  "close does not wait inside a job, and supervise survives SystemExit", "a name keeps its addresses while DNS hangs"]
+SCRIPTS = {case: [case] for case in PYTHON if case not in IN_ONE_PROCESS} | {"cases that share a process": IN_ONE_PROCESS}
 
 
 @pytest.mark.parametrize("version", ["system", pytest.param("3.13", marks=pytest.mark.thorough)])
-@pytest.mark.parametrize("case", PYTHON)
-def test_python(bare_rig, case, version):
+@pytest.mark.parametrize("script", SCRIPTS)
+def test_python(bare_rig, script, version):
     python = "/usr/bin/python3" if version == "system" else servers.program(f"python={version}", "python")
-    program = bare_rig.spawn(python, "-X", "dev", "-c", PRELUDE + textwrap.dedent(PYTHON[case]),
+    program = bare_rig.spawn(python, "-X", "dev", "-c", "".join(PRELUDE + textwrap.dedent(PYTHON[case]) for case in SCRIPTS[script]),
                              PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and "Traceback" not in program.output, program.output
-    assert "ResourceWarning" not in program.output or "fork" in case, program.output
+    assert "ResourceWarning" not in program.output or "fork" in script, program.output
     assert not bare_rig.lease()
 
 

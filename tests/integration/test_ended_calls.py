@@ -160,8 +160,9 @@ def test_calls_that_wait_for_another_candidate(scenario, clock, cause):
             assert root.call("GetLeader", kind="default", election=f"{protocol}-{name}").first() == "NOT_FOUND", "an ended call was elected"
 
 
-@pytest.mark.parametrize("cause", ["deadline", "disconnect", "revocation", "shutdown"])  # standby needs the store
+@pytest.mark.parametrize("cause", ["deadline", "revocation", "shutdown"])  # standby would need the store
 def test_calls_that_wait_for_the_store(scenario, redis, clock, cause):
+    """Each cause leaves some calls open, and their clients disconnect."""
     agent = scenario.start_agent(DRIVER="redis", REDIS_URLS=redis.url, REDIS_OPERATION_TIMEOUT="60s")
     keys = [key for key, row in TABLE.items() if row.rate and key != "GetPods"]
     calls = []

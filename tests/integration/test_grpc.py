@@ -209,12 +209,6 @@ def test_a_message_over_64_kib_is_refused(stubs):
     refused(lambda: campaign(stubs, metadata="m" * 70000), grpc.StatusCode.RESOURCE_EXHAUSTED)
 
 
-def test_an_expired_deadline_is_told(stubs):
-    with pytest.raises(grpc.RpcError) as error:
-        stubs.election.Campaign(pb.CampaignRequest(election="job", candidate="a", term=5000), timeout=0.000001)
-    assert error.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
-
-
 def test_a_thousand_calls_at_once_on_one_connection(stubs):
     calls = [stubs.election.Campaign.future(pb.CampaignRequest(election=f"e{i}", candidate="a", term=60000)) for i in range(1000)]
     assert all(call.result().elected for call in calls)

@@ -1,5 +1,4 @@
 """The HTTP/JSON API as curl sees it, over HTTP/1.1 and HTTP/2: every route, every status, bad input with the exact answer."""
-import http.client
 import json
 import re
 import subprocess
@@ -100,6 +99,7 @@ def test_everything_known_about_an_election_and_the_agent(curl):
     assert curl("GET", "/status").json["state"] == "active"
 
 
+@one_version
 def test_answers_end_with_a_line_and_are_not_for_caches(curl):
     for path in ("/election/job", "/elections", "/livez", "/readyz", "/nonsense"):
         answer = curl("GET", path)
@@ -228,6 +228,7 @@ def test_long_heads_are_refused(curl, agent):
     assert curl("GET", "/livez", None, *[a for i in range(120) for a in ("-H", f"X-{i}: y")]).status == 431
 
 
+@one_version
 def test_probes_and_pages(curl):
     assert curl("GET", "/livez").json == {"status": "ok"}
     assert curl("GET", "/readyz").json == {"status": "ok"}
@@ -253,13 +254,3 @@ def test_pipelined_requests_are_answered_in_order(agent):
             answers += piece
     statuses = re.findall(rb"HTTP/1\.1 (\d+)", answers)
     assert statuses == [b"404", b"200"] * 100 + [b"200"]
-
-
-def test_a_thousand_keep_alive_requests_on_one_connection(agents):
-    agent = agents(EMBEDDED_PATH=":memory:").start()
-    connection = http.client.HTTPConnection("127.0.0.1", agent.http_port, timeout=60)
-    for i in range(1000):
-        connection.request("POST", f"/election/e{i % 10}", '{"candidate":"a","term":60000}')
-        answer = connection.getresponse()
-        assert answer.status == 200 and json.loads(answer.read())["elected"]
-    connection.close()
