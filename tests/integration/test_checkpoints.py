@@ -5,7 +5,7 @@ import pathlib
 import pytest
 
 from harness.agent import wait_for
-from harness.redis_setup import all_count, on, servers  # noqa: F401
+from harness.redis_setup import all_count, lead_everywhere, on, servers  # noqa: F401
 from harness.rest_calls import campaign, resign
 
 PATH = "/elections/default/job/checkpoint"
@@ -38,6 +38,18 @@ def test_a_checkpoint_that_cannot_be_written_is_not_acknowledged(agent):
     wait_for(lambda: campaign(agent, "other", "b")[0] == 200, "other elections to continue")
     journal.rmdir()
     wait_for(lambda: write(agent, "done")[0] == 200, "the store to recover")
+
+
+def test_a_checkpoint_that_only_a_minority_of_redis_nodes_stores_is_not_acknowledged(agents, servers):
+    nodes = servers(3)
+    agent = agents(**on(nodes)).start()
+    lead_everywhere(agent, nodes, "job", "a", 60000)
+    for node in nodes[1:]:
+        node.call("ACL", "SETUSER", "default", "-set")
+    assert write(agent, "done")[0] == 412
+    for node in nodes[1:]:
+        node.call("ACL", "SETUSER", "default", "+set")
+    assert write(agent, "done")[0] == 200 and read(agent) == "done"
 
 
 def test_the_leader_replaces_a_checkpoint_from_a_host_with_a_wrong_clock(agents, redis):

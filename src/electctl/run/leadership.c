@@ -146,7 +146,18 @@ void leadership_retire(struct leadership *l)
     job_retire(l->election);
 }
 
-void leadership_end(struct leadership *l)
+bool leadership_end(struct leadership *l)
 {
+    struct election_stats *stats = mem_alloc(sizeof *stats);
+    bool is_marked_done = false;
+    stats->size = sizeof *stats;
+    (void)election_close(l->election); /* completes a pending handover */
+    size_t n = election_stats(l->election, stats) == ELECTION_OK ? stats->n_entries : 0;
+    for (size_t i = 0; i < n; i++) {
+        is_marked_done = is_marked_done || (stats->entries[i].act == ELECTION_ACT_HANDED_OVER &&
+                                            str_ends(str_of(stats->entries[i].node_id), STR(RUN_DONE)));
+    }
+    mem_free(stats);
     (void)election_free(l->election);
+    return is_marked_done;
 }

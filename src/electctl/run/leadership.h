@@ -34,8 +34,11 @@ int leadership_begin(struct leadership *l, const struct run_state *run);
 /* Resigns and stops campaigning. The store stays open until leadership_end(). */
 void leadership_retire(struct leadership *l);
 
-/* Closes the election and the store. Call it after leadership_retire(). */
-void leadership_end(struct leadership *l);
+/*
+ * Closes the election and the store. Call it after leadership_retire(). Returns true if the store confirmed a
+ * handover to a name that ends with RUN_DONE.
+ */
+bool leadership_end(struct leadership *l);
 
 /*
  * Returns libelection's handle for the lease that this host has won, or NULL if this host has not been

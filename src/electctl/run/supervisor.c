@@ -73,6 +73,7 @@ struct supervisor {
     bool has_command_failed;  /* the last run failed, timed out or was unhealthy */
     bool is_setsid;           /* the command was setsid(1), which forks the job and exits */
     bool is_detached;         /* setsid has exited, but the job that it forked is running */
+    bool is_marking_done;     /* with --once, the handover that marks the success has been requested */
     int64_t backoff_ms;
     pid_t probe; /* idle process that detects Ctrl-C (spawn_interrupt_probe()), or 0 */
     struct health_check health;
@@ -497,8 +498,9 @@ static bool step_finished(struct supervisor *s, struct mono now, int *code)
     if (!options->restart || s->exit_signal != 0 || done) {
         char name[ELECTION_NAME_BYTES];
         (void)snprintf(name, sizeof name, "%s" RUN_DONE, s->run->candidate);
-        if (done && options->once &&
-            (!leads || election_hand_over(s->leadership.election, name) != ELECTION_OK)) {
+        s->is_marking_done =
+            done && options->once && leads && election_hand_over(s->leadership.election, name) == ELECTION_OK;
+        if (done && options->once && !s->is_marking_done) {
             run_log(s->run, RUN_ALWAYS, "lease lost as the command finished; another host may run it again");
         }
         return true;
@@ -644,7 +646,9 @@ int supervisor_run(struct run_state *run, int socket_fd)
     if (s.started_at.us != 0) {
         finish_readmission(&s);
     }
-    leadership_end(&s.leadership);
+    if (!leadership_end(&s.leadership) && s.is_marking_done) {
+        run_log(run, RUN_ALWAYS, "cannot record the success of the command; another host may run it again");
+    }
     atomic_store(&run->shared->interrupted, s.exit_signal == SIGINT && code == 128 + SIGINT);
     mem_free(s.env);
     return code;

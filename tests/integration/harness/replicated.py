@@ -38,9 +38,12 @@ class Endpoint:
         with contextlib.suppress(OSError):
             sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             while data := source.recv(65536):
-                self.hold(data)
-                sink.sendall(data)
+                self.relay(data, source, sink)
         self.disconnect(source, sink)
+
+    def relay(self, data, source, sink):
+        self.hold(data)
+        sink.sendall(data)
 
     def hold(self, data):
         self.flowing.wait()

@@ -1,0 +1,146 @@
+"""One request of `electctl run` or another multi-step command fails, while the lease stays valid and the store works."""
+import subprocess
+
+import pytest
+
+from harness.electctl import NO, UNREACHABLE, YES, Electctl
+from harness.faulty_proxy import CAUSE, FaultyProxy
+from harness.program import wait_for
+from harness.rest_calls import leader_of
+from harness.run import ABORTED, ATTEMPTS_USED, UNAVAILABLE, address, run_once
+from harness.run_fixtures import at_noon, job, read  # noqa: F401
+
+READ = r"GET \S+/checkpoint"
+START, SUCCESS, FAILURE = (rf"PUT \S+/checkpoint.*result\W+{result}" for result in ("running", "succeeded", "failed"))
+RESIGN, HANDOVER = "DELETE /election/", "PUT /election/"
+DAILY = "--once-per=1d"
+WORK = "printf x >>work"
+
+
+@pytest.fixture
+def store(agents):
+    return agents(EMBEDDED_PATH=":memory:").start()
+
+
+@pytest.fixture
+def proxy(store):
+    proxy = FaultyProxy(store)
+    yield proxy
+    proxy.stop()
+
+
+def last_attempt(agent):
+    [row] = agent.json("GET", "/jobs")[1]["jobs"]
+    return row["last_attempt"]["result"], row["last_attempt"]["attempts"]
+
+
+def test_a_job_starts_only_after_its_record_was_read(job, store, proxy, clock):  # noqa: F811
+    """The second invocation would repeat the job if it took the error for a missing record."""
+    for _ in range(2):
+        fault = proxy.fail(READ, times=2)
+        run = job(DAILY, at=proxy, command=WORK)
+        assert run.ended_within(30) == 0 and fault.hits == 2
+        assert run.output.count("cannot read the last success") == 1 and CAUSE in run.output
+        assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)
+
+
+@pytest.mark.parametrize("step", [READ, START], ids=["read", "start"])
+def test_a_step_that_keeps_failing_ends_the_wait_and_frees_the_lease(job, store, proxy, clock, step):  # noqa: F811
+    proxy.fail(step)
+    run = job(DAILY, "--attempts=1", "--wait=0", at=proxy, command=WORK)
+    assert run.ended_within(30) == UNAVAILABLE and CAUSE in run.output
+    assert read("work") == "" and leader_of(store, "job") is None
+
+
+def test_without_a_limit_on_attempts_a_job_runs_although_its_start_was_not_recorded(store, proxy):
+    proxy.fail(START)
+    code, output = run_once(proxy, "job", DAILY, "-v", "--", "sh", "-c", WORK)
+    assert code == 0 and "cannot record the attempt" in output
+    assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)
+
+
+@pytest.mark.parametrize("applied", [False, True], ids=["rejected", "applied"])
+def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, proxy, clock, applied):  # noqa: F811
+    proxy.fail(START, times=1, applied=applied)
+    run = job(DAILY, "--attempts=1", at=proxy, command="echo started; read line; true", stdin=subprocess.PIPE)
+    clock.wait_for(lambda: "started" in run.log or not run.running(), "the command to start")
+    assert run.running() and "cannot record the attempt" in run.output, run.output
+    assert last_attempt(store) == ("running", 1)
+    run.process.stdin.close()
+    assert run.ended() == 0
+
+
+def test_the_lease_is_held_until_the_success_is_recorded(job, store, proxy):  # noqa: F811
+    fault = proxy.fail(SUCCESS)
+    first = job(DAILY, at=proxy, command=WORK)
+    wait_for(lambda: fault.hits, "the first write")
+    second = job(DAILY, "-v", command=WORK)
+    second.says("waiting,")
+    fault.end()
+    assert first.ended() == second.ended() == 0 and first.output == ""
+    assert read("work") == "x" and last_attempt(store) == ("succeeded", 1)
+
+
+def test_a_success_that_cannot_be_recorded_is_reported_after_one_term(job, store, proxy, clock):  # noqa: F811
+    fault = proxy.fail(SUCCESS)
+    started = clock.monotonic()
+    run = job(DAILY, at=proxy, command=WORK, term="15s")
+    wait_for(lambda: fault.hits, "the first write")
+    assert run.ended_within(30) == 0 and clock.monotonic() > started + 15
+    assert "cannot record the success" in run.output and CAUSE in run.output
+    assert read("work") == "x" and last_attempt(store) == ("lost", 1)
+
+
+def test_a_failure_that_cannot_be_recorded_still_counts(store, proxy, clock):
+    proxy.fail(FAILURE)
+    code, output = run_once(proxy, "job", DAILY, "-v", "--", "sh", "-c", "exit 42")
+    assert code == 42 and "failed with status 42" in output and "cannot record the failure" in output
+    clock.jump(3)  # an attempt without a leader counts as running for its first 2 s
+    assert Electctl(store).run("jobs")[0] == NO
+    assert run_once(store, "job", DAILY, "--attempts=1", "--", "true")[0] == ATTEMPTS_USED
+
+
+def test_a_failed_resignation_keeps_the_result_and_the_lease_expires(job, store, proxy, clock):  # noqa: F811
+    fault = proxy.fail(RESIGN)
+    assert job(DAILY, "--candidate=first", at=proxy, command=WORK, term="1h").ended_within(60) == 0
+    assert fault.hits and leader_of(store, "job") == "first"
+    clock.jump(3601)
+    assert run_once(store, "job", DAILY, "--", "sh", "-c", WORK) == (0, "") and read("work") == "x"
+
+
+def test_once_reports_that_it_could_not_mark_the_command_as_done(job, proxy, clock):  # noqa: F811
+    proxy.fail(HANDOVER, times=1)
+    run = job("--once", at=proxy, command=WORK)
+    assert run.ended_within(60) == 0 and "cannot record the success" in run.output
+    assert [run_once(proxy, "job", "--once", "--term=10m", "--", "sh", "-c", WORK) for _ in range(2)] == [(0, "")] * 2
+    assert read("work") == "xx"
+
+
+def test_a_preempted_command_stops_before_its_successor_starts_although_the_handover_fails(job, proxy, clock):  # noqa: F811
+    fault = proxy.fail(HANDOVER)
+    low = job("--priority=2", at=proxy, command="trap 'printf - >>work; exit 0' TERM; printf + >>work; echo started; sleep 1000 & wait")
+    low.says("started")
+    high = job("--priority=1", command=WORK)
+    clock.wait_for(lambda: not low.running() and not high.running(), "the preemption", 120)
+    assert (low.ended(), high.ended()) == (ABORTED, 0) and fault.hits and read("work") == "+-x"
+
+
+def test_a_command_keeps_running_while_its_renewals_move_to_another_agent_and_back(job, store, proxy, clock, request):  # noqa: F811
+    other = FaultyProxy(store)
+    request.addfinalizer(other.stop)
+    run = job(at=proxy, term="15s", env={"ELECTCTL_HOST": f"{proxy.url},{other.url}"})
+    run.says("leads")
+    for failing in proxy, other:
+        fault = failing.fail("PATCH ")
+        clock.advance(16)
+        assert fault.hits and run.running(), run.output
+        fault.end()
+
+
+def test_forget_reports_a_failed_write_and_frees_the_lease(store, proxy):
+    assert run_once(store, "job", DAILY, "--", "true") == (0, "")
+    proxy.fail(r"PUT \S+/checkpoint", times=1)
+    code, out, err = Electctl().run("jobs", "forget", "job", *address(proxy))
+    assert (code, out) == (UNREACHABLE, "") and CAUSE in err
+    assert last_attempt(store) == ("succeeded", 1) and leader_of(store, "job") is None
+    assert Electctl().run("jobs", "forget", "job", *address(proxy))[0] == YES
