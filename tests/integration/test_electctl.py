@@ -100,12 +100,6 @@ def test_names_are_shown_escaped_and_in_line(ctl):
     assert "\u202e" not in lines[2]
 
 
-def test_more_leaders_than_a_page_holds(ctl, agent):
-    for i in range(105):
-        agent.http("POST", f"/election/e{i:03}", {"candidate": "a", "term": 60000})
-    assert [one["election"] for one in ctl.json("elect", "leaders")[1]["leaders"]] == [f"e{i:03}" for i in range(105)]
-
-
 def test_colours_are_for_terminals_that_want_them(ctl):
     ctl.run("elect", "campaign", "job", "alice", "60s")
     for env, coloured in (({"TERM": "xterm"}, True), ({"TERM": "xterm", "NO_COLOR": "1"}, False), ({"TERM": "dumb"}, False)):

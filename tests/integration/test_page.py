@@ -7,8 +7,8 @@ import pytest
 
 from harness.agent import wait_for
 from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
+from harness.bulk import elect_all, pipeline, record_jobs
 from harness.callers import Callers
-from harness.calls import Client
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
@@ -84,9 +84,7 @@ def test_names_stay_text_and_the_policy_holds(agents, chromium):
 
 def test_five_thousand_elections_are_searched_as_quickly(agents, chromium):
     agent = agents(EMBEDDED_PATH=":memory:").start()
-    with Client(agent, "http1.1") as client:
-        for i in range(5000):
-            client.call("Campaign", kind="bulk", election=f"item-{i:04}", candidate=f"node-{i % 7}", term=3600000)
+    pipeline(agent, [("POST", f"/election/bulk/item-{i:04}", {"candidate": f"node-{i % 7}", "term": 3600000}) for i in range(5000)])
     page = Page(chromium, agent.url + "/")
     page.until(lambda: page.text("#count") == "5000", "all of them")
     assert len(page.all("#rows tr")) == 100
@@ -242,6 +240,15 @@ def test_jobs_are_listed_as_text_and_an_idle_job_is_not_a_vacancy(agent, chromiu
     page.all("#job-rows a")[1].click()
     page.until(lambda: "Last success" in page.text("#one .job") and "Idle" in page.text("#one .now"), "the job's details")
     assert not page.all("main img") and page.words() == []
+
+
+def test_jobs_beyond_the_first_page_are_counted(agents, chromium):
+    agent = agents(EMBEDDED_PATH=":memory:").start()
+    jobs = [f"default/job-{i:04}" for i in range(1001)]
+    elect_all(agent, jobs)
+    record_jobs(agent, jobs)
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: page.text("#job-count") == "1001", "all jobs")
 
 
 def test_a_hold_off_is_shown_for_an_election_that_never_had_a_leader(agents, chromium):

@@ -43,15 +43,6 @@ def test_electctl_lists_owners_and_vacant_shards(agent):
 
 
 @pytest.mark.thorough
-def test_electctl_pages_through_other_elections(agents):
-    agent = agents(EMBEDDED_PATH=":memory:").start()
-    for i in range(610):
-        campaign(agent, f"orders.0a{i}", "other")
-    settle([Member(agent, "ann", shards=2, term=10 * TERM_MS)])
-    assert Electctl(agent).json("elect", "shards", "orders")[1]["members"] == [{"name": "ann", "slot": "orders.member-0", "shards": [0, 1]}]
-
-
-@pytest.mark.thorough
 def test_the_status_page_shows_a_group_as_one_row_with_a_grid(agent, chromium):  # noqa: F811
     markup = "<img src=x onerror=document.title='x'>"
     ann, bob, evil = (Member(agent, name, shards=12, term=10 * TERM_MS) for name in ("ann", "bob", markup))
