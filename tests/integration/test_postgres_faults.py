@@ -10,6 +10,7 @@ from harness.clock import Clock, advance_until
 from harness.contenders import Contenders
 from harness.ports import free_port
 from harness.postgres import PgBouncer, Postgres
+from harness.program import wait_for
 from test_postgres import on, prefix, unavailable  # noqa: F401
 
 LONG = 600000
@@ -73,10 +74,10 @@ def test_clean_restart_and_vacuum_cause_no_holdoff(primary, on, clock):  # noqa:
     assert [agent.metric(EPOCHS) for agent in agents] == [0, 0]
 
 
-@pytest.mark.parametrize("pooled", [False, pytest.param(True, marks=pytest.mark.thorough)])
-def test_crash(primary, on, clock, pooled):  # noqa: F811
+@pytest.mark.thorough
+def test_crash_behind_pgbouncer(primary, on, clock):  # noqa: F811
     with PgBouncer(primary) as pooler:
-        agents = start_pair(on, (pooler.start() if pooled else primary).url())
+        agents = start_pair(on, pooler.start().url())
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
         with checked(clock, agents):
             primary.crash()
@@ -131,6 +132,24 @@ def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, clock):
             newcomer = on(url, LEASE_MAX_TERM="1h").start()
             assert "hold-off" in campaign(newcomer, "job", "b", LONG)[1]["message"]
             assert_holdoff(agents, token)
+
+
+def test_switchover_and_back_while_the_former_primary_is_a_standby(on, clock):  # noqa: F811
+    settings = {"log_statement": "all", "wal_retrieve_retry_interval": "50ms"}
+    with Postgres(**settings) as first, Postgres(first.start(), **settings) as second:
+        second.start()
+        agents = start_pair(on, first.url().replace("@", f"@127.0.0.1:{second.port},"))
+        token = campaign(agents[0], "job", "a", LONG)[1]["token"]
+        for count, (old, new) in enumerate([(first, second), (second, first)], 1):
+            wait_for(lambda: old.sql("SELECT state FROM pg_stat_replication") == "streaming", "replication")
+            seen = len(agents[0].log)
+            old.restart_as_standby_of(new)
+            clock.wait_for(lambda: any(line.count("read-only") >= 2 for line in agents[0].log[seen:]), "the agent to reject both standbys")
+            assert clock.call(new.sql, "SELECT pg_promote()") == "t"
+            clock.wait_for(lambda: all(agent.metric(EPOCHS) >= count for agent in agents), "the new epoch")
+            assert_holdoff(agents, token, grant_lost=False)
+            # Polling would hide a missing subscription, and PostgreSQL has no view of another session's channels.
+            clock.wait_for(lambda: "LISTEN" in new.output, "the subscription")
 
 
 @pytest.mark.thorough

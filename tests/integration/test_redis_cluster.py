@@ -8,7 +8,6 @@ from harness.contenders import Contenders
 from harness.redis import RedisError
 from test_redis import allow, campaign, extend, make_cluster, names_of, on, resign, says, servers, walk_through  # noqa: F401
 
-pytestmark = pytest.mark.thorough
 TERM = 15000
 
 
@@ -105,8 +104,20 @@ class Leader:
         self.clock.wait_for(self.rival_token, "a successor", 120)
 
 
+def test_a_leader_survives_a_failover_and_back(agents, servers, clock):  # noqa: F811
+    """The former primary stays reachable as a replica, and keeps its connections."""
+    nodes = make_cluster(servers, 1, spares=1)
+    agent = agents(**on_clusters([nodes], LEASE_MAX_TERM="1h")).start()
+    won = campaign(agent, "job", "x", 600000)[1]
+    for new in reversed(nodes):
+        fail_over(clock, nodes, new)
+        clock.wait_for(lambda: clock.call(extend, agent, "job", "x", 600000, token=won["token"])[0] == 200, "a renewal on the new primary")
+        assert not clock.call(campaign, agent, "job", "y", TERM)[1].get("elected")
+
+
 # --- one cluster of three ---
 
+@pytest.mark.thorough
 def test_every_promise_holds_while_one_cluster_fails_over_is_resharded_and_loses_its_memory(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3, spares=3)
     masters, spares = nodes[:3], nodes[3:]
@@ -170,6 +181,7 @@ def calls_of(node, command):
     return int(stats[0].split("=")[1].split(",")[0]) if stats else 0
 
 
+@pytest.mark.thorough
 def test_a_server_that_is_taken_out_of_its_cluster_does_not_draw_the_map(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
     settings = on_clusters([nodes])  # the one that is taken out is the first seed
@@ -184,6 +196,7 @@ def test_a_server_that_is_taken_out_of_its_cluster_does_not_draw_the_map(agents,
     assert before.ready() and after.ready()
 
 
+@pytest.mark.thorough
 def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3)
     agents("first", **on([nodes[0]], REDIS_MODE="cluster")).start().stop()  # of a fresh deployment every server would be searched for keys
@@ -202,6 +215,7 @@ def test_an_agent_is_ready_when_every_slot_can_be_decided(agents, servers, clock
     agents("other", **on([nodes[0]], REDIS_MODE="cluster")).start()
 
 
+@pytest.mark.thorough
 def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, servers, clock):  # noqa: F811
     nodes = make_cluster(servers, 3, spares=1)
     idle = make_cluster(servers, 3)
@@ -222,6 +236,7 @@ def test_nodes_are_told_of_when_they_change_and_not_when_slots_are_used(agents, 
 
 # --- a majority ---
 
+@pytest.mark.thorough
 def test_a_replica_that_lacks_the_last_writes_elects_nobody_before_the_longest_term_is_over(agents, servers, clock):  # noqa: F811
     """A quorum of one cluster: whatever its replica has not seen is lost with the master."""
     nodes = make_cluster(servers, 3, spares=1)
@@ -242,6 +257,7 @@ def test_a_replica_that_lacks_the_last_writes_elects_nobody_before_the_longest_t
     assert is_master(spare)
 
 
+@pytest.mark.thorough
 def test_a_slot_that_moves_in_two_clusters_of_three_never_has_two_leaders(agents, servers, clock):  # noqa: F811
     clusters = [make_cluster(servers, 3), make_cluster(servers, 3), make_cluster(servers, 1)]
     leader = Leader(clock, agents(**on_clusters(clusters, THREADS=2)).start(), "e0")
@@ -260,6 +276,7 @@ def test_a_slot_that_moves_in_two_clusters_of_three_never_has_two_leaders(agents
 
 # --- rights ---
 
+@pytest.mark.thorough
 def test_the_documented_rights_are_enough_for_clusters_too(agents, servers, clock):  # noqa: F811
     """Also for a slot that moves, and after it."""
     clusters = [make_cluster(servers, 3), make_cluster(servers, 1), make_cluster(servers, 1)]

@@ -7,6 +7,7 @@ import pytest
 
 from harness.agent import wait_for
 from harness.electctl import Electctl
+from harness.events import Events
 from harness.previous import previous_agent
 from harness.replicated import FAST_SYNC, Endpoint, Sentinel, sentinel_url, synchronize
 from harness.rest_calls import campaign, extend, resign, says
@@ -56,17 +57,20 @@ def doctor(url):
     return code, " ".join((out + err).split())
 
 
-@pytest.mark.thorough
-def test_elections_resume_when_the_endpoint_follows_a_failover_late(agents, pair, managed, clock):
+def test_elections_resume_when_the_endpoint_follows_each_failover_late(agents, pair, managed, clock):
     primary, replica, _ = pair
     endpoint = managed(Endpoint(primary))
     agent = agents(**on([endpoint])).start()
-    before = elect(agent, "alice", 15000)
-    primary.call("FAILOVER")
-    clock.wait_for(lambda: says(agent, "server is a replica"), "the agent to reach the demoted primary")
-    endpoint.target = replica
-    assert int(elect(agent, "bob", 15000)) > int(before)
-    assert agent.metric("election_agent_store_node_state", state="up") == 1
+    token = elect(agent, "alice", 15000)
+    for old, new, successor in (primary, replica, "bob"), (replica, primary, "carol"):
+        synchronize(old, new)
+        seen = len(agent.log)
+        old.call("FAILOVER")
+        clock.wait_for(lambda: any("server is a replica" in line for line in agent.log[seen:]), "the agent to reach the demoted primary")
+        endpoint.target = new
+        before, token = token, elect(agent, successor, 15000)
+        assert int(token) > int(before) and new.call("GET", "ela/job") == successor
+        assert agent.metric("election_agent_store_node_state", state="up") == 1
 
 
 @pytest.mark.thorough
@@ -158,13 +162,20 @@ def test_one_of_three_servers_rejoins_after_an_eviction(agents, servers, clock):
     renews(agent, "alice", token)
 
 
-def test_a_user_without_admin_commands_survives_a_reconnect(agents, servers):  # noqa: F811
+def test_a_user_without_admin_commands_survives_each_reconnect_and_misses_no_leader(agents, servers):  # noqa: F811
     [node] = servers()
     node.call("ACL", "SETUSER", "app", "on", ">pw", "~*", "&*", "+@all", "-@admin")
-    agent = agents(**on([f"redis://app:pw@127.0.0.1:{node.port}"])).start()
+    agent, other = agents(**on([f"redis://app:pw@127.0.0.1:{node.port}"])).start(), agents("other", **on([node])).start()
     token = elect(agent, "alice")
-    node.call("CLIENT", "KILL", "USER", "app")
-    renews(agent, "alice", token)
+    with Events(agent, "/elections/default/events") as observer:
+        observer.wait("leads job alice", "complete")
+        for missed in "first", "second":
+            agent.pause()  # so that the grant is published while the agent has no subscription
+            node.call("CLIENT", "KILL", "USER", "app")
+            elect(other, "bob", election=missed)
+            agent.go_on()
+            renews(agent, "alice", token)
+            wait_for(lambda: any(words.endswith(f"{missed} bob") for words in observer.words()), "the observer to learn of the grant")
 
 
 def test_a_unix_socket_serves_the_agent_and_electctl(agents, servers):  # noqa: F811

@@ -73,18 +73,22 @@ def test_without_a_majority_only_connected_processes_use_the_primary(agents, ser
     assert run_once(url, "other") == (0, "ran\n")
 
 
-def test_all_connections_follow_the_majority(agents, servers, sentinels, clock):  # noqa: F811
-    old, new = servers(2)
-    group = sentinels(old, old, old)
+def test_all_connections_follow_the_majority_there_and_back(agents, servers, sentinels, clock):  # noqa: F811
+    """Both servers stay writable, so only the Sentinels can make the agent move."""
+    first, second = servers(2)
+    group = sentinels(first, first, first)
     agent = agents(**on([sentinel_url(*group)], THREADS=2)).start()
     clock.advance(12)
     token = elect(agent, "alice")
     assert clock.wait_for(lambda: agent.http("GET", "/elections")[0] == 200, "a list")  # adds a subscription
-    for sentinel in group[1:]:
-        sentinel.monitor(new)
-    clock.wait_for(lambda: "election-agent" not in old.call("CLIENT", "LIST"), "the connections to leave")
-    renews(agent, "alice", token)
-    assert new.call("GET", "ela/job") == "alice"
+    subscriptions = first.call("PUBSUB", "NUMSUB", "ela/events")
+    for old, new in (first, second), (second, first):
+        for sentinel in group[1:]:
+            sentinel.monitor(new)
+        clock.wait_for(lambda: "election-agent" not in old.call("CLIENT", "LIST"), "the connections to leave")
+        renews(agent, "alice", token)
+        assert new.call("GET", "ela/job") == "alice"
+        clock.wait_for(lambda: new.call("PUBSUB", "NUMSUB", "ela/events") == subscriptions, "the subscriptions to follow")
 
 
 def test_hung_sentinels_at_the_front_do_not_use_up_the_wait(servers, sentinels, request):  # noqa: F811

@@ -61,7 +61,7 @@ def is_ready(agent):
 
 # --- a life of an election ---
 
-def test_observers_learn_what_another_agent_decided(agents, kube, events):  # noqa: F811
+def test_observers_learn_what_another_agent_decided(agents, kube, events, clock):  # noqa: F811
     tells_every_change(agents(kube).start(), agents(kube, THREADS=2).start(), events)
 
 
@@ -265,9 +265,17 @@ def test_an_agent_without_an_api_server_starts_and_waits_for_it(agents, kube, cl
     walk_through(agent)
 
 
+def test_a_new_agent_lists_more_leases_than_one_page(agents, kube):
+    names = [f"job-{i:03}" for i in range(110)]
+    for name in names:
+        kube.put({"kind": "Lease", "metadata": {"name": name}, "spec": {"holderIdentity": "a", "leaseDurationSeconds": 600}})
+    assert [row["election"] for row in names_of(agents(kube).start(), page_size=1000)["leaders"]] == names
+    assert kube.asked(verb="list", resource="leases") > 1
+
+
 def test_a_broken_watch_is_made_good(agents, kube, clock):
     one, two = agents(kube).start(), agents(kube).start()
-    for i, how in enumerate(("cut", "expire", "cut")):
+    for i, how in enumerate(("expire", "cut", "expire")):
         kube.fault(verb="watch", resource="leases", cut_after=300 + i, times=1)
         assert campaign(one, f"job-{i}", "a", 60000)[1]["elected"]
         kube.end_watches(how)

@@ -302,9 +302,12 @@ def test_a_watch_that_is_gone_is_begun_again(kube, electors, clock):
     wait_for(elector.leads, "it leads")
     subscriber = Subscriber(elector)
     wait_for(lambda: subscriber.names and kube.asked(verb="watch"), "the subscription and the watch")
-    kube.end_watches("expire")
-    kube.store.compact()
-    clock.wait_for(lambda: kube.asked(verb="list", resource="leases") >= 2, "it lists again")
+    for _ in range(2):
+        lists, watches = (kube.asked(verb=verb, resource="leases") for verb in ("list", "watch"))
+        kube.end_watches("expire")
+        kube.store.compact()
+        clock.wait_for(lambda: kube.asked(verb="list", resource="leases") > lists and kube.asked(verb="watch", resource="leases") > watches,
+                       "a new list and watch")
     clock.advance(2)
     assert subscriber.names == ["pod-0"]
     subscriber.close()

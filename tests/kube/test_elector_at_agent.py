@@ -109,18 +109,19 @@ def test_nobody_is_named_when_no_agent_can_tell(agent, stand, clock):
     subscriber.close()
 
 
-@pytest.mark.parametrize("end", ["kill", "pause"])
-def test_an_elector_goes_on_at_another_agent(pair, stand, clock, end):
+def test_an_elector_fails_over_to_another_agent_and_back(pair, stand, clock):
     first = stand("a", *pair)
     wait_for(first.leads, "the first to lead")
     second = stand("b", *pair)
     clock.advance(30, step=0.8)
     assert one_leads([first, second]) is first
     token = pair[1].json("GET", "/election/Nightly%20backup")[1]["token"]
-    getattr(pair[0], end)()
-    clock.advance(32, each=lambda: leading([first, second]), step=0.8)
-    assert pair[1].json("GET", "/election/Nightly%20backup")[1]["token"] == token
-    assert first.metric("elector_elections_lost") == 0 and not second.leads()
+    for fail, recover, healthy in (pair[0].kill, pair[0].start, pair[1]), (pair[1].pause, pair[1].go_on, pair[0]):
+        fail()
+        clock.advance(32, each=lambda: leading([first, second]), step=0.8)
+        assert healthy.json("GET", "/election/Nightly%20backup")[1]["token"] == token
+        assert first.metric("elector_elections_lost") == 0 and not second.leads()
+        recover()
     first.stop()
     clock.wait_for(second.leads, "the second to lead", 15)
 

@@ -131,6 +131,13 @@ class Postgres(Server):
         self.sql(f"ALTER SYSTEM SET {name} = '{value}'; SELECT pg_reload_conf();")
         wait_for(lambda: self.sql(f"SHOW {name}") == value, f"{name} to change")
 
+    def restart_as_standby_of(self, other):
+        """After a clean shutdown, `other` has all of this server's WAL, so no rewind is needed when it is promoted."""
+        self.shut_down()
+        self.write("data/standby.signal", "")
+        self.settings["primary_conninfo"] = other.url(user="postgres")
+        return self.start()
+
     def crash(self):
         """kill -9 of a server process: the postmaster ends all others and recovers from the WAL."""
         before = self.output.count("is ready to accept")
