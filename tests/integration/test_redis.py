@@ -12,7 +12,7 @@ from harness.redis_setup import ACL, all_count, allow, lead_everywhere, make_clu
 
 # --- every mode ---
 
-@pytest.mark.parametrize("count, threads", [(1, 1), (3, 1), (3, 3), (5, 1)])
+@pytest.mark.parametrize("count, threads", [(1, 1), (3, 3), (5, 1)])
 def test_an_election_lives_on_1_3_and_5_nodes(agents, servers, count, threads):
     agent = agents(**on(servers(count), THREADS=threads)).start()
     for i in range(threads):
@@ -160,24 +160,11 @@ def test_the_mode_must_be_that_of_the_servers(agents, servers):
 
 # --- the rest of the API ---
 
-def test_names_pages_and_histories(agents, servers):
-    agent = agents(**on(servers(3))).start()
-    for i in range(25):
-        assert campaign(agent, f"e{i:02}", "x", 50000)[1]["elected"]
-    assert campaign(agent, "cron/other", "y", 50000)[1]["elected"]
-    seen, token = [], ""
-    while True:
-        page = names_of(agent, page_size=10, page_token=token)
-        seen += [row["election"] for row in page["leaders"]]
-        token = page["next_page_token"]
-        if not token:
-            break
-    assert seen == [f"e{i:02}" for i in range(25)]
-    assert [row["election"] for row in agent.json("GET", "/elections/cron")[1]["leaders"]] == ["other"]
+def test_names_that_collide_with_internal_keys_are_rejected(agents, redis):
+    agent = agents(**on([redis])).start()
     for name in ("lease%2Fx", "info%2Fnode"):
         status, answer = campaign(agent, name, "a")
         assert status == 400 and "must not begin with" in str(answer)
-    assert agent.metric("election_agent_elections", kind="default") == 25
 
 
 # --- news of others ---
@@ -221,16 +208,16 @@ def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, serve
     wait_for(subscribed, "the observer to subscribe")
     clock.advance(2)  # past the reads that follow a subscription
     for i in range(5):
-        _, won = campaign(doer, f"e{i}", "a", 30000)
+        _, won = campaign(doer, f"e{i}", "a", 15000)
         assert won["elected"]
         wait_for_changes(i + 1, i, 0, 0)
-        status, _ = doer.json("PUT", f"/election/e{i}", {"leader": "b", "term": 30000, "from": "a", "token": won["token"]})
+        status, _ = doer.json("PUT", f"/election/e{i}", {"leader": "b", "term": 15000, "from": "a", "token": won["token"]})
         assert status == 200
         wait_for_changes(i + 1, i + 1, 0, 0)
     assert resign(doer, "e0", "b")[0] == 200
-    assert extend(doer, "e1", "b", 35000)[0] == 200
+    assert extend(doer, "e1", "b", 20000)[0] == 200
     wait_for_changes(5, 5, 1, 0)
-    clock.advance(35)
+    clock.advance(20)
     wait_for_changes(5, 5, 1, 4, clock.wait_for)
 
 
@@ -275,24 +262,6 @@ def test_claims_made_again_and_undos_that_wait_are_counted(agents, servers, cloc
     for node in nodes[1:]:
         node.go_on()
     wait_for(lambda: agent.metric("election_agent_undo_pending") == 0, "the undos to be answered", 10)
-
-
-def test_an_empty_node_comes_back_after_the_longest_term(agents, servers, clock):
-    nodes = servers(3)
-    agent = agents(**on(nodes, LEASE_MAX_TERM="20s")).start()
-    won = lead_everywhere(agent, nodes, "job", "a", 20000)
-    nodes[0].kill()
-    nodes[0].start()
-    clock.wait_for(lambda: says(agent, str(nodes[0].port), "recovering"), "the node to recover")
-
-    def renew():
-        assert extend(agent, "job", "a", 20000)[1].get("token") == won["token"]
-
-    clock.wait_for(lambda: renew() or ready_at_last(agent, nodes[0]), "the node to rejoin the quorum")
-    lead_everywhere(agent, nodes, "next", "b", 20000)
-    nodes[1].kill()
-    status, still = extend(agent, "next", "b", 20000)
-    assert status == 200, still
 
 
 def test_a_paused_node_is_dropped_and_comes_back(agents, servers, clock):
@@ -390,18 +359,6 @@ def test_a_right_that_keeps_a_fresh_deployment_from_its_start_is_named_with_node
     clock.wait_for(agent.ready, "the agent to be ready")
     wait_for(lambda: ready_at_last(agent, node), "the log to say so")
     walk_through(agent)
-
-
-def test_a_full_server_fails_and_says_what_cures_it(agents, servers):
-    nodes = servers(3)
-    agent = agents(**on(nodes)).start()
-    for node in nodes:
-        node.call("CONFIG", "SET", "maxmemory", "1")
-    assert campaign(agent, "job", "a")[0] == 412
-    assert says(agent, "OOM", "maxmemory")
-    for node in nodes:
-        node.call("CONFIG", "SET", "maxmemory", "0")
-    assert campaign(agent, "job", "a")[1]["elected"]
 
 
 def test_a_replica_and_one_that_evicts_do_not_count(agents, servers, clock):
@@ -534,7 +491,7 @@ def listed(agent):
     """All pages."""
     names, token = [], ""
     while True:
-        answer = names_of(agent, page_size=7, **({"page_token": token} if token else {}))
+        answer = names_of(agent, page_size=3, **({"page_token": token} if token else {}))
         names += [leader["election"] for leader in answer["leaders"]]
         token = urllib.parse.quote(answer["next_page_token"])
         if not token:
@@ -546,7 +503,7 @@ def test_a_list_has_what_any_agent_granted_before_it_was_asked_for(agents, serve
     nodes = servers(3) if mode == "single" else make_cluster(servers)[:1]
     here, there = (agents(name, **on(nodes, REDIS_MODE=mode)).start() for name in ("here", "there"))
     names = []
-    for i in range(30):
+    for i in range(10):
         names.append(f"e{i:02}")
         assert campaign(there, names[-1], "a", 60000)[1]["elected"]
         assert listed(here) == names

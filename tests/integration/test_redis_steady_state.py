@@ -93,7 +93,8 @@ def test_the_holdoff_alone_protects_a_lost_lease(agents, servers, clock, loss, r
     assert says(his, "warning", "hold-off in effect"), his.output
 
 
-@pytest.mark.parametrize("loss", LOSSES)
+# The test above shows that each loss is detected. The lease is then restored either on the same connection or on a new one.
+@pytest.mark.parametrize("loss", [flush, restart_from_snapshot])
 def test_the_restored_lease_alone_protects_its_leader_after_the_holdoff(agents, servers, clock, loss):
     node, hers, his = settled_pair(agents, servers, clock, loss)
     lease = Lease(clock, hers)

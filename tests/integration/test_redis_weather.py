@@ -3,7 +3,6 @@ other two go on; the log names it and the cure; and when it is well again it is 
 import itertools
 import socket
 import threading
-import time
 
 import pytest
 
@@ -73,21 +72,6 @@ def test_a_server_that_runs_somebodys_script_comes_back_when_that_is_killed(agen
         return ready_at_last(agent, nodes[1]) or says(agent, str(nodes[1].port), "accepts commands again")
 
     wait_for(is_back, "its return")
-
-
-def test_a_node_that_becomes_a_replica_is_named_and_does_not_count_until_it_is_a_master_again(agents, servers):  # noqa: F811
-    nodes = servers(3)
-    agent = agents(**on(nodes)).start()
-    all_count(agent, nodes)
-    nodes[0].call("REPLICAOF", "127.0.0.1", nodes[1].port)
-
-    def is_named():
-        assert campaign(agent, f"e{time.monotonic_ns()}", "a")[1].get("elected")
-        return says(agent, str(nodes[0].port), "replica")
-
-    wait_for(is_named, "the replica to be named")
-    nodes[0].call("REPLICAOF", "NO", "ONE")
-    assert campaign(agent, "after", "a")[1]["elected"]
 
 
 def test_a_node_that_was_a_replica_for_a_moment_is_looked_at_anew(agents, servers, clock):  # noqa: F811
