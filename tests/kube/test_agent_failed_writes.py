@@ -43,8 +43,8 @@ def test_a_drained_lease_reaches_the_successor_after_a_failed_write(agent, kube,
         handover = clock.background(agent.json, "PUT", "/election/job", {"leader": "b", "term": LONG, "drain": 30000})
         clock.wait_for(lambda: any(event["action"] == "drain" for event in leader.told), "the drain")
         assert leader_of(agent, "job") == "a"
-        fault = kube.fault(verb="update", resource="leases", name="job", status=500, times=1)
-    clock.wait_for(handover.done, "the handover", 10)
+        fault = kube.fault(verb="update", resource="leases", name="job", status=403, times=1)  # the store itself would retry a 500
+    clock.wait_for(handover.done, "the handover")
     assert fault.hits and handover.result()[0] == 200 and leader_of(agent, "job") == "b"
 
 

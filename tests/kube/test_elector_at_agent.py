@@ -116,12 +116,17 @@ def test_an_elector_fails_over_to_another_agent_and_back(pair, stand, clock):
     clock.advance(30, step=0.8)
     assert one_leads([first, second]) is first
     token = pair[1].json("GET", "/election/Nightly%20backup")[1]["token"]
-    for fail, recover, healthy in (pair[0].kill, pair[0].start, pair[1]), (pair[1].pause, pair[1].go_on, pair[0]):
-        fail()
+
+    def keeps_its_lease_at(agent):
         clock.advance(32, each=lambda: leading([first, second]), step=0.8)
-        assert healthy.json("GET", "/election/Nightly%20backup")[1]["token"] == token
+        assert agent.json("GET", "/election/Nightly%20backup")[1]["token"] == token
         assert first.metric("elector_elections_lost") == 0 and not second.leads()
-        recover()
+
+    pair[0].kill()
+    keeps_its_lease_at(pair[1])
+    pair[0].start()
+    pair[1].pause()
+    keeps_its_lease_at(pair[0])
     first.stop()
     clock.wait_for(second.leads, "the second to lead", 15)
 
