@@ -134,22 +134,23 @@ def test_promotion_of_a_standby_that_missed_a_grant(primary, on, prefix, clock):
             assert_holdoff(agents, token)
 
 
-def test_switchover_and_back_while_the_former_primary_is_a_standby(on, clock):  # noqa: F811
+def test_switchover_and_back_while_the_former_primary_is_a_standby(on):  # noqa: F811
+    """No step waits for a lease to expire, and advancing a clock while the servers start would only add reconnection attempts."""
     settings = {"log_statement": "all", "wal_retrieve_retry_interval": "50ms"}
     with Postgres(**settings) as first, Postgres(first.start(), **settings) as second:
         second.start()
         agents = start_pair(on, first.url().replace("@", f"@127.0.0.1:{second.port},"))
         token = campaign(agents[0], "job", "a", LONG)[1]["token"]
-        for count, (old, new) in enumerate([(first, second), (second, first)], 1):
+        for old, new in (first, second), (second, first):
             wait_for(lambda: old.sql("SELECT state FROM pg_stat_replication") == "streaming", "replication")
-            seen = len(agents[0].log)
+            seen, epochs = len(agents[0].log), {agent: agent.metric(EPOCHS) for agent in agents}
             old.restart_as_standby_of(new)
-            clock.wait_for(lambda: any(line.count("read-only") >= 2 for line in agents[0].log[seen:]), "the agent to reject both standbys")
-            assert clock.call(new.sql, "SELECT pg_promote()") == "t"
-            clock.wait_for(lambda: all(agent.metric(EPOCHS) >= count for agent in agents), "the new epoch")
+            wait_for(lambda: any(line.count("read-only") >= 2 for line in agents[0].log[seen:]), "the agent to reject both standbys")
+            assert new.sql("SELECT pg_promote()") == "t"
+            wait_for(lambda: all(agent.metric(EPOCHS) > epochs[agent] for agent in agents), "the new epoch")
             assert_holdoff(agents, token, grant_lost=False)
             # Polling would hide a missing subscription, and PostgreSQL has no view of another session's channels.
-            clock.wait_for(lambda: "LISTEN" in new.output, "the subscription")
+            wait_for(lambda: "LISTEN" in new.output, "the subscription")
 
 
 @pytest.mark.thorough
