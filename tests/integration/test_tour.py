@@ -17,6 +17,7 @@ from harness.program import Program
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 
 
+@pytest.mark.skipif(not shutil.which("grpc_python_plugin"), reason="grpc_python_plugin is not installed")
 def test_the_client_for_python_is_made_as_the_documents_say(tmp_path):
     (tmp_path / "api").symlink_to(ROOT / "api")
     (tmp_path / "examples" / "python").mkdir(parents=True)

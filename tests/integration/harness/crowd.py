@@ -4,6 +4,8 @@ import subprocess
 import sys
 import time
 
+import pytest
+
 from harness import history
 
 CLIENT = os.path.join(os.path.dirname(__file__), "client.py")
@@ -14,6 +16,7 @@ class Crowd:
     happened is waited for."""
 
     def __init__(self, agent, directory, processes, **options):
+        pytest.importorskip("grpc")
         agents = agent if isinstance(agent, list) else [agent]
         self.stop = directory / "stop"
         self.running, self.files = [], []
@@ -38,11 +41,17 @@ class Crowd:
         for process in self.running:
             process.wait(120)
 
+    def check_running(self):
+        statuses = [process.poll() for process in self.running]
+        assert not any(statuses), f"a client has failed, and printed the reason to stderr; exit statuses: {statuses}"
+
     def began(self):
+        self.check_running()
         return all(f.exists() and f.stat().st_size for f in self.files)
 
     def competed(self):
         """Whether what was seen so far is worth judging: elections were won and lost."""
+        self.check_running()
         time.sleep(0.2)  # reading the history costs more than writing it
         campaigns = [o for o in history.load(self.files) if o["op"] == "campaign" and o["status"] == "ok"]
         won = sum(1 for o in campaigns if o["elected"])

@@ -22,12 +22,6 @@ def stat_of(pid):
     return None if fields[0] in "ZX" else (fields[0], int(fields[1]))
 
 
-def is_pending(pid, number):
-    """Whether the process has yet to receive a signal that was sent to it."""
-    mask = pathlib.Path(f"/proc/{pid}/status").read_text().partition("ShdPnd:")[2].split()[0]
-    return bool(int(mask, 16) & 1 << number - 1)
-
-
 def children(pid):
     found = []
     with contextlib.suppress(FileNotFoundError, ProcessLookupError):
