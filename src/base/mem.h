@@ -47,5 +47,5 @@ void *mem_try_zalloc(size_t count, size_t n);
 void *mem_try_realloc(void *p, size_t n);
 
 /* Given a pointer to `member`, returns a pointer to the struct that contains it. */
-#define CONTAINER_OF(pointer, type, member) ((type *)(void *)((char *)(pointer)-offsetof(type, member)))
+#define CONTAINER_OF(pointer, type, member) ((type *)(void *)((char *)(pointer) - offsetof(type, member)))
 #define ARRAY_LENGTH(a)                     (sizeof(a) / sizeof((a)[0]))

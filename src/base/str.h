@@ -21,10 +21,7 @@ struct str {
 /* A slice of a string literal. */
 #define STR(literal) ((struct str){(literal), sizeof(literal) - 1})
 /* Like STR(), for static initializers, where a compound literal is not a constant. */
-#define STR_INIT(literal)              \
-    {                                  \
-        (literal), sizeof(literal) - 1 \
-    }
+#define STR_INIT(literal) {(literal), sizeof(literal) - 1}
 /*
  * Expands to the two arguments that printf's "%.*s" needs. `s` must be printable text. Pass any other text
  * through str_escape() first.

@@ -26,16 +26,15 @@ struct option {
  * default or NULL. Further arguments initialize struct config_row, for example .low, .high or .variable.
  */
 #define OPTION(type_, struct_, member, letter_, name, argument_, fallback_, help_, ...) \
-    {                                                                                   \
-        .value = {.type = CONFIG_TYPE_##type_,                                          \
-                  .offset = offsetof(struct_, member),                                  \
-                  .size = sizeof(((struct_ *)NULL)->member),                            \
-                  .key = (name),                                                        \
-                  .fallback = (fallback_),                                              \
-                  .help = (help_),                                                      \
-                  __VA_ARGS__},                                                         \
-        .letter = (letter_), .argument = (argument_)                                    \
-    }
+    {.value = {.type = CONFIG_TYPE_##type_,                                             \
+               .offset = offsetof(struct_, member),                                     \
+               .size = sizeof(((struct_ *)NULL)->member),                               \
+               .key = (name),                                                           \
+               .fallback = (fallback_),                                                 \
+               .help = (help_),                                                         \
+               __VA_ARGS__},                                                            \
+     .letter = (letter_),                                                               \
+     .argument = (argument_)}
 /* Ends a table of at most 64 options whose values are stored in `struct_`. */
 #define OPTION_END(struct_)                 \
     {                                       \

@@ -26,7 +26,7 @@ struct output_table {
         size_t n;
         size_t width;
         enum text_style style;
-    } * cells;
+    } *cells;
     size_t n;
     size_t capacity;
     struct buf text;

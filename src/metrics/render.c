@@ -660,7 +660,7 @@ static void sample_number(struct scrape *scrape, enum metrics_id id)
 void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges, bool openmetrics,
                     struct buf *out)
 {
-    static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape * scrape) = {
+    static void (*const samples[METRICS_FAMILY_COUNT])(struct scrape *scrape) = {
 #define METRIC(id, ...) [METRICS_ID_##id] = samples_##id,
 #define NUMBER(...)     /* NUMBER rows use sample_number(). */
 #include "metrics/metrics.def"

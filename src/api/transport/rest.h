@@ -9,10 +9,7 @@
 
 #define REST_JSON_TYPE STR("application/json; charset=utf-8")
 /* Forbids caching, because a cached response could name a former leader (RFC 9111, section 4.2.2). */
-#define REST_NO_STORE                         \
-    {                                         \
-        STR("cache-control"), STR("no-store") \
-    }
+#define REST_NO_STORE {STR("cache-control"), STR("no-store")}
 
 /*
  * Builds the route table from methods.def. If `admin` is true, the table contains only the read-only routes

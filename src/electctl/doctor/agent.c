@@ -26,8 +26,8 @@ struct agent_check {
     bool can_elect; /* a test campaign succeeded */
 };
 
-static void __attribute__((format(printf, 3, 4)))
-report(struct agent_check *check, enum grade grade, const char *format, ...)
+static void __attribute__((format(printf, 3, 4))) report(struct agent_check *check, enum grade grade,
+                                                         const char *format, ...)
 {
     struct buf text = BUF_EMPTY;
     va_list args;

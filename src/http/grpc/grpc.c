@@ -59,7 +59,7 @@ static void grpc_call_end(struct grpc_state *state)
 static void grpc_call_notify_cancel(struct grpc_state *state)
 {
     struct grpc_call *call = &state->call;
-    void (*on_cancel)(struct grpc_call * call) = call->on_cancel;
+    void (*on_cancel)(struct grpc_call *call) = call->on_cancel;
     call->on_cancel = NULL;
     if (on_cancel != NULL) {
         on_cancel(call);

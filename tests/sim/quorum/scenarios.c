@@ -754,10 +754,7 @@ struct scenario {
     bool single; /* on one node */
 };
 
-#define SCENARIO(name) \
-    {                  \
-#name, name    \
-    }
+#define SCENARIO(name) {#name, name}
 static const struct scenario scenarios[] = {SCENARIO(s01_slow_undo_hits_the_winner),
                                             SCENARIO(s01_silent_node_is_undone_later),
                                             SCENARIO(s02_death_between_sets_and_claims),

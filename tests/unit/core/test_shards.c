@@ -178,10 +178,8 @@ static void random_plans_up_to_the_limits_have_the_same_properties(void **state)
     }
 }
 
-#define ROW(election_, leader_, metadata_)                                                            \
-    {                                                                                                 \
-        .election = STR_INIT(election_), .leader = STR_INIT(leader_), .metadata = STR_INIT(metadata_) \
-    }
+#define ROW(election_, leader_, metadata_) \
+    {.election = STR_INIT(election_), .leader = STR_INIT(leader_), .metadata = STR_INIT(metadata_)}
 
 static void the_lowest_valid_slot_sets_the_count(void **state)
 {

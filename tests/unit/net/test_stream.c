@@ -599,10 +599,7 @@ static void facts_are_told(void **state)
     assert_int_equal(stream_alpn(f->a.stream).n, 0);
 }
 
-#define T(name)     \
-    {               \
-#name, name \
-    }
+#define T(name) {#name, name}
 static const struct {
     const char *name;
     CMUnitTestFunction function;

@@ -624,7 +624,7 @@ static void decide_get_checkpoint(struct table_decision *d)
 void lease_table_decide(struct lease_table *table, struct mono now, struct wall wall,
                         struct election_request *request, struct lease_table_outcome *outcome)
 {
-    static void (*const operations[OP_COUNT])(struct table_decision * d) = {
+    static void (*const operations[OP_COUNT])(struct table_decision *d) = {
         [OP_CAMPAIGN] = decide_campaign,
         [OP_RENEW] = decide_renew,
         [OP_RESIGN] = decide_resign,

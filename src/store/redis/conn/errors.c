@@ -5,11 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#define CODE(code)  \
-    STR_INIT(code), \
-    {               \
-        NULL, 0     \
-    }
+#define CODE(code)   STR_INIT(code), {NULL, 0}
 #define PHRASE(text) {NULL, 0}, STR_INIT(text)
 
 static const struct redis_error known_errors[] = {

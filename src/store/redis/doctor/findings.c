@@ -62,9 +62,9 @@ struct finding_context {
     bool has_problem;
 };
 
-static void __attribute__((format(printf, 4, 0)))
-emit_formatted(const struct redis_examine_options *options, enum redis_grade grade, const char *about,
-               const char *format, va_list args)
+static void __attribute__((format(printf, 4, 0))) emit_formatted(const struct redis_examine_options *options,
+                                                                 enum redis_grade grade, const char *about,
+                                                                 const char *format, va_list args)
 {
     char text[TEXT_BYTES];
     (void)vsnprintf(text, sizeof text, format, args);
@@ -80,8 +80,8 @@ void findings_emit(const struct redis_examine_options *options, enum redis_grade
     va_end(args);
 }
 
-static void __attribute__((format(printf, 3, 4)))
-emit(struct finding_context *context, enum redis_grade grade, const char *format, ...)
+static void __attribute__((format(printf, 3, 4))) emit(struct finding_context *context,
+                                                       enum redis_grade grade, const char *format, ...)
 {
     va_list args;
     va_start(args, format);

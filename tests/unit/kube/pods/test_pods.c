@@ -95,10 +95,7 @@ static void play(const struct row *row, size_t number)
     assert_false(played_is_asked());
 }
 
-#define GET_DEPLOYMENT                          \
-    {                                           \
-        APPS "deployments/web", 200, DEPLOYMENT \
-    }
+#define GET_DEPLOYMENT {APPS "deployments/web", 200, DEPLOYMENT}
 
 static const struct row found[] = {
     /* A rolling update, in the order of names. */
