@@ -72,6 +72,7 @@ lint:
 	@tools/lint.sh
 
 format:
+	@tools/deps.sh format
 	@clang-format-19 -i $$(git ls-files '*.c' '*.h' '*.cpp')
 
 docs:
@@ -81,8 +82,8 @@ docs:
 	@./$(BUILD)/gen_docs_electctl docs
 	@tools/gen_docs_api.py
 
-bench: build-tests
-	@tools/deps.sh all bench
+bench: build
+	@tools/deps.sh test all bench
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/compare.py)
 	@$(PYTHON) bench/run.py $(BENCH_ARGS)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/shards.py)
@@ -91,7 +92,8 @@ fuzz:
 	@tools/deps.sh build fuzz
 	@tools/fuzz.sh $(FUZZ_SECONDS)
 
-sim: build-tests
+sim: deps
+	@BUILD_TARGETS="$(addprefix tests/sim/,sim quorum/qsim record/rsim session/ssim)" tools/build.sh $(BUILD) $(RELEASE)
 	@./$(BUILD)/tests/sim/sim --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/quorum/qsim --seeds $(SIM_SEEDS)
 	@./$(BUILD)/tests/sim/quorum/qsim --replicated --seeds $(SIM_SEEDS)

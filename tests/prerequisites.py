@@ -9,14 +9,14 @@ import re
 import pytest
 
 BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[1] / "build"))
-MODULES = {"google", "grpc", "psycopg2", "requests", "yaml"}
-PROGRAMS = {"g++", "git", "grpc_python_plugin", "haproxy", "initdb", "nginx", "node", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
-            "redis-cli", "redis-server"}
+MODULES = {"google", "google.protobuf", "grpc", "psycopg2", "requests", "yaml"}
+PROGRAMS = {"curl", "g++", "git", "haproxy", "initdb", "nginx", "node", "openssl", "pgbouncer", "pgrep", "postgres", "ps", "psql",
+            "redis-cli", "redis-server", "/usr/bin/grpc_python_plugin"}
 LINKED_WITH_LIBELECTION = ("crowd_member", "election_", "example-", "library_worker")
 
 
 def missing_module(message):
-    found = re.search(r"No module named '(\w+)", message)
+    found = re.search(r"No module named '([\w.]+)'", message)
     return f"the Python module {found[1]} is not installed" if found and found[1] in MODULES else None
 
 
@@ -27,7 +27,7 @@ def missing_libelection():
 
 def missing_program(path):
     name = os.path.basename(path)
-    if name in PROGRAMS:
+    if os.fspath(path) in PROGRAMS:
         return f"{name} is not installed"
     return missing_libelection() if name.startswith(LINKED_WITH_LIBELECTION) else None
 

@@ -39,12 +39,17 @@ finish() {
     disable_new_servers
 }
 
+# `make test` may be typed while `make run` still installs.
+exec 9<"${policy%/*}"
+flock 9
 before=$(installed)
 # Installation scripts ask this program whether they may start or restart a service. An existing one may allow it.
-if exists "$policy" && ! exists "$policy.saved"; then mv "$policy" "$policy.saved"; fi
+# A run that was killed leaves its own, which must not be restored.
+marker='# Temporary, written by election-agent/tools/apt_install.sh'
+if exists "$policy" && ! grep -qsxF "$marker" "$policy"; then mv "$policy" "$policy.saved"; fi
 trap finish EXIT
-printf '#!/bin/sh\nexit 101\n' >"$policy"
+printf '#!/bin/sh\n%s\nexit 101\n' "$marker" >"$policy"
 chmod +x "$policy"
 # A machine that has just started may be installing its updates, so wait for the lock.
 DEBIAN_FRONTEND=noninteractive apt-get -qq -o DPkg::Lock::Timeout=300 -o Acquire::Retries=3 \
-    install -y --no-install-recommends --no-remove "$@"
+    install -y --no-install-recommends --no-remove "$@" 9<&-

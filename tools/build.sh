@@ -24,7 +24,6 @@ set_werror() {
     echo "$1" >"$dir/.werror"
 }
 
-configured=false
 options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     find "$dir/" -mindepth 1 -delete
@@ -34,14 +33,15 @@ if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
     meson setup "$dir" ${multiarch:+"-Dlibdir=lib/$multiarch"} -Dwerror=true "${others[@]}" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
     printf '%s' "$options" >"$dir/.options"
     echo true >"$dir/.werror"
-    configured=true
 elif [ ! -e "$dir/.werror" ] || { $werror && ! grep -q true "$dir/.werror"; }; then
     set_werror $werror
 fi
 # Meson does not notice when a missing optional library has been installed.
-if ! $configured && grep -qs . "$dir/unbuilt.txt"; then
+optional=$(pkg-config --modversion cmocka 2>/dev/null; for name in uv uv_a jansson; do ${CC:-cc} -print-file-name=lib$name.a; done)
+if [ -e "$dir/.optional" ] && [ "$(cat "$dir/.optional")" != "$optional" ]; then
     meson setup --reconfigure "$dir" >"$log" 2>&1 || { cat "$log" >&2; exit 1; }
 fi
+echo "$optional" >"$dir/.optional"
 grep -s '^libelection' "$dir/unbuilt.txt" || true
 # shellcheck disable=SC2086 # a list
 steps=$(ninja -C "$dir" -n ${BUILD_TARGETS:-} 2>/dev/null | tail -1 | sed -n 's/^\[[0-9]*\/\([0-9]*\)\].*/\1/p') || steps=0 # what is wrong is told below

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what is missing for the named sets: build, test (`make test`), optional (what `make test` uses if it is present),
 # all (the rest of `make test-all`), cluster (`make test-cluster`), chaos (`make failovers`), root (fresh_root.sh), and
-# lint, fuzz, docs, deb, clients and bench for the targets of those names.
+# lint, format, fuzz, docs, deb, clients and bench for the targets of those names.
 # Without apt, it only checks the build requirements. Without root, it lists the missing packages, and fails unless only the
 # tests need them.
 # shellcheck disable=SC2034 # the sets are selected by name
@@ -17,11 +17,12 @@ test=(
 )
 optional=(default-jdk-headless prometheus)
 clients=(git python3-build flit nodejs npm zip default-jdk-headless)
-deb=(git debhelper dpkg-dev fakeroot lintian)
+deb=(git build-essential debhelper fakeroot lintian meson libcurl4-openssl-dev) # dpkg accepts no other Meson or libcurl
 fuzz=(libcmocka-dev clang llvm "libclang-rt-14-dev|libclang-rt-dev")
 docs=(python3-yaml python3-protobuf)
+format=(git clang-format-19)
 lint=(
-    "${docs[@]}" git libcmocka-dev clang clang-format-19 clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc
+    "${docs[@]}" "${format[@]}" libcmocka-dev clang clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc
     nodejs npm default-jdk-headless checkstyle
 )
 all=(
@@ -39,7 +40,7 @@ cluster=(git containerd runc containernetworking-plugins etcd-server iptables ip
 wanted=()
 for set in "$@"; do
     case $set in
-    build | test | optional | clients | deb | fuzz | lint | all | docs | root | bench | chaos | cluster) packages="${set}[@]" ;;
+    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster) packages="${set}[@]" ;;
     *) echo "deps.sh: unknown set '$set'; the head of this script lists them" >&2; exit 2 ;;
     esac
     wanted+=("${!packages}")
@@ -109,6 +110,7 @@ install_packages() {
     mapfile -t chosen < <(choose "${missing[@]}")
     echo "Installing ${#chosen[@]} packages: ${chosen[*]}"
     output=$("${sudo[@]}" tools/apt_install.sh "${chosen[@]}" 2>&1) || { tail -30 <<<"$output" >&2; exit 1; }
+    [ ${#minimum[@]} = 0 ] || tools/check_requirements.sh # an older program may come first in PATH
 }
 
 declare -A minimum=() # the missing packages of the build, and the version that each must have

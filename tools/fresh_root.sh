@@ -32,6 +32,7 @@ done
 
 # All mounts and processes end with these namespaces.
 isolated=(unshare --mount --pid --fork --kill-child --mount-proc)
+limit=(timeout --foreground --signal=KILL) # lets Ctrl-C through; unshare ignores SIGTERM
 output=$("${isolated[@]}" true 2>&1) || cannot "$output"
 if ! tools/deps.sh root || ! command -v debootstrap >/dev/null; then
     cannot "debootstrap is not installed"
@@ -44,7 +45,7 @@ chmod 755 "$root"
 mkdir -p "$root/etc/dpkg/dpkg.cfg.d"
 echo force-unsafe-io >"$root/etc/dpkg/dpkg.cfg.d/unsafe-io"
 echo "Creating a Debian $suite root, to run the README's commands as $user"
-output=$(timeout 900 "${isolated[@]}" debootstrap --variant=minbase --include=make,git,sudo,ca-certificates "$suite" "$root" \
+output=$("${limit[@]}" 600 "${isolated[@]}" debootstrap --variant=minbase --include=make,git,sudo,ca-certificates "$suite" "$root" \
     ${DEBIAN_MIRROR:+"$DEBIAN_MIRROR"} 2>&1) || cannot "$(tail -n 3 <<<"$output")"
 cp --remove-destination /etc/resolv.conf /etc/hosts "$root/etc/"
 cp "${SSL_CERT_FILE:-/etc/ssl/certs/ca-certificates.crt}" "$root/etc/host-ca.crt" # for a proxy with a private CA
@@ -75,7 +76,7 @@ enabled_services() { find "$root"/etc/systemd/system "$root"/etc/rc[2-5].d -type
 before=$(enabled_services)
 
 # shellcheck disable=SC2016 # expanded by the inner shell
-timeout 2400 "${isolated[@]}" bash -euc '
+"${limit[@]}" 2400 "${isolated[@]}" bash -euc '
     root=$1 user=$2
     mount --bind "$root" "$root"
     mount -t proc proc "$root/proc"

@@ -233,6 +233,8 @@ def main() -> int:
     total = Counts()
     began = time.monotonic()
     report(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
+    if names and not has_module("xdist"):
+        total += count_skip(names[0], "parallel execution", "pytest-xdist is not installed, so the Python tests run one at a time")
     background = concurrent.futures.ThreadPoolExecutor(1)
     try:
         built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}

@@ -54,6 +54,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(str_is_utf8(str_of(error.text)) && !str_has_control(str_of(error.text)));
         assert(str_starts(str_of(error.text), data[0] & 0x80 ? STR("query: ") : STR("body")));
     }
-    arena_reset(&arena);
+    arena_fini(&arena);
     return 0;
 }

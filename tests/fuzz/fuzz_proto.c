@@ -40,6 +40,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         assert(err == EA_INVALID && error.code == EA_INVALID);
         assert(str_is_utf8(str_of(error.text)) && !str_has_control(str_of(error.text)));
     }
-    arena_reset(&arena);
+    arena_fini(&arena);
     return 0;
 }

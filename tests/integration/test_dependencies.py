@@ -2,12 +2,13 @@
 import pathlib
 import re
 import shutil
+import signal
 import subprocess
 
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-UTILITIES = "bash cat chmod cmp comm cp dirname echo find grep ln mv rm sed sort tail xargs".split()
+UTILITIES = "bash cat chmod cmp comm cp dirname echo find flock grep ln mv rm sed sort tail xargs".split()
 
 
 class Machine:
@@ -66,7 +67,7 @@ def test_without_apt_everything_that_is_missing_or_too_old_is_listed(machine):
 
 def test_only_what_the_target_lacks_is_installed(machine):
     machine.lack("libcmocka-dev", "nginx-light", "clang")
-    machine.program("pkg-config", '[ "$2" != libuv ]')
+    machine.program("pkg-config", '[ "$2" != libuv ] || grep -qs libuv1-dev calls')
     machine.program("nginx", "")  # another build of it
     for sets, expected in (["build"], ["libuv1-dev"]), (["build", "test"], ["libuv1-dev", "libcmocka-dev"]):
         (machine.home / "calls").unlink(missing_ok=True)
@@ -118,6 +119,20 @@ def test_a_new_server_is_neither_started_nor_enabled_and_an_existing_one_is_left
     assert (machine.home / "calls").read_text() == "haproxy disable\npostgresql-15 disable\n"
     assert cluster.read_text() == "manual\n"
     assert [(path.name, path.read_text()) for path in policy.parent.iterdir()] == [("policy-rc.d", "#!/bin/sh\nexit 0\n")]
+
+
+def test_an_installation_that_was_killed_does_not_block_services_after_the_next_one(machine):
+    machine.program("apt-get", "kill -KILL $PPID")
+    assert machine.run("apt_install.sh", "haproxy").returncode == -signal.SIGKILL
+    machine.program("apt-get", "")
+    assert machine.run("apt_install.sh", "haproxy").returncode == 0
+    assert list((machine.home / "usr/sbin").iterdir()) == []
+
+
+def test_a_requirement_that_the_installation_did_not_meet_is_reported(machine):
+    machine.program("meson", "echo 0.61.2")  # comes before the package's in PATH
+    result = machine.run("deps.sh", "build")
+    assert (result.returncode, machine.installed()) == (1, ["meson"]) and "meson >= 1.0.0" in result.stderr
 
 
 def test_where_npm_cannot_install_only_the_javascript_tests_are_skipped(machine):

@@ -63,14 +63,15 @@ def test_a_skip_at_import_fails_in_ci(tmp_path):
 
 def test_a_test_whose_program_or_module_is_not_installed_is_skipped(tmp_path):
     (tmp_path / "tests").mkdir()
-    (tmp_path / "tests/test_other.py").write_text("import google.not_installed\n")
+    (tmp_path / "tests/test_other.py").write_text("raise ModuleNotFoundError(\"No module named 'yaml'\")\n")
     source = """
 import subprocess
 def test_server(): subprocess.run(["nginx"], env={"PATH": "/nonexistent"})
 def test_misspelled_program(): subprocess.run(["ngnix"])
-def test_misspelled_module(): import ymal
+def test_misspelled_module(): import yaml.lodaer
+def test_missing_file(tmp_path): (tmp_path / "postgres").read_text()
 """
-    assert run_suite(tmp_path, source) == "0 passed, 2 failed, 2 skipped"
+    assert run_suite(tmp_path, source) == "0 passed, 3 failed, 2 skipped"
 
 
 @pytest.mark.parametrize("result, output, summary", [
