@@ -37,17 +37,17 @@ first=$!
 wait_for "the first terminal to be elected" 60 $first grep -q '^event: elected' "$logs/first"
 bash -c "${demo/:8080/:$port}" >"$logs/second" 2>"$logs/second-errors" </dev/null &
 second=$!
+set +m
 wait_for "the second terminal to wait" 60 $second grep -q '^event: ' "$logs/second"
 if grep -q '^event: elected' "$logs/second"; then
     echo "README commands: both terminals were elected" >&2
     exit 1
 fi
-kill -- -$first # bash would treat a job's death by SIGINT as its own interruption
+kill -- -$first
 wait_for "the second terminal to be elected" 60 $second grep -q '^event: elected' "$logs/second"
 wait_for "the status page" 60 $agent curl --fail --max-time 5 "http://localhost:$port/"
 kill -- -$second -$agent
-wait 2>/dev/null
-set +m
+wait
 echo "The README's demo works"
 
 SECONDS=0
