@@ -1,7 +1,7 @@
 """Selects the tests of a run and ends those that hang.
 
 EA_TEST_VARIANT names the build under test (release, asan, tsan). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
-EA_TEST_PART=rest runs only those. EA_TEST_HANGS_S overrides the time limit of a test.
+EA_TEST_PART=rest runs those, and the quick tests that the ASan build leaves out. EA_TEST_HANGS_S overrides the time limit of a test.
 """
 import faulthandler
 import json
@@ -86,12 +86,16 @@ def no_fork():
         yield
 
 
+def is_release_only(path):
+    return path.stem in ONCE or path.is_relative_to(HERE / "clients")  # these test the libraries, not the agent
+
+
 def pytest_ignore_collect(collection_path):
     name = collection_path.stem
-    if VARIANT != "release" and collection_path == HERE / "clients":  # these test the libraries, not the agent
+    if VARIANT != "release" and is_release_only(collection_path):
         return True
     if collection_path.is_file() and name.startswith("test_"):
-        return (VARIANT != "release" and name in ONCE) or (VARIANT == "tsan" and name not in THREADS) or None
+        return (VARIANT == "tsan" and name not in THREADS) or None
     return None
 
 
@@ -99,12 +103,17 @@ def is_thorough(item):
     return bool(item.get_closest_marker("thorough")) and not (VARIANT == "asan" and item.get_closest_marker("sanitized"))
 
 
+def is_selected(item, part):
+    """CI runs the quick tests in a minimal root, which skips those that need Go, Java or privileges. "rest" and ASan make up for that."""
+    return not is_thorough(item) if part == "quick" else is_thorough(item) or is_release_only(item.path)
+
+
 @pytest.hookimpl(tryfirst=True)  # before -m and -k remove tests
 def pytest_collection_modifyitems(config, items):
     part, collected = os.environ.get("EA_TEST_PART"), len(items)
     if part:
-        config.hook.pytest_deselected(items=[item for item in items if is_thorough(item) == (part == "quick")])
-        items[:] = [item for item in items if is_thorough(item) != (part == "quick")]
+        config.hook.pytest_deselected(items=[item for item in items if not is_selected(item, part)])
+        items[:] = [item for item in items if is_selected(item, part)]
     # The longest units of work start first.
     items.sort(key=lambda item: not item.get_closest_marker("xdist_group"))
     file = config.getoption("selection_file")

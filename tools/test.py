@@ -3,7 +3,7 @@
 
     tools/test.py                    the release build without the thorough tests, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
-    tools/test.py --rest             --all without the first line's tests, the longest chaos rounds, and C tests that ASan repeats
+    tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
