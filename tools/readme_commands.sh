@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 set -m # each background command gets a process group, as in a terminal
 logs=$(mktemp -d)
-trap 'jobs -p | while read -r; do kill -- "-$REPLY"; done; rm -rf "$logs"' EXIT
+trap 'jobs -p | while read -r; do kill -- "-$REPLY" 2>/dev/null || true; done; rm -rf "$logs"' EXIT
 
 # Below the ephemeral range, so that no outgoing connection takes it in the meantime.
 free_port() { # FIRST

@@ -25,10 +25,10 @@ def test_an_adapter_that_dies_fails_any_wait_with_its_output(clock, wait):
         adapter.send("query")
 
 
-@pytest.mark.parametrize("server, output", [("agent", '"level":"info"'), ("redis", "Ready to accept|BUG REPORT")])
+@pytest.mark.parametrize("server, output", [("agent", '"level":"info"'), ("redis", "Ready to accept")])
 def test_a_server_that_crashes_fails_the_next_wait_only(request, server, output):
     server = request.getfixturevalue(server)
-    os.kill(server.process.pid, signal.SIGALRM if server.url.startswith("http") else signal.SIGUSR2)
+    os.kill(server.process.pid, signal.SIGVTALRM)  # neither handles it, unlike SIGALRM and SIGUSR2
     with pytest.raises(AssertionError, match=f"(?s)exited with status.*({output})"):
         wait_for(never, "a leader")
     server.process = None
