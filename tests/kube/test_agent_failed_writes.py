@@ -1,6 +1,4 @@
 """The writes of one Lease fail during a multi-step operation, while its holder's lease stays valid and other elections work."""
-import re
-
 import pytest
 
 from harness.events import Events
@@ -25,13 +23,14 @@ def test_a_failed_checkpoint_or_handover_changes_nothing_and_can_be_repeated(age
     token = campaign(agent, "job", "a", LONG)[1]["token"]
     requests = [(CHECKPOINT, {"leader": "a", "token": token, "value": "new"}), ("/election/job", {"leader": "b", "term": LONG, "from": "a"})]
     assert agent.json("PUT", CHECKPOINT, {"leader": "a", "value": "old"})[0] == 200
-    # The store retries a 500 until the request's deadline, and reports the last attempt, which that deadline can interrupt.
-    for failure, cause in (403, "forbidden"), (500, "etcdserver|did not respond in time"):
+    # The store retries a 500 until the request's deadline, so its message depends on the step that the deadline interrupts.
+    for failure, cause in (403, "forbidden"), (500, "store unavailable"):
         kube.heal()
-        fail_writes(kube, "job", failure)
+        fault = fail_writes(kube, "job", failure)
         for path, body in requests:
             status, error = clock.call(agent.json, "PUT", path, body)
-            assert status == 412 and re.search(cause, error["message"]), error
+            assert status == 412 and cause in error["message"], error
+        assert fault.hits
     assert campaign(agent, "other", "b", LONG)[1]["elected"]
     kube.heal()
     assert extend(agent, "job", "a", LONG, token=token)[0] == 200 and agent.json("GET", CHECKPOINT)[1]["value"] == "old"

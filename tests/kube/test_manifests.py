@@ -197,10 +197,16 @@ def test_an_agent_that_is_not_root_may_listen_on_its_ports(which):
     rights = ["setpriv", f"--reuid={user}", f"--regid={user}", "--clear-groups", "--no-new-privs", "--bounding-set=-all", "--inh-caps=-all"]
     settings = [f"{name}={value}" for name, value in {**variables, "EA_REDIS_URLS": "redis://127.0.0.1:1", "EA_KUBE_ENABLE": "false"}.items()]
     agent = subprocess.Popen(["unshare", "--net", "sh", "-c", f'echo 1024 >/proc/sys/net/ipv4/ip_unprivileged_port_start; {sysctls} exec "$@"', "sh",
-                              *rights, "env", "-i", *settings, BUILD / "election-agent"], stderr=subprocess.PIPE, text=True, cwd="/")
+                              *rights, "env", "-i", *settings, "./election-agent"], stderr=subprocess.PIPE, text=True,
+                             cwd=BUILD)  # that user cannot follow a path through /root
     try:
-        said = next(line for line in agent.stderr if "listen" in line)
-        assert '"message":"listening"' in said and {p["containerPort"] for p in container["ports"]} == {443, 80, 9090}
+        said = ""
+        for line in agent.stderr:
+            said += line
+            if "listen" in line:
+                break
+        assert '"message":"listening"' in said, said
+        assert {p["containerPort"] for p in container["ports"]} == {443, 80, 9090}
     finally:
         agent.terminate()
         agent.communicate(timeout=20 * SLOW)
