@@ -10,7 +10,7 @@ import pytest
 
 from harness import certificates
 from harness.machines import Site, possible
-from harness.postgres import Postgres
+from harness.postgres import Postgres, program
 from harness.program import wait_for
 
 pytestmark = pytest.mark.thorough
@@ -19,7 +19,8 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
 WALK = PAGE[PAGE.index("## Three-host production setup"):PAGE.index("\n## Load balancers")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
-STORE_SECTIONS = {"postgresql": ["Prepare PostgreSQL"], "redis": ["Use a Redis quorum instead", "Restart the Redis quorum"]}
+STORE_SECTIONS = {"postgresql": ["Prepare PostgreSQL", "Change the database password"],
+                  "redis": ["Use a Redis quorum instead", "Restart the Redis quorum"]}
 # Python 3.13 sets this flag by default.
 STRICT_CLIENT = """
 import ssl, urllib.request
@@ -84,18 +85,34 @@ def site(tmp_path):
 
 
 class Database(Postgres):
-    """The guide's existing database: at 10.0.0.4, and only over TLS."""
+    """The guide's existing database: at 10.0.0.4, and only over TLS. As on a managed service, `postgres` is no superuser."""
 
     def __init__(self, site, directory):
         super().__init__(listen_addresses="10.0.0.4", port=5432)
         self.switch, self.new = site.switch, False
+        self.client = site.machines[ADDRESSES[0]]
         self.switch.run("ip", "addr", "add", "10.0.0.4/24", "dev", "switch")
-        self.write("data/pg_hba.conf", "hostssl postgres postgres all trust\nhostssl all all all scram-sha-256\n")
+        self.write("data/pg_hba.conf", "hostssl postgres postgres,provider all trust\nhostssl all all all scram-sha-256\n")
         self.use_tls(certificates.make(directory, "IP:10.0.0.4") / "server.crt", directory / "server.key")
         shutil.copy(directory / "ca.crt", site.machines[ADDRESSES[0]].home / "root/db-ca.crt")
 
     def run(self, *command, **options):
         return super().run(*self.switch.command(*command), **options)
+
+    def start(self):
+        super().start()
+        self.query("CREATE ROLE provider LOGIN SUPERUSER", "postgres")
+        self.query("ALTER ROLE postgres RENAME TO bootstrap; CREATE ROLE postgres LOGIN CREATEROLE CREATEDB")
+
+    def query(self, sql, user="provider"):
+        command = self.client.command(program("psql"), "-XqAt", "-c", sql, f"postgres://{user}@10.0.0.4/postgres")
+        return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True, timeout=60).stdout.split()
+
+    def end_sessions_and_wait_for_new_ones(self):
+        sessions = "FROM pg_stat_activity WHERE usename = 'elections'"
+        ended = set(self.query(f"SELECT pid {sessions}"))
+        self.query(f"SELECT pg_terminate_backend(pid) {sessions}")
+        wait_for(lambda: len(set(self.query(f"SELECT pid {sessions}")) - ended) == len(ADDRESSES), "every agent to log in again")
 
 
 @pytest.mark.parametrize("store", STORE_SECTIONS)
@@ -130,11 +147,13 @@ def test_the_page_leads_from_package_to_production(site, store, tmp_path, reques
         prometheus(first)
     callers = [Caller(first, address, programs) for address in ADDRESSES]
     try:
-        walk("Back up the configuration", "Restart and upgrade", "Restart the Redis quorum", "Renew the certificate")
+        walk("Back up the configuration", "Restart and upgrade", "Restart the Redis quorum", "Renew the certificate", "Change the database password")
         first.inside(sys.executable, "-c", STRICT_CLIENT)
     finally:
         results = [caller.stop() for caller in callers]
     assert all(len(seen) == 1 and min(seen).startswith("elected=True") for seen in results), results
+    if store == "postgresql":
+        database.end_sessions_and_wait_for_new_ones()
     assert done == re.findall(r"^```sh\n(.*?)^```\n", WALK, re.M | re.S)
 
 

@@ -49,7 +49,7 @@ static int watch(struct pg_connection *c, int original, int events, uv_poll_cb c
     return -uv_poll_start(handle, events, callback);
 }
 
-void pg_close(struct pg_connection *c)
+static void disconnect(struct pg_connection *c)
 {
     unwatch(c);
     loop_timer_stop(c->loop, &c->timeout);
@@ -72,6 +72,59 @@ void pg_close(struct pg_connection *c)
     c->failure.text[0] = '\0';
 }
 
+void pg_close(struct pg_connection *c)
+{
+    disconnect(c);
+    pg_close_kept(c);
+}
+
+/* --- the session that is kept after an SQL error --- */
+
+static void deliver(struct pg_connection *c);
+static void on_socket(uv_poll_t *handle, int status, int events);
+
+void pg_close_kept(struct pg_connection *c)
+{
+    libpq.finish(c->kept.conn);
+    c->kept.conn = NULL;
+}
+
+static void keep_session(struct pg_connection *c)
+{
+    pg_close_kept(c);
+    c->kept.conn = c->conn;
+    c->kept.host = c->host;
+    memcpy(c->kept.address, c->addresses[c->address], PG_ADDRESS_BYTES);
+    c->conn = NULL;
+}
+
+static bool is_at_kept_address(const struct pg_connection *c)
+{
+    return c->kept.conn != NULL && c->kept.host == c->host && c->n_addresses > 0 &&
+           strcmp(c->kept.address, c->addresses[c->address]) == 0;
+}
+
+/* Ends the login in progress, and continues with the kept session. Returns false if there is none. */
+static bool resume_session(struct pg_connection *c)
+{
+    if (!is_at_kept_address(c)) {
+        return false;
+    }
+    disconnect(c);
+    if (watch(c, libpq.socket(c->kept.conn), UV_READABLE, on_socket) != 0) {
+        unwatch(c);
+        pg_close_kept(c);
+        return false;
+    }
+    c->conn = c->kept.conn;
+    c->kept.conn = NULL;
+    c->reached = c->resumed = true;
+    deliver(c);
+    return true;
+}
+
+/* --- failures --- */
+
 /*
  * If the server has already reported an error for the message in flight, on_failure receives that error
  * instead of `failure`.
@@ -79,7 +132,7 @@ void pg_close(struct pg_connection *c)
 void pg_fail(struct pg_connection *c, const struct pg_failure *failure)
 {
     struct pg_failure first = c->failure.text[0] != '\0' ? c->failure : *failure;
-    pg_close(c);
+    disconnect(c);
     c->on_failure(c, &first);
 }
 
@@ -137,26 +190,30 @@ static void keep_error(struct pg_connection *c, const PGresult *result)
     if (c->failure.text[0] == '\0') {
         pg_failure_of_query(&c->failure, libpq.resultErrorField(result, PG_DIAG_SQLSTATE),
                             message != NULL ? message : libpq.resultErrorMessage(result));
+        c->will_keep =
+            c->keeps_session && pg_failure_spares_session(&c->failure) &&
+            str_eq(str_of(libpq.resultErrorField(result, PG_DIAG_SEVERITY_NONLOCALIZED)), STR("ERROR"));
     }
 }
 
 /*
- * Treats a server warning during a message as an error. If a commit's wait for replication is interrupted,
- * the commit succeeds and a warning is the only sign. Warnings during the login, such as a collation version
- * mismatch, are ignored.
+ * If a commit's wait for replication is interrupted, the commit succeeds and a warning is the only sign. This
+ * function turns that warning into an error, and ignores all others. The text may be translated and the
+ * SQLSTATE is generic, so the source file identifies it. A warning without a source file could be that one.
  */
 static void on_notice(void *arg, const PGresult *notice)
 {
     struct pg_connection *c = arg;
-    if (c->busy &&
+    const char *file = libpq.resultErrorField(notice, PG_DIAG_SOURCE_FILE);
+    if (c->busy && (file == NULL || strstr(file, "syncrep") != NULL) &&
         str_eq(str_of(libpq.resultErrorField(notice, PG_DIAG_SEVERITY_NONLOCALIZED)), STR("WARNING"))) {
         keep_error(c, notice);
     }
 }
 
 /*
- * Takes the results that libpq has received so far. Returns true when the response is complete or has an
- * error.
+ * Takes the results that libpq has received so far. Returns true when the response is complete, or has an
+ * error that ends the session.
  */
 static bool collect_results(struct pg_connection *c)
 {
@@ -174,7 +231,7 @@ static bool collect_results(struct pg_connection *c)
             keep_error(c, result);
         }
         libpq.clear(result);
-        if (c->failure.text[0] != '\0') {
+        if (c->failure.text[0] != '\0' && !c->will_keep) {
             return true;
         }
     }
@@ -196,8 +253,6 @@ static void deliver(struct pg_connection *c)
         libpq.clear(results[--n]);
     }
 }
-
-static void on_socket(uv_poll_t *handle, int status, int events);
 
 static bool flush(struct pg_connection *c)
 {
@@ -226,8 +281,12 @@ static void on_socket(uv_poll_t *handle, int status, int events)
             c->on_notify(c, notify->extra);
         }
     }
-    if (!alive || c->failure.text[0] != '\0') {
+    bool failed = c->failure.text[0] != '\0';
+    if (!alive || (failed && !c->will_keep)) {
         fail(c, "connection lost: ", libpq.errorMessage(c->conn));
+    } else if (complete && failed) {
+        keep_session(c);
+        pg_fail(c, &c->failure);
     } else if (complete) {
         deliver(c);
     }
@@ -254,7 +313,9 @@ static void continue_login(struct pg_connection *c, PostgresPollingStatusType st
         (state == PGRES_POLLING_OK && libpq.setnonblocking(c->attempt, 1) != 0)) {
         struct pg_failure failure;
         pg_failure_of_login(&failure, libpq.errorMessage(c->attempt), c->reached);
-        pg_fail(c, &failure);
+        if (!resume_session(c)) {
+            pg_fail(c, &failure);
+        }
         return;
     }
     ConnStatusType status = libpq.status(c->attempt);
@@ -267,6 +328,10 @@ static void continue_login(struct pg_connection *c, PostgresPollingStatusType st
     } else if (state == PGRES_POLLING_OK) {
         c->conn = c->attempt;
         c->attempt = NULL;
+        c->resumed = false;
+        if (is_at_kept_address(c)) {
+            pg_close_kept(c);
+        }
         (void)libpq.setErrorVerbosity(c->conn, PQERRORS_TERSE);
         deliver(c);
     }
@@ -283,6 +348,9 @@ void pg_connect_again(struct pg_connection *c)
 {
     start_timeout(c);
     c->reached = false;
+    if (mono_before(loop_now(c->loop), c->kept.preferred_until) && resume_session(c)) {
+        return;
+    }
     c->attempt = pg_target_connect(c->target, c->host, c->addresses[c->address]);
     (void)libpq.setNoticeReceiver(c->attempt, on_notice, c);
     (void)libpq.setErrorVerbosity(c->attempt,
@@ -297,7 +365,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
     struct error error = ERROR_NONE;
     loop_enter(c->loop);
     struct addrinfo *found = dns_lookup_take(c->lookup, &error);
-    pg_close(c);
+    disconnect(c);
     if (found == NULL) {
         fail(c, "", error.text);
         return;

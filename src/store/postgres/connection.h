@@ -21,6 +21,7 @@ struct pg_connection {
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
     int64_t response_ms; /* a message times out after this long without any data sent or received */
+    bool keeps_session;  /* see `kept` */
     /*
      * Called when the connection is established, or when a whole message has succeeded. The results are freed
      * afterward.
@@ -55,6 +56,20 @@ struct pg_connection {
     size_t n_results;
     /* the first error of the message in flight; the text is empty if there is none */
     struct pg_failure failure;
+    bool will_keep; /* that error leaves the session usable */
+
+    /*
+     * After an SQL error the session is set aside instead of closed, because the server may have no free slot
+     * for another. The owner sees an ordinary failure. Its next attempt at the same address resumes the session
+     * if the login fails, or without a login before `preferred_until`, which the owner sets.
+     */
+    struct {
+        PGconn *conn;
+        const struct pg_host *host;
+        char address[PG_ADDRESS_BYTES];
+        struct mono preferred_until;
+    } kept;
+    bool resumed; /* `conn` is a kept session, and may have prepared statements */
 };
 
 /* Resolves the host and connects to its first address. */
@@ -69,3 +84,5 @@ void pg_send(struct pg_connection *connection, const char *sql);
 void pg_fail(struct pg_connection *connection, const struct pg_failure *failure);
 /* Closes the connection without calling any callback. */
 void pg_close(struct pg_connection *connection);
+/* Closes only the session that was kept after an SQL error, if there is one. */
+void pg_close_kept(struct pg_connection *connection);

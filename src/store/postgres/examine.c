@@ -166,6 +166,25 @@ static void handle_inspection(struct pg_examination *x, PGresult *const *results
     (void)!pg_inspect_read(&x->sql, &x->connection, results, n, &x->server, &x->failure);
 }
 
+static bool connect_again(struct pg_examination *x)
+{
+    begin_step(x);
+    pg_connect_again(&x->connection);
+    return end_step(x);
+}
+
+static bool inspect(struct pg_examination *x)
+{
+    unsigned denied = 0;
+    do {
+        pg_inspect_build(&x->sql, &x->connection, denied);
+        if (query(x, "", handle_inspection)) {
+            return true;
+        }
+    } while (pg_inspect_omit(&denied, &x->failure) && connect_again(x));
+    return false;
+}
+
 static void handle_findings(struct pg_examination *x, PGresult *const *results, size_t n)
 {
     for (int row = 0; row < libpq.ntuples(results[0]); row++) {
@@ -181,6 +200,19 @@ static void handle_findings(struct pg_examination *x, PGresult *const *results, 
                       text.p);
         }
     }
+}
+
+/* Reports the findings of a query of system catalogs. The store works without those that are revoked. */
+static bool check_catalogs(struct pg_examination *x, const char *template)
+{
+    if (query(x, template, handle_findings)) {
+        return true;
+    }
+    if (!pg_failure_is_denial(&x->failure) || strstr(x->failure.text, " pg_") == NULL) {
+        return false;
+    }
+    report_finding(x, POSTGRES_NOTE, "some checks were skipped: %s", x->failure.text);
+    return connect_again(x);
 }
 
 /* --- timing --- */
@@ -218,9 +250,7 @@ static void examine_pooler(struct pg_examination *x)
     pg_close(c);
     x->login_retry_ms = -1;
     x->target.database = "pgbouncer";
-    begin_step(x);
-    pg_connect_again(c);
-    (void)(end_step(x) && query(x, "SHOW CONFIG", handle_pooler_settings));
+    (void)(connect_again(x) && query(x, "SHOW CONFIG", handle_pooler_settings));
     x->target.database = NULL;
     bool known = x->login_retry_ms >= 0;
     int64_t retry_ms = known ? x->login_retry_ms : LOGIN_RETRY_MS;
@@ -261,7 +291,7 @@ static void examine_primary(struct pg_examination *x)
 {
     struct pg_failure failure;
     int64_t trip_ms = x->connection.took_ms;
-    bool ok = query(x, server_sql, handle_findings);
+    bool ok = check_catalogs(x, server_sql);
     if (x->connection.took_ms < trip_ms) {
         trip_ms = x->connection.took_ms;
     }
@@ -272,7 +302,7 @@ static void examine_primary(struct pg_examination *x)
                 "index %s_version is missing, so every poll of an agent reads the whole table; " SCHEMA_FIX,
                 pg_sql_base(&x->sql));
         }
-        ok = query(x, catalog_sql, handle_findings) && query(x, tables_sql, handle_findings);
+        ok = check_catalogs(x, catalog_sql) && query(x, tables_sql, handle_findings);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
         report_finding(x, POSTGRES_WRONG, "%s", failure.text);
     } else if (ok) {
@@ -328,12 +358,7 @@ static bool examine_host(struct pg_examination *x, const struct pg_host *host)
     begin_step(x);
     pg_connect(c, host);
     do {
-        bool ok = end_step(x);
-        if (ok) {
-            pg_inspect_build(&x->sql, c);
-            ok = query(x, "", handle_inspection);
-        }
-        if (ok) {
+        if (end_step(x) && inspect(x)) {
             examined = true;
             examine_server(x);
         } else if (failure.text[0] == '\0' || c->reached) {

@@ -6,6 +6,7 @@
 #include "base/mem.h"
 
 #define SQLSTATE_BYTES 5
+#define DENIED_STATE   "42501"
 #define POOLER_STATE   "08P01" /* PgBouncer reports every error with this code */
 
 #define USE_PRIMARY "connect to a writable primary, or list all servers in the URL"
@@ -23,6 +24,8 @@ static const struct {
     const char *fix;
 } causes[] = {
     {"42P01", NULL, PG_TRANSIENT, NULL}, /* missing table; reconnecting finds or creates the tables */
+    {"42P05", NULL, PG_SHARED, NULL},    /* the prepared statement already exists */
+    {"26000", NULL, PG_SHARED, NULL},    /* it does not exist */
     {"42703", NULL, PG_PERMANENT, "another application uses these table names, so choose another key prefix"},
     {"3F000", NULL, PG_PERMANENT,
      "create the schema, or select another one with the key prefix SCHEMA.PREFIX"},
@@ -106,8 +109,9 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
             break;
         }
     }
-    if (str_eq(sqlstate, STR("42501"))) {
-        fix = privileges_fix;
+    if (str_eq(sqlstate, STR(DENIED_STATE))) {
+        bool is_catalog = memmem(message.p, message.n, " pg_", strlen(" pg_")) != NULL;
+        fix = is_catalog ? "grant the role access to this system catalog" : privileges_fix;
     }
     message = str_trim(message);
     if (message.n > 400) {
@@ -116,6 +120,17 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     pg_failure_set(failure, cause, "%.*s%s%s", STR_ARG(message), fix != NULL ? "; " : "",
                    fix != NULL ? fix : "");
     (void)snprintf(failure->sqlstate, sizeof failure->sqlstate, "%.*s", STR_ARG(sqlstate));
+}
+
+bool pg_failure_is_denial(const struct pg_failure *failure)
+{
+    return strcmp(failure->sqlstate, DENIED_STATE) == 0;
+}
+
+bool pg_failure_spares_session(const struct pg_failure *failure)
+{
+    return failure->sqlstate[0] != '\0' && strcmp(failure->sqlstate, POOLER_STATE) != 0 &&
+           failure->cause != PG_STANDBY && failure->cause != PG_SHARED;
 }
 
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message)

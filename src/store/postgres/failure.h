@@ -12,6 +12,7 @@ enum pg_cause {
     PG_NO_SLOT,   /* a connection limit has been reached */
     PG_STANDBY,   /* the server is read-only */
     PG_PERMANENT, /* retrying cannot help */
+    PG_SHARED,    /* other clients use the same server session, so statements must not be prepared */
 };
 
 struct pg_failure {
@@ -22,6 +23,12 @@ struct pg_failure {
 
 void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
+
+/* True if the role lacks a privilege. */
+bool pg_failure_is_denial(const struct pg_failure *failure);
+
+/* True for an SQL error after which the same session can succeed. */
+bool pg_failure_spares_session(const struct pg_failure *failure);
 
 /* Classifies an error on an established connection. `sqlstate` may be NULL. */
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message);

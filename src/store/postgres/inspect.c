@@ -23,23 +23,36 @@ static const char begin_sql[] = PG_OWN_ROLE "SET LOCAL search_path TO DEFAULT; S
 
 static const char tables_sql[] =
     "SELECT nspname, array_position(current_schemas(false), nspname) AS place,"
-    " me.oid = relowner OR me.oid IN (SELECT grantee FROM aclexplode(relacl)),"
+    " me = relowner OR me IN (SELECT grantee FROM aclexplode(relacl)),"
     " pg_has_role(relowner, 'USAGE'),"
     " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid),"
     " EXISTS (SELECT FROM pg_class i JOIN pg_index ON indexrelid = i.oid WHERE i.relname = '$P_version' AND indrelid = c.oid AND indisvalid)"
-    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_roles me ON rolname = current_user"
+    " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace CROSS JOIN to_regrole(quote_ident(current_user)) me"
     " WHERE relname = '$P_records' AND relpersistence <> 't' ORDER BY place, nspname;";
 
 static const char server_sql[] =
     "SELECT pg_postmaster_start_time(), (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
-    " pg_is_in_recovery(), current_setting('transaction_read_only')::bool,"
-    " current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'"
-    "  AND NOT EXISTS (SELECT FROM pg_stat_get_wal_senders()),"
-    " pg_backend_pid(),"
-    " (SELECT count(datid) FROM pg_stat_get_activity(NULL)) + 2 + current_setting('superuser_reserved_connections')::int"
-    "  > current_setting('max_connections')::int * 0.9,"
-    " current_schema(), (SELECT source = 'client' FROM pg_settings WHERE name = 'search_path'),"
-    " (SELECT min(pubname::text) FROM pg_publication WHERE puballtables";
+    " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(), current_schema()";
+
+/*
+ * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
+ * privileges before it evaluates any condition, so a denied column has to be left out of the text.
+ */
+enum { WAL_SENDERS, ACTIVITY, SETTINGS, PUBLICATIONS, N_OPTIONAL };
+static const struct {
+    const char *name; /* occurs in the error, in any language */
+    const char *sql;
+} optional[N_OPTIONAL] = {
+    [WAL_SENDERS] = {"pg_stat_get_wal_senders",
+        ", current_setting('synchronous_standby_names') <> '' AND current_setting('synchronous_commit') <> 'local'"
+        " AND NOT EXISTS (SELECT FROM pg_stat_get_wal_senders())"},
+    [ACTIVITY] = {"pg_stat_get_activity",
+        ", (SELECT count(datid) FROM pg_stat_get_activity(NULL)) + 2 + current_setting('superuser_reserved_connections')::int"
+        " > current_setting('max_connections')::int * 0.9"},
+    [SETTINGS] = {"_settings", /* the view pg_settings, or its function pg_show_all_settings */
+        ", (SELECT source = 'client' FROM pg_settings WHERE name = 'search_path')"},
+    [PUBLICATIONS] = {"pg_publication", ", (SELECT min(pubname::text) FROM pg_publication WHERE puballtables"},
+};
 
 static const char schema_publications_sql[] =
     " OR oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN pg_namespace n ON n.oid = pnnspid"
@@ -52,10 +65,10 @@ enum {
     SERVER_UPTIME,
     SERVER_STANDBY,
     SERVER_READ_ONLY,
-    SERVER_LACKS_STANDBY,
     SERVER_PID,
-    SERVER_FEW_SLOTS_FREE,
     SERVER_SCHEMA,
+    SERVER_LACKS_STANDBY,
+    SERVER_FEW_SLOTS_FREE,
     SERVER_PATH_FROM_CLIENT,
     SERVER_PUBLICATION,
 };
@@ -65,7 +78,7 @@ static bool prefix_has_schema(const struct pg_sql *sql)
     return pg_sql_base(sql) != sql->prefix;
 }
 
-void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection)
+void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection, unsigned denied)
 {
     PGconn *conn = connection->conn;
     struct str path = buf_str(&connection->target->url.search_path);
@@ -77,11 +90,36 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
     pg_sql_add(sql, conn, path.n > 0 ? "SELECT set_config('search_path', $1, true);" : "", path);
     pg_sql_add(sql, conn, tables_sql, STR(""));
     pg_sql_add(sql, conn, server_sql, STR(""));
+    for (unsigned i = 0; i < N_OPTIONAL; i++) {
+        pg_sql_add(sql, conn, denied & 1U << i ? ", NULL" : optional[i].sql, STR(""));
+    }
+    if (denied & 1U << PUBLICATIONS) {
+        return;
+    }
     if (libpq.serverVersion(conn) >= SCHEMA_PUBLICATIONS_VERSION) {
         pg_sql_add(sql, conn, schema_publications_sql,
                    prefix_has_schema(sql) ? str_of(sql->schema) : STR(""));
     }
     pg_sql_add(sql, conn, ")", STR(""));
+}
+
+bool pg_inspect_omit(unsigned *denied, const struct pg_failure *failure)
+{
+    for (unsigned i = 0; i < N_OPTIONAL && pg_failure_is_denial(failure); i++) {
+        if (!(*denied & 1U << i) && strstr(failure->text, optional[i].name) != NULL) {
+            *denied |= 1U << i;
+            return true;
+        }
+    }
+    return false;
+}
+
+/* True if the client has set the search path. Without pg_settings, the login's options show that. */
+static bool has_explicit_path(const struct pg_connection *connection, const PGresult *server)
+{
+    return connection->target->url.search_path.n > 0 || pg_is_true(server, 0, SERVER_PATH_FROM_CLIENT) ||
+           (pg_field(server, 0, SERVER_PATH_FROM_CLIENT).n == 0 &&
+            strstr(libpq.options(connection->conn), "search_path") != NULL);
 }
 
 /*
@@ -144,9 +182,7 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     (void)snprintf(server->started, sizeof server->started, "%s", pg_field(row, 0, SERVER_STARTED).p);
     (void)snprintf(server->publication, sizeof server->publication, "%s",
                    pg_field(row, 0, SERVER_PUBLICATION).p);
-    bool path_is_explicit =
-        connection->target->url.search_path.n > 0 || pg_is_true(row, 0, SERVER_PATH_FROM_CLIENT);
-    if (!choose_tables(sql, tables, path_is_explicit, &chosen, failure)) {
+    if (!choose_tables(sql, tables, has_explicit_path(connection, row), &chosen, failure)) {
         return false;
     }
     if (chosen >= 0) {

@@ -26,7 +26,14 @@ struct pg_server {
     char publication[PG_SCHEMA_BYTES];
 };
 
-void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection);
+/* `denied` is the set of system catalogs to leave out. It starts as 0, and pg_inspect_omit() extends it. */
+void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection, unsigned denied);
+
+/*
+ * If `failure` says that the role cannot read a catalog that the inspection can do without, adds the catalog
+ * to *denied and returns true. The caller then repeats the inspection.
+ */
+bool pg_inspect_omit(unsigned *denied, const struct pg_failure *failure);
 
 /*
  * Parses the response to pg_inspect_build() into `server`, and sets sql->schema. Returns false and sets

@@ -8,7 +8,7 @@
  * server that cannot commit, such as a former primary.
  *
  * Every poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
- * error closes the connection and starts the sequence again.
+ * error starts the sequence again, after an SQL error on the same session (see connection.h).
  */
 #include <inttypes.h>
 
@@ -16,7 +16,12 @@
 #include "store/postgres/internal.h"
 
 #define YIELD_MAX_MS 30000
-#define POLL_US      INT64_C(250000)
+/*
+ * How long a session that has worked is retried after an SQL error. Afterward a new login comes first, because
+ * a load balancer may lead it to a new primary.
+ */
+#define RETRY_SESSION_MS 5000
+#define POLL_US          INT64_C(250000)
 /* The pause between polls, as a multiple of the last poll's duration. */
 #define POLL_PAUSE_FACTOR 10
 
@@ -113,7 +118,9 @@ static void send_message(struct postgres *pg, enum pg_message message)
 
 static void send_inspect(struct postgres *pg)
 {
-    pg_inspect_build(&pg->sql, &pg->connection);
+    /* The failed message may have prepared only some of its statements. */
+    pg_add(pg, pg->connection.resumed && !pg->pooled ? "DEALLOCATE ALL;" : "", STR(""));
+    pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
     send_message(pg, PG_INSPECT);
 }
 
@@ -250,6 +257,7 @@ static void mark_available(struct postgres *pg)
     if (!pg->verified) {
         const struct pg_host *host = pg->connection.host;
         pg->verified = true;
+        pg_close_kept(&pg->connection);
         pg_reconnect_succeeded(pg);
         log_info("postgres", "connected to PostgreSQL", LOG_TEXT("host", host->name),
                  LOG_TEXT("port", host->port), LOG_TEXT("schema", pg->sql.schema),
@@ -328,6 +336,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
         pg_fail(&pg->connection, &failure);
         return;
     }
+    server->pooled = server->pooled || pg->session_is_shared;
     pg->pooled = server->pooled;
     pg_sql_begin_session(&pg->sql, !server->pooled);
     if (may_yield_slot && server->few_slots_free && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
@@ -449,12 +458,22 @@ static void on_failure(struct pg_connection *connection, const struct pg_failure
     struct pg_failure with_host;
     pg_failure_set(&with_host, failure->cause, "PostgreSQL at %s: %s", connection->host->label,
                    failure->text);
+    if (pg->verified) {
+        connection->kept.preferred_until = mono_add_ms(loop_now(pg->cas.loop), RETRY_SESSION_MS);
+    }
     pg->polled = false;
     pg_batch_abort(pg, with_host.text);
     pg_session_wake(pg);
     if (pg->message == PG_UPGRADE) {
         log_warning("postgres", "cannot add the index of the records table; polls read the whole table",
                     LOG_TEXT("why", with_host.text));
+        pg_reconnect(pg);
+    } else if (pg->message == PG_INSPECT && pg_inspect_omit(&pg->denied_catalogs, failure)) {
+        pg_reconnect(pg);
+    } else if (failure->cause == PG_SHARED && !pg->session_is_shared) {
+        log_info("postgres", "a pooler shares the session; statements are no longer prepared",
+                 LOG_TEXT("why", with_host.text));
+        pg->session_is_shared = true;
         pg_reconnect(pg);
     } else {
         pg_reconnect_after(pg, &with_host);
@@ -476,6 +495,7 @@ void pg_session_open(struct postgres *pg)
 {
     pg->connection = (struct pg_connection){.loop = pg->cas.loop,
                                             .target = &pg->target,
+                                            .keeps_session = true,
                                             .on_ready = on_ready,
                                             .on_failure = on_failure,
                                             .on_notify = on_notify};

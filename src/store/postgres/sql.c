@@ -1,7 +1,9 @@
 #include "store/postgres/sql.h"
 
 #include <assert.h>
+#include <inttypes.h>
 
+#include "base/map.h"
 #include "store/postgres/options.h"
 
 #define PREFIX_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-:."
@@ -123,21 +125,27 @@ void pg_sql_execute(struct pg_sql *sql, PGconn *conn, const char *template, stru
         pg_sql_add(sql, conn, template, value);
         return;
     }
+    /*
+     * A pooler can hand the session to another process. The name depends on the text and the tables, so that
+     * it cannot mean different SQL there.
+     */
+    uint64_t name =
+        str_hash(str_of(template), str_hash(str_of(sql->prefix), str_hash(str_of(sql->schema), 0)));
     size_t i = 0;
     while (i < sql->n_prepared && sql->prepared[i] != template) {
         i++;
     }
     /*
      * This connection has not prepared the template yet. It is safe to add the template to sql->prepared
-     * before PREPARE has succeeded, because any error closes the connection and clears that list.
+     * before PREPARE has succeeded, because any error starts the session again, which clears that list.
      */
     if (i == sql->n_prepared) {
         assert(i < PG_PREPARED_MAX);
         sql->prepared[sql->n_prepared++] = template;
-        buf_format(&sql->text, "PREPARE election_%zu(text, uuid) AS ", i);
+        buf_format(&sql->text, "PREPARE election_%" PRIx64 "(text, uuid) AS ", name);
         expand(sql, conn, template, NULL);
     }
-    buf_format(&sql->text, "EXECUTE election_%zu", i);
+    buf_format(&sql->text, "EXECUTE election_%" PRIx64, name);
     pg_sql_add(sql, conn, sql->epoch[0] != '\0' ? "($1, $I);" : "($1, NULL);", value);
 }
 
