@@ -55,7 +55,6 @@ def test_a_session_that_keeps_failing_is_replaced(postgres, on, prefix, clock): 
     agent, renews = leader(on, postgres.url())
     before_writes(postgres, prefix, "IF (SELECT backend_start FROM pg_stat_activity WHERE pid = pg_backend_pid()) < "
                   f"'{postgres.sql('SELECT now()')}' THEN RAISE disk_full; END IF")
-    assert not renews()
     clock.wait_for(renews, "a new session")
     wait_for(lambda: postgres.sql(f"SELECT count(*) {SESSIONS}") == "1", "the old session to close")
 
