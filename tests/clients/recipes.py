@@ -67,6 +67,18 @@ class Service:
             cursor.execute("SELECT pid, token FROM ticks ORDER BY id")
             return cursor.fetchall()
 
+    def replica_of(self, pid):
+        return next((replica for replica in self.replicas if pid in descendants(replica.pid)), None)
+
+    @contextlib.contextmanager
+    def blocked_job(self):
+        """Makes the database slow, and yields the replica whose job is waiting for it."""
+        replica = self.replica_of(self.only_scheduler())
+        with self.connection, self.connection.cursor() as cursor:
+            cursor.execute("LOCK ticks")
+            wait_for(lambda: cursor.execute("SELECT FROM pg_locks WHERE NOT granted") or cursor.rowcount, "a job to block")
+            yield replica
+
     def only_scheduler(self):
         """Waits until the latest new ticks come from one process, and returns its ID."""
         before = len(self.ticks())
@@ -98,8 +110,17 @@ def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None):
         service.only_scheduler()
         token = int(wait_for(lambda: rig.agent.json("GET", "/election/scheduler")[1].get("token"), "a leader"))
 
-        for replica in list(service.replicas):
+        def shut_down(replica):
             stop(replica) if callable(stop) else replica.signal(stop)
+
+        with service.blocked_job() as first:
+            leader = rig.agent.json("GET", "/election/scheduler")[1]["token"]
+            shut_down(first)
+            time.sleep(1)  # time for a recipe that does not wait for its job to resign
+            assert rig.agent.json("GET", "/election/scheduler")[1].get("token") == leader, "the lease ended during a job"
+        for replica in sorted(service.replicas, key=lambda replica: replica is not first):
+            if replica is not first:
+                shut_down(replica)
             replica.ended(60)
             service.replicas.remove(replica)
             service.add_replica()()
@@ -107,7 +128,7 @@ def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None):
         history = rig.agent.json("GET", "/elections/default/scheduler")[1]["events"]
         assert any(event["action"] == "resigned" and int(event["token"]) >= token for event in history), "a graceful shutdown did not resign"
 
-        victim = next((replica for replica in service.replicas if pid in descendants(replica.pid)), None)
+        victim = service.replica_of(pid)
         if victim:  # a process manager may run its workers elsewhere
             os.killpg(victim.pid, signal.SIGKILL)
             service.replicas.remove(victim)

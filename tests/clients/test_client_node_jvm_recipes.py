@@ -1,4 +1,8 @@
 """The recipes on the TypeScript and Java pages, on three replicas with a real database."""
+import contextlib
+import http.client
+import os
+import re
 import signal
 import tempfile
 
@@ -6,10 +10,11 @@ import pytest
 
 import recipes
 from harness import sdk
+from harness.program import wait_for
 
 pytestmark = pytest.mark.thorough
 
-# node-cron runs a job at most once a second, so each run writes several ticks.
+# node-cron and Spring run a job at most once a second, so each run writes several ticks.
 REPORT_MJS = """
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
@@ -26,7 +31,11 @@ import org.springframework.context.annotation.AnnotationConfigApplicationContext
 import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
 public class Main {
   public static void main(String[] args) {
-    new AnnotationConfigApplicationContext(ScheduledAnnotationBeanPostProcessor.class, Jobs.class).registerShutdownHook();
+    var context = new AnnotationConfigApplicationContext(ScheduledAnnotationBeanPostProcessor.class, Jobs.class);
+    context.registerShutdownHook();
+    var child = new AnnotationConfigApplicationContext();
+    child.setParent(context);
+    child.refresh();
   }
 }
 """
@@ -34,12 +43,14 @@ REPORT_JAVA = """
 class Report {
   static java.sql.Connection connection;
 
-  static void write(electionagent.client.Lease lease) throws java.sql.SQLException {
+  static void write(electionagent.client.Lease lease) throws Exception {
     if (connection == null || connection.isClosed()) {
       connection = java.sql.DriverManager.getConnection(System.getenv("JDBC"));
     }
     try (var insert = connection.createStatement()) {
-      insert.execute("INSERT INTO ticks (pid, token) VALUES (" + ProcessHandle.current().pid() + ", " + lease.fencingToken() + ")");
+      for (int tick = 0; tick < 5; tick++, Thread.sleep(100)) {
+        insert.execute("INSERT INTO ticks (pid, token) VALUES (" + ProcessHandle.current().pid() + ", " + lease.fencingToken() + ")");
+      }
     }
   }
 }
@@ -55,15 +66,19 @@ def replace_text(file, replacements):
     file.write_text(text)
 
 
+def write_node_project(directory, *tools):
+    (directory / "report.mjs").write_text(REPORT_MJS)
+    (directory / "node_modules").mkdir()
+    for name, modules in {"election-agent-client": sdk.project("typescript") / "node_modules", "pg": sdk.ROOT / "clients/typescript/node_modules",
+                          **dict.fromkeys(tools, sdk.node_tools())}.items():
+        (directory / "node_modules" / name).symlink_to(modules / name)
+
+
 def test_node_cron_under_pm2(bare_rig, clock, tmp_path):
     recipes.write_files("typescript", tmp_path, "cron.mjs", "ecosystem.config.cjs")
     replace_text(tmp_path / "cron.mjs", {"'*/5 * * * *'": "'* * * * * *'"})
     replace_text(tmp_path / "ecosystem.config.cjs", {"instances: 2": "instances: 1, exec_mode: 'cluster'"})
-    (tmp_path / "report.mjs").write_text(REPORT_MJS)
-    (tmp_path / "node_modules").mkdir()
-    for name, modules in {"election-agent-client": sdk.project("typescript") / "node_modules", "node-cron": sdk.node_tools(),
-                          "pg": sdk.ROOT / "clients/typescript/node_modules"}.items():
-        (tmp_path / "node_modules" / name).symlink_to(modules / name)
+    write_node_project(tmp_path, "node-cron")
     offline = {"PM2_DISCRETE_MODE": "true", "PM2_DISABLE_VERSION_CHECK": "true", "PM2_NO_INTERACTION": "true"}
 
     with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as homes:  # short, because it holds Unix sockets
@@ -73,9 +88,39 @@ def test_node_cron_under_pm2(bare_rig, clock, tmp_path):
         recipes.survives_faults(bare_rig, clock, start, stop=signal.SIGTERM)  # PM2 passes it on as SIGINT
 
 
+def test_next_js(bare_rig, clock, tmp_path):
+    if sdk.execute("node", "-p", "parseInt(process.versions.node) < 20", cwd=tmp_path).strip() == "true":
+        pytest.skip("Next.js needs Node.js 20")
+    recipes.write_files("typescript", tmp_path, "instrumentation.js", "leader.mjs")
+    replace_text(tmp_path / "leader.mjs", {"60_000": "100"})
+    write_node_project(tmp_path, "next", "react", "react-dom")
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app/route.js").write_text("export const GET = () => Response.json(globalThis.election.isLeader())\n")
+    (tmp_path / "next.config.js").write_text("module.exports = { turbopack: { root: '/' } } // the modules are linked from elsewhere\n")
+    variables = {"NEXT_TELEMETRY_DISABLED": "1", "PATH": f"{sdk.node_tools()}/.bin:{os.environ['PATH']}"}
+    relay = bare_rig.relay(bare_rig.agent.http_port)
+    sdk.execute("next", "build", cwd=tmp_path, ELECTION_ENDPOINTS=f"127.0.0.1:{relay.port}", **variables)
+    assert not relay.accepted, "the build campaigned"
+
+    [command] = re.findall(r"^.* next start$", (sdk.ROOT / "docs/clients/typescript.md").read_text(), re.M)
+    ports = []
+
+    def start(env):
+        ports.append(env["PORT"])
+        return bare_rig.spawn("env", *command.split(), "--hostname", "127.0.0.1", **variables, **env)
+
+    def leads(port):
+        with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
+            connection.request("GET", "/")
+            return connection.getresponse().read() == b"true"
+
+    recipes.survives_faults(bare_rig, clock, start)
+    wait_for(lambda: any(map(leads, ports)), "a route to see the server's election", recipes.STARTUP)
+
+
 def test_spring_scheduled(bare_rig, clock, tmp_path):
     recipes.write_files("java", tmp_path, "Jobs.java")
-    replace_text(tmp_path / "Jobs.java", {"60_000": "100"})
+    replace_text(tmp_path / "Jobs.java", {"0 */5 * * * *": "* * * * * *"})
     (tmp_path / "Main.java").write_text(MAIN_JAVA)
     (tmp_path / "Report.java").write_text(REPORT_JAVA)
     class_path = ":".join([".", f"{sdk.project('java')}/client.jar", *(f"/usr/share/java/{jar}.jar" for jar in JARS)])

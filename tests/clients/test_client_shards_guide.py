@@ -7,7 +7,7 @@ import psycopg2
 import pytest
 
 from harness import sdk
-from harness.postgres import Postgres
+from harness.postgres import PgBouncer, Postgres
 from harness.program import BUILD, wait_for
 
 pytestmark = pytest.mark.thorough
@@ -100,3 +100,42 @@ def test_the_outbox_relay_publishes_every_message_and_respects_the_fence(bare_ri
         for relay in relays:
             first_deliveries = list(dict.fromkeys((message["key"], message["id"]) for message in published(relay)))
             assert sorted(first_deliveries, key=lambda delivery: delivery[0]) == sorted(first_deliveries)
+
+
+@pytest.fixture
+def outbox():
+    with Postgres() as database:
+        database.start().sql(block("schema.sql"), user="app")
+        yield database
+
+
+def slow_relay(seconds):
+    """The guide's relay, with a broker that takes this long for each message."""
+    source, count = re.subn(r"(def publish\(.*\n)", rf"\1    time.sleep({seconds})\n", "import time\n" + block("relay.py"))
+    assert count == 1
+    return source
+
+
+def test_the_outbox_relay_delivers_to_a_slow_broker_through_pgbouncer_and_a_restart(bare_rig, outbox):
+    """A full batch takes longer than the session's timeout."""
+    outbox.sql("INSERT INTO outbox (key, payload) SELECT 'acme', n FROM generate_series(1, 110) n")
+    source = slow_relay(0.03).replace("10s", "2s")
+    with PgBouncer(outbox) as pooler:
+        relay = spawn(bare_rig, with_options(source, "term=6"), DATABASE=pooler.start().url())
+        relay.wait_for(lambda: published(relay), "the first message", 30)
+        outbox.shut_down()
+        outbox.start()
+        relay.wait_for(lambda: outbox.sql("SELECT count(*) FROM outbox") == "0", "an empty outbox", 30)
+    wait_for(lambda: list(dict.fromkeys(message["id"] for message in published(relay))) == list(range(1, 111)), "every message in order")
+
+
+def test_a_backlog_does_not_starve_other_shards_and_sigterm_repeats_nothing(bare_rig, outbox):
+    *busy, quiet = outbox.sql("SELECT min('k' || n) FROM generate_series(1, 999) n GROUP BY shard_of('k' || n, 64) LIMIT 7").split()
+    outbox.sql(f"INSERT INTO outbox (key, payload) SELECT key, n FROM unnest(ARRAY{busy}) key, generate_series(1, 10000) n")
+    relay = spawn(bare_rig, slow_relay(0.01), DATABASE=outbox.url())
+    relay.wait_for(lambda: {message["key"] for message in published(relay)} == set(busy), "every busy shard to publish", 15)
+    outbox.sql(f"INSERT INTO outbox (key, payload) VALUES ('{quiet}', 'urgent')")
+    relay.wait_for(lambda: "urgent" in relay.output, "the message of the quiet shard", 15)
+    relay.interrupt(signal.SIGTERM)
+    remaining = set(map(int, outbox.sql("SELECT id FROM outbox").split()))
+    assert sorted([*remaining, *(message["id"] for message in published(relay))]) == list(range(1, 60002))
