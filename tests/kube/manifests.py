@@ -302,9 +302,19 @@ def guide_objects(name):
     return load_all(guide_files()[name])
 
 
-def write_kustomization(directory, routing=False):
-    """Lays out the guide's sidecar example beside a copy of deploy/, and returns the directory for `kubectl kustomize`."""
+def leadership_check():
+    """The shell line under "Checking leadership" in the sidecar's guide."""
+    return re.search(r"## Checking leadership.*?```sh\n(.*?)```", (DEPLOY.parent / "docs/guides/sidecar.md").read_text(), re.S)[1]
+
+
+def write_kustomization(directory, routing=False, released=False):
+    """Lays out the guide's sidecar example beside a copy of deploy/, and returns the directory for `kubectl kustomize`.
+
+    With `released`, the example is that of 4a1def79, which uses the deprecated component.
+    """
     files = guide_files()
+    if released:
+        files.update({path.name: path.read_text() for path in (pathlib.Path(__file__).parent / "released_guide").iterdir()})
     shutil.copytree(DEPLOY / "kustomize", directory / "deploy/kustomize")
     if routing:
         files["kustomization.yaml"] = files["kustomization.yaml"].replace("resources:\n", "resources:\n  - leader-service.yaml\n")

@@ -1,12 +1,14 @@
-"""The kustomize component that adds the sidecar, and the ports of the supplied sidecar manifests."""
+"""The kustomize components that add the sidecar, and the ports of the supplied sidecar manifests."""
+import os
 import shutil
 import subprocess
 
 import pytest
 import yaml
 
+from elector import one_leads, wait_for
 from harness.agent import SLOW
-from manifests import DEPLOY, guide_objects, write_kustomization
+from manifests import DEPLOY, guide_files, guide_objects, leadership_check, write_kustomization
 from test_manifests import SETS, known_variables, of_kind, rules
 
 needs_kubectl = pytest.mark.skipif(not shutil.which("kubectl"), reason="kubectl is not installed")
@@ -18,11 +20,16 @@ def kustomize(directory):
     return list(yaml.safe_load_all(result.stdout))
 
 
+def resource_names(objects):
+    return sorted(rule["resourceNames"] for role in of_kind(objects, "Role") for rule in role["rules"] if "resourceNames" in rule)
+
+
 def pod_of(deployment):
     return deployment["spec"]["template"]["spec"]
 
 
-@pytest.mark.parametrize("path", ["examples/elector-sidecar.yaml", "kustomize/components/elector/sidecar.yaml"])
+@pytest.mark.parametrize("path", ["examples/elector-sidecar.yaml", "kustomize/components/elector/sidecar.yaml",
+                                  "kustomize/components/elector-sidecar/sidecar.yaml"])
 def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
     (deployment,) = of_kind(yaml.safe_load_all((DEPLOY / path).read_text()), "Deployment")
     (sidecar,) = pod_of(deployment)["initContainers"]
@@ -32,41 +39,124 @@ def test_the_sidecar_leaves_8080_and_9090_to_the_application(path):
     assert set(variables) <= known_variables()
 
 
+def test_the_guides_role_allows_only_its_own_election(kube_servers, electors):
+    kube = kube_servers(tokens={"t": "my-app"})
+    kube.rbac.bind("my-app", of_kind(guide_objects("my-app.yaml"), "Role")[0]["rules"], "default")
+    first, second = (electors(kube, name, token="t", election="my-app", strategy="renew") for name in ("first", "second"))
+    leader = one_leads([first, second])
+    leader.stop()
+    wait_for((second if leader is first else first).leads, "the failover")
+    assert not any(request["code"] == 403 for request in kube.requests)
+    kube.put({"kind": "Lease", "metadata": {"name": "other"}, "spec": {}})
+    other = electors(kube, "other", token="t", election="other", strategy="renew")
+    wait_for(lambda: "forbidden" in other.output, "the denial")
+    assert not other.leads()
+
+
+def test_the_manuals_check_passes_only_on_the_leader(kube, electors):
+    def passes(port):
+        variables = yaml.safe_load((DEPLOY / "kustomize/components/elector-sidecar/variables.yaml").read_text())["data"]
+        env = {f"ELECTOR_{name.removesuffix('URL').upper()}_URL": url.replace("6060", str(port)) for name, url in variables.items() if port}
+        result = subprocess.run(["sh", "-c", leadership_check()], env={"PATH": os.environ["PATH"], **env}, capture_output=True, timeout=20 * SLOW)
+        assert (result.returncode == 0) == (b"I am the leader" in result.stdout)
+        return result.returncode == 0
+
+    kube.fault(status=503)
+    leader = electors(kube, "leader")
+    assert not passes(leader.ports["leader"]), "no leader is known"
+    kube.heal()
+    wait_for(lambda: passes(leader.ports["leader"]), "the check to pass on the leader")
+    follower = electors(kube, "follower")
+    wait_for(lambda: follower.leader == "leader", "the follower to see the leader")
+    assert not passes(follower.ports["leader"])
+    follower.kill()
+    assert not passes(follower.ports["leader"]), "the sidecar is down"
+    assert not passes(None), "the pod has no sidecar"
+
+
 @pytest.mark.thorough
 @needs_kubectl
-def test_labeled_deployments_get_the_sidecar_and_keep_their_own_settings(tmp_path):
+def test_labeled_workloads_get_the_sidecar_and_keep_their_own_settings(tmp_path):
     directory = write_kustomization(tmp_path)
-    plain, custom, unlabeled = (guide_objects("my-app.yaml")[0] for _ in range(3))
-    custom["metadata"]["name"], unlabeled["metadata"] = "custom", {"name": "unlabeled"}
+    plain, *permissions = guide_objects("my-app.yaml")
+    canary, stateful, unlabeled = (guide_objects("my-app.yaml")[0] for _ in range(3))
+    canary["metadata"]["name"], unlabeled["metadata"] = "canary", {"name": "unlabeled"}
+    stateful["kind"], stateful["metadata"]["name"] = "StatefulSet", "stateful"
     own = {"name": "POD_NAMESPACE", "valueFrom": {"fieldRef": {"fieldPath": "metadata.namespace"}}}
-    pod_of(custom).update(serviceAccountName="mine", initContainers=[{"name": "migrate", "image": "m"}])
-    pod_of(custom)["containers"].append({"name": "second", "image": "s", "env": [own]})
-    (directory / "my-app.yaml").write_text(yaml.safe_dump_all([plain, custom, unlabeled]))
+    for workload in (canary, stateful):
+        pod_of(workload).update(initContainers=[{"name": "migrate", "image": "m"}], volumes=[{"name": "data", "emptyDir": {}}])
+        pod_of(workload)["containers"].append({"name": "second", "image": "s", "env": [own]})
+    (directory / "my-app.yaml").write_text(yaml.safe_dump_all([plain, canary, stateful, unlabeled, *permissions]))
 
     objects = kustomize(directory)
-    deployments = {o["metadata"]["name"]: o for o in of_kind(objects, "Deployment")}
-    assert deployments.pop("unlabeled") == unlabeled and not of_kind(objects, "ConfigMap")
-    assert rules(objects) == rules(SETS["sidecar"]())
-    for name, deployment in deployments.items():
-        assert deployment["spec"]["template"]["metadata"]["annotations"] == {"election-agent/election": name}
-        assert pod_of(deployment)["initContainers"][0]["image"] == "registry.example/elector:0.1.0"
-        for container in pod_of(deployment)["containers"]:
+    workloads = [o for o in objects if o not in (unlabeled, *permissions)]
+    assert len(objects) == 7 and {(o["kind"], o["metadata"]["name"]) for o in workloads} == {
+        ("Deployment", "my-app"), ("Deployment", "canary"), ("StatefulSet", "stateful")}
+    for workload in workloads:
+        spec = pod_of(workload)
+        assert workload["spec"]["template"]["metadata"]["annotations"] == {"election-agent/election": "my-app"}
+        assert spec["initContainers"][0]["image"] == "registry.example/elector:0.1.0"
+        for container in spec["containers"]:
             assert {variable["name"] for variable in container["env"]} >= {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
-    pod = pod_of(deployments["custom"])
-    assert pod["serviceAccountName"] == "mine" and own in pod["containers"][1]["env"]
-    assert [container["name"] for container in pod["initContainers"]] == ["elector", "migrate"]
+        if workload["metadata"]["name"] != "my-app":
+            assert own in spec["containers"][1]["env"]
+            assert [item["name"] for item in spec["initContainers"] + spec["volumes"]] == ["elector", "migrate", "elector-token", "data"]
 
 
 @pytest.mark.thorough
 @needs_kubectl
-def test_a_name_prefix_reaches_every_reference(tmp_path):
-    write_kustomization(tmp_path, routing=True)
+def test_only_the_sidecar_has_a_token_which_expires_and_no_user_id_is_fixed(tmp_path):
+    objects = kustomize(write_kustomization(tmp_path))
+    spec = pod_of(of_kind(objects, "Deployment")[0])
+    (sidecar,), (application,), (volume,) = spec["initContainers"], spec["containers"], spec["volumes"]
+    assert not of_kind(objects, "Secret") and of_kind(objects, "ServiceAccount")[0]["automountServiceAccountToken"] is False
+    assert volume["projected"]["sources"][0]["serviceAccountToken"]["expirationSeconds"] == 3600
+    assert sidecar["volumeMounts"][0]["name"] == volume["name"] and "volumeMounts" not in application
+    assert "runAsUser" not in sidecar["securityContext"] and sidecar["securityContext"]["runAsNonRoot"]
+
+
+@pytest.mark.thorough
+@needs_kubectl
+def test_the_guides_patch_sets_the_sidecars_limits(tmp_path):
+    path = write_kustomization(tmp_path, routing=True) / "kustomization.yaml"
+    path.write_text(path.read_text() + guide_files()["kustomization.yaml, in patches"])
+    (sidecar,) = pod_of(of_kind(kustomize(path.parent), "Deployment")[0])["initContainers"]
+    assert sidecar["resources"]["requests"] == sidecar["resources"]["limits"] and "cpu" in sidecar["resources"]["limits"] and sidecar["env"]
+
+
+@pytest.mark.thorough
+@needs_kubectl
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_a_name_prefix_reaches_every_reference(tmp_path, kind):
+    for path in write_kustomization(tmp_path, routing=True).iterdir():
+        path.write_text(path.read_text().replace("kind: Deployment", f"kind: {kind}"))
+    with open(tmp_path / "app/my-app.yaml", "a") as file:  # a Service usually has the name of its workload
+        file.write("---\n{apiVersion: v1, kind: Service, metadata: {name: my-app}}")
+    (tmp_path / "kustomization.yaml").write_text("{namePrefix: blue-, namespace: shop, resources: [app]}")
+    objects = kustomize(tmp_path)
+    (workload,) = of_kind(objects, kind)
+    assert workload["spec"]["template"]["metadata"]["annotations"] == {
+        "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
+    assert pod_of(workload)["serviceAccountName"] == "blue-my-app"
+    assert pod_of(workload)["volumes"][0]["projected"]["sources"][1]["configMap"]["name"] == "kube-root-ca.crt"
+    assert [binding["subjects"][0]["name"] for binding in of_kind(objects, "RoleBinding")] == ["blue-my-app"] * 2
+    assert resource_names(objects) == [["blue-my-app"], ["blue-my-app-leader"]]
+
+
+@pytest.mark.thorough
+@needs_kubectl
+def test_manifests_that_use_the_released_component_keep_working(tmp_path):
+    write_kustomization(tmp_path, routing=True, released=True)
     (tmp_path / "kustomization.yaml").write_text("{namePrefix: blue-, namespace: shop, resources: [app]}")
     objects = kustomize(tmp_path)
     (deployment,), (secret,) = of_kind(objects, "Deployment"), of_kind(objects, "Secret")
+    spec = pod_of(deployment)
     assert deployment["spec"]["template"]["metadata"]["annotations"] == {
         "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
-    assert pod_of(deployment)["volumes"][0]["secret"]["secretName"] == secret["metadata"]["name"]
+    assert spec["initContainers"][0]["image"] == "registry.example/elector:0.1.0" and "serviceAccountName" not in spec
+    assert {variable["name"] for variable in spec["containers"][0]["env"]} == {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
+    assert spec["volumes"][0]["secret"]["secretName"] == secret["metadata"]["name"]
     assert secret["metadata"]["annotations"] == {"kubernetes.io/service-account.name": "blue-elector"}
     assert [binding["subjects"][0]["name"] for binding in of_kind(objects, "RoleBinding")] == ["blue-elector"] * 2
-    assert [rule["resourceNames"] for role in of_kind(objects, "Role") for rule in role["rules"] if "resourceNames" in rule] == [["blue-my-app-leader"]]
+    assert rules([o for o in objects if o["metadata"]["name"] == "blue-elector"]) == rules(SETS["sidecar"]())
+    assert resource_names(objects) == [["blue-my-app-leader"]]

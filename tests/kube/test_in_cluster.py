@@ -46,6 +46,18 @@ def test_the_elector_stands_with_the_account_of_its_pod(account, electors):
     assert account.api.get("Lease", "the-election")["spec"]["holderIdentity"] == "pod-0"
 
 
+def test_the_elector_keeps_renewing_after_the_kubelet_replaces_its_token(account, electors, clock):
+    elector = electors(account.api, "pod-0", kubeconfig=None, strategy="renew", lease_duration="60s")
+    wait_for(elector.leads, "the pod to lead")
+    for token in ("second", "third"):
+        account.api.tokens[token] = USER
+        account.rotate(token)
+        del account.api.tokens[next(iter(account.api.tokens))]
+        written = elector.metric("elector_kubernetes_resources_written")
+        clock.wait_for(lambda n=written: elector.metric("elector_kubernetes_resources_written") > n + 1, "renewals with the new token", step=5)
+    assert elector.metric("elector_elections_lost") == 0
+
+
 def test_another_authority_is_not_believed(account, electors, pki):
     (account.directory / "ca.crt").write_bytes((pki / "other-ca.crt").read_bytes())
     elector = electors(account.api, "pod-0", kubeconfig=None)

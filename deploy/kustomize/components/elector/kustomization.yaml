@@ -1,5 +1,5 @@
+# Deprecated, because its token never expires. Use ../elector-sidecar: see docs/operations/upgrade.md.
 # Adds the elector sidecar to every Deployment with the label election-agent/elector=enabled.
-# See docs/guides/kubernetes.md. Requires Kubernetes 1.29 and kustomize 5 (kubectl 1.27) or later.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
