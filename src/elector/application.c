@@ -7,8 +7,8 @@
 #define POLL_US         INT64_C(5000000)
 #define UNREADABLE_US   INT64_C(60000000) /* The poll interval while the pod is missing or cannot be read. */
 /*
- * How long a leader tolerates a failing container. The kubelet restarts a container immediately after its
- * first crash, so a brief failure needs no failover.
+ * How long a leader tolerates a failing container or a pod that is not ready. The kubelet restarts a
+ * container immediately after its first crash, so a brief failure needs no failover.
  */
 #define GRACE_US INT64_C(10000000)
 
@@ -18,7 +18,7 @@
  */
 static void observe_unreadable(struct application *a, const struct kube_pod_call *call)
 {
-    a->down = false;
+    a->down = a->reported_failure = false;
     a->failing_since = MONO_NEVER;
     a->check_at = mono_add_us(loop_now(a->options.loop), UNREADABLE_US);
     if (a->unreadable != call->err) {
@@ -30,11 +30,35 @@ static void observe_unreadable(struct application *a, const struct kube_pod_call
     }
 }
 
-static void observe_containers(struct application *a, const struct kube_application *state, bool holds)
+static void log_state(struct application *a, const struct kube_application *state, bool was_down, bool holds)
+{
+    if (!a->down) {
+        if (a->reported_failure) {
+            log_info("health", "application container has recovered");
+        } else if (was_down) {
+            log_info("health", "pod is ready");
+        }
+        a->reported_failure = false;
+    } else if (state->failing && !a->reported_failure) {
+        a->reported_failure = true;
+        log_warning("health", "application container is failing; this pod will not lead until it recovers",
+                    LOG_TEXT("container", state->container), LOG_TEXT("reason", state->reason));
+    } else if (!was_down && holds) {
+        log_warning("health", "pod is not ready; releasing the lease",
+                    LOG_TEXT("why", state->unready_reason));
+    } else if (!was_down) {
+        /* Every pod starts this way, so this is not a warning. */
+        log_info("health", "pod is not ready; not campaigning until it is",
+                 LOG_TEXT("why", state->unready_reason));
+    }
+}
+
+static void observe_status(struct application *a, const struct kube_application *state, bool holds)
 {
     struct mono now = loop_now(a->options.loop);
     bool was_down = a->down;
-    if (state->failing) {
+    bool failing = state->failing || (a->options.needs_ready && !state->ready);
+    if (failing) {
         a->failing_since = mono_min(a->failing_since, now);
     } else if (state->restarts == a->restarts) {
         /*
@@ -44,13 +68,8 @@ static void observe_containers(struct application *a, const struct kube_applicat
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
-    a->down = state->failing && (was_down || !holds || mono_sub(now, a->failing_since) >= GRACE_US);
-    if (a->down && !was_down) {
-        log_warning("health", "application container is failing; this pod will not lead until it recovers",
-                    LOG_TEXT("container", state->container), LOG_TEXT("reason", state->reason));
-    } else if (was_down && !a->down) {
-        log_info("health", "application container has recovered");
-    }
+    a->down = failing && (was_down || !holds || mono_sub(now, a->failing_since) >= GRACE_US);
+    log_state(a, state, was_down, holds);
 }
 
 void application_observe(struct application *a, const struct kube_pod_call *call, bool holds)
@@ -58,12 +77,18 @@ void application_observe(struct application *a, const struct kube_pod_call *call
     a->check_at = mono_add_us(loop_now(a->options.loop), POLL_US);
     if (call->err == EA_DENIED || call->err == EA_NOT_FOUND) {
         observe_unreadable(a, call);
+        return;
     }
     if (call->err != EA_OK) {
         /*
-         * Leave a->down unchanged during an API server outage. Log nothing, because the failing Lease
-         * requests already log the outage.
+         * A leader continues during an API server outage, and the failing Lease requests log it. A follower
+         * that must be ready waits for a successful read, because its application may still be starting.
          */
+        if (a->options.needs_ready && !holds && !a->down) {
+            a->down = true;
+            log_warning("health", "cannot check whether this pod is ready; not campaigning until it is",
+                        LOG_TEXT("why", call->error.text));
+        }
         return;
     }
     if (a->unreadable != EA_OK) {
@@ -80,7 +105,7 @@ void application_observe(struct application *a, const struct kube_pod_call *call
      * the Lease while any of them may still be working.
      */
     if (!call->terminating) {
-        observe_containers(a, &call->application, holds);
+        observe_status(a, &call->application, holds);
     }
 }
 
@@ -89,7 +114,7 @@ static void on_pod(struct kube_pod_call *call)
     struct application *a = call->user;
     a->polling = false;
     application_observe(a, call, a->holds);
-    a->options.checked(a->options.user);
+    a->options.checked(a->options.user, call);
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)

@@ -1,6 +1,6 @@
 /*
- * Decides from the state of the pod's containers whether the application is working. The caller owns the
- * struct, and uses it on the loop's thread.
+ * Decides from the pod's status whether the application is working. The caller owns the struct, and uses it
+ * on the loop's thread.
  *
  * The sidecar polls its pod while it holds the Lease, and while the application is down. At other times, it
  * reads the pod only just before it campaigns. A watch is not possible, because existing manifests grant only
@@ -17,19 +17,21 @@ struct application_options {
     struct kube *kube;
     const char *ns; /* `ns`, `pod` and `container` are borrowed, not copied. */
     const char *pod;
-    const char *container;       /* The container to check. If empty, all are checked. */
-    void (*checked)(void *user); /* Called after each poll. */
+    const char *container; /* The container to check. If empty, all are checked. */
+    bool needs_ready;      /* True if the leader receives traffic, so that its pod must also be ready. */
+    void (*checked)(void *user, const struct kube_pod_call *call); /* Called after each poll. */
     void *user;
 };
 
 struct application {
-    bool down; /* True if the application is failing, in which case this pod must not lead. */
+    bool down; /* True if this pod must not lead, because it is failing or cannot receive traffic. */
 
     struct application_options options;
     struct kube_pod_call call;
     struct loop_timer timer;
     struct mono check_at;
-    struct mono failing_since; /* MONO_NEVER while no container is failing. */
+    struct mono failing_since; /* MONO_NEVER while the application works. */
+    bool reported_failure;     /* True if a failing container was logged since the application last worked. */
     int64_t restarts;
     enum err unreadable; /* The last logged error from reading the pod, or EA_OK. */
     bool holds;

@@ -29,8 +29,9 @@ struct kubernetes_backend {
      * preserve fields that other programs have set.
      */
     struct kube_lease lease;
-    bool listing; /* True while the watch is delivering a full list. */
-    bool listed;  /* True if the watch's latest list included the Lease. */
+    bool listing;    /* True while the watch is delivering a full list. */
+    bool listed;     /* True if the watch's latest list included the Lease. */
+    bool has_listed; /* True once the watch has completed a list. */
     struct kube_lease_call call;
     struct kube_pod_call pod_call; /* Reads this pod or the holder's pod. */
     enum lease_election_action pending;
@@ -170,8 +171,16 @@ static void update_eligibility(struct kubernetes_backend *self)
                               loop_now(self->loop));
 }
 
-static void on_application_checked(void *user)
+static void refresh_labels(struct kubernetes_backend *self, const struct kube_pod_call *call)
 {
+    if (self->routing != NULL && call->err == EA_OK) {
+        routing_observe_pod(self->routing, call->uid, call->labels);
+    }
+}
+
+static void on_application_checked(void *user, const struct kube_pod_call *call)
+{
+    refresh_labels(user, call);
     update_eligibility(user);
     advance(user);
 }
@@ -182,6 +191,7 @@ static void on_pod_response(struct kube_pod_call *call)
     enum lease_election_outcome outcome = outcome_of(self, call->err, false);
     bool required = self->options->strategy == LEASE_ELECTION_OWNER;
     self->pending = LEASE_ELECTION_NOTHING;
+    refresh_labels(self, call);
     if (outcome != LEASE_ELECTION_FAILED) {
         log_recovery(self);
     } else if (required) {
@@ -374,6 +384,7 @@ static void on_watch_event(void *user, enum kube_event event, const struct kube_
     case KUBE_SYNCED:
         log_recovery(self);
         self->listing = false;
+        self->has_listed = true;
         if (!self->listed && self->election.lease.uid[0] != '\0') {
             lease_election_request_read(&self->election, loop_now(self->loop));
         }
@@ -405,12 +416,17 @@ static struct backend_view get_view(void *backend)
     struct kubernetes_backend *self = backend;
     const struct lease_election *c = &self->election;
     lease_election_tick(&self->election, loop_now(self->loop));
+    /*
+     * With --service, only a ready pod campaigns, and the sidecar's /readyz is part of the pod's readiness.
+     * If /readyz waited for a leader, the first leader would never be elected.
+     */
+    bool informed = self->routing != NULL ? self->has_listed : c->known;
     return (struct backend_view){
         .leader = c->leader,
         .known = c->known,
         .leads = lease_election_leads(c),
         .ineligible = c->unhealthy,
-        .ready = c->known && lease_election_knows_pod(c),
+        .ready = informed && lease_election_knows_pod(c),
         .changes = c->changes,
         .won = c->won,
         .lost = c->lost,
@@ -455,6 +471,7 @@ static enum err open_backend(void **out, const struct backend_options *host, str
                                                                        .ns = self->pod_namespace,
                                                                        .pod = o->pod_name,
                                                                        .container = o->container,
+                                                                       .needs_ready = o->service[0] != '\0',
                                                                        .checked = on_application_checked,
                                                                        .user = self});
     *out = self;
@@ -484,6 +501,7 @@ static void start(void *backend)
                                                               .ns = self->pod_namespace,
                                                               .pod = self->options->pod_name,
                                                               .service = self->options->service,
+                                                              .election = self->options->election,
                                                               .leads = leads_now,
                                                               .user = self});
     }

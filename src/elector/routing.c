@@ -8,10 +8,13 @@
 #include "kube/watch.h"
 
 #define LABEL           "election-agent/pod-uid"
+#define ANNOTATION      "election-agent/election"
 #define CALL_TIMEOUT_US INT64_C(5000000)
 #define RETRY_US        INT64_C(2000000)
 /* The minimum time between patches, in case another controller keeps resetting the selector. */
 #define REPAIR_US INT64_C(500000)
+/* The interval of the warning about two elections. The selector's other changes are not logged meanwhile. */
+#define CONFLICT_LOG_US INT64_C(60000000)
 
 #define FIX_POD_ACCESS     "grant the service account get and patch on pods"
 #define FIX_POD_NAME       "set POD_NAME to the name of the pod"
@@ -29,9 +32,12 @@ struct routing {
     json_t *labels;           /* The pod's labels. */
     json_t *version; /* The Service's resourceVersion. NULL while the Service is unknown or missing. */
     json_t *selector;
+    json_t *writer;          /* The Service's ANNOTATION: the election that last wrote the selector. */
+    struct mono quiet_until; /* The end of CONFLICT_LOG_US. */
+    bool has_written; /* True if the Service has had this election's ANNOTATION since this pod was elected. */
     struct error logged_error; /* The last logged error, to suppress repeats. */
     bool busy;                 /* True while `request` is in progress. */
-    bool routed;               /* True if the Service's selector matched this pod at the last check. */
+    bool routed;               /* True if the selector matched this pod at the last logged check. */
 };
 
 static json_t *at(const json_t *object, const char *part, const char *key)
@@ -121,6 +127,15 @@ static void on_pod(struct kube_request *request)
     schedule(r);
 }
 
+void routing_observe_pod(struct routing *r, const char *uid, json_t *labels)
+{
+    if (str_eq(str_of(json_string_value(r->uid)), str_of(uid)) && !json_equal(labels, r->labels)) {
+        replace(&r->labels, labels);
+        r->routed = false; /* A selector that no longer matches was not changed by another client. */
+        schedule(r);
+    }
+}
+
 static void label_pod(struct routing *r)
 {
     if (r->uid == NULL) {
@@ -174,11 +189,34 @@ static void on_patched(struct kube_request *request)
     schedule(r);
 }
 
-static void select_pod(struct routing *r)
+static bool is_own_election(const struct routing *r)
 {
-    json_t *changes = selector_changes(r);
-    bool selected = json_object_size(changes) == 0;
-    if (selected && (!r->routed || r->logged_error.text[0] != '\0')) {
+    return str_eq(str_of(json_string_value(r->writer)), str_of(r->options.election));
+}
+
+/*
+ * Returns true if the leader of another election has replaced this pod's selector. An annotation from before
+ * this election's first write is no conflict, because the election may have been renamed.
+ */
+static bool has_conflict(const struct routing *r)
+{
+    return r->has_written && json_is_string(r->writer) && !is_own_election(r);
+}
+
+static void log_selector(struct routing *r, bool selected)
+{
+    struct mono now = loop_now(r->loop);
+    if (mono_before(now, r->quiet_until)) {
+        loop_timer_start(r->loop, &r->timer, r->quiet_until); /* Logs the recovery if no change follows. */
+        return;
+    }
+    if (!selected && has_conflict(r)) {
+        r->quiet_until = mono_add_us(now, CONFLICT_LOG_US);
+        log_warning("service", "two elections use one Service; traffic alternates between their leaders",
+                    LOG_TEXT("service", r->options.service), LOG_TEXT("election", r->options.election),
+                    LOG_TEXT("other_election", json_string_value(r->writer)),
+                    LOG_TEXT("fix", "give both workloads the same election, or each its own Service"));
+    } else if (selected && (!r->routed || r->logged_error.text[0] != '\0')) {
         r->logged_error = ERROR_NONE;
         log_info("service", "Service selects this pod", LOG_TEXT("service", r->options.service));
     } else if (!selected && r->routed) {
@@ -186,9 +224,17 @@ static void select_pod(struct routing *r)
                     LOG_TEXT("service", r->options.service));
     }
     r->routed = selected;
+}
+
+static void select_pod(struct routing *r)
+{
+    json_t *changes = selector_changes(r);
+    bool selected = json_object_size(changes) == 0;
+    log_selector(r, selected);
     if (!selected) {
-        json_t *patch = json_pack("{s:{s:O},s:{s:O}}", "metadata", "resourceVersion", r->version, "spec",
-                                  "selector", changes);
+        json_t *patch =
+            json_pack("{s:{s:O,s:{s:s}},s:{s:O}}", "metadata", "resourceVersion", r->version, "annotations",
+                      ANNOTATION, r->options.election, "spec", "selector", changes);
         send_request(r, "patch services", "services", r->options.service, patch, on_patched);
     }
     json_decref(changes);
@@ -200,6 +246,8 @@ static void on_service(void *user, enum kube_event event, json_t *service)
     if (event == KUBE_ADDED || event == KUBE_MODIFIED) {
         replace(&r->version, at(service, "metadata", "resourceVersion"));
         replace(&r->selector, at(service, "spec", "selector"));
+        replace(&r->writer, json_object_get(at(service, "metadata", "annotations"), ANNOTATION));
+        r->has_written = r->has_written || is_own_election(r);
     } else if (event == KUBE_LISTING || event == KUBE_DELETED) {
         replace(&r->version, NULL);
     }
@@ -241,7 +289,7 @@ void routing_follow(struct routing *r, bool leads)
     } else if (!leads && r->watch != NULL) {
         kube_watch_stop(r->watch);
         r->watch = NULL;
-        r->routed = false;
+        r->routed = r->has_written = false;
         replace(&r->version, NULL);
     }
 }
@@ -267,5 +315,6 @@ void routing_free(struct routing *r)
     json_decref(r->uid);
     json_decref(r->labels);
     json_decref(r->selector);
+    json_decref(r->writer);
     mem_free(r);
 }

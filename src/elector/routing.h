@@ -7,9 +7,12 @@
  *
  * A new leader overwrites the selector, so a former leader has nothing to clean up. Each write is conditional
  * on the Service's resourceVersion, so a delayed write from a former leader cannot overwrite the new leader's
- * selector.
+ * selector. Each write also records the election in an annotation, which reveals a second election that uses
+ * the same Service.
  */
 #pragma once
+
+#include <jansson.h>
 
 #include "kube/kube.h"
 
@@ -20,6 +23,7 @@ struct routing_options {
     const char *ns; /* The strings must outlive the struct routing. */
     const char *pod;
     const char *service;
+    const char *election;
     /*
      * Returns whether this pod still leads. Called just before each write to the Service. Must not call
      * routing functions.
@@ -36,6 +40,9 @@ struct routing *routing_new(const struct routing_options *options);
  * stops updating the Service. Call this function whenever leadership may have changed.
  */
 void routing_follow(struct routing *routing, bool leads);
+
+/* Records the pod's current labels, and repairs the label or the selector if they no longer match. */
+void routing_observe_pod(struct routing *routing, const char *uid, json_t *labels);
 
 /* Cancels all requests. Accepts NULL. */
 void routing_free(struct routing *routing);

@@ -91,6 +91,19 @@ static void add_container(struct kube_application *out, const json_t *status, bo
     }
 }
 
+/* A new pod has no Ready condition until the kubelet reports it, and is not ready. */
+static void read_readiness(const json_t *pod, struct kube_application *out)
+{
+    const json_t *conditions = json_object_get(json_object_get(pod, "status"), "conditions");
+    for (size_t i = 0; i < json_array_size(conditions); i++) {
+        const json_t *condition = json_array_get(conditions, i);
+        if (str_eq(text_at(condition, "type"), STR("Ready"))) {
+            out->ready = str_eq(text_at(condition, "status"), STR("True"));
+            str_escape(text_at(condition, "message"), out->unready_reason, sizeof out->unready_reason);
+        }
+    }
+}
+
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out)
 {
     const json_t *spec = json_object_get(pod, "spec");
@@ -102,6 +115,7 @@ void kube_pod_read_application(const json_t *pod, const char *container, struct 
     bool all = find_named(json_object_get(spec, "containers"), name) == NULL;
     bool initializing = json_array_size(regular) == 0;
     *out = (struct kube_application){.unknown_container = all && name.n > 0};
+    read_readiness(pod, out);
     for (size_t i = 0; i < json_array_size(regular); i++) {
         const json_t *status = json_array_get(regular, i);
         if (all || str_eq(text_at(status, "name"), name)) {
@@ -136,10 +150,11 @@ static void on_pod(struct kube_request *request)
         call->terminating = json_is_string(json_object_get(meta, "deletionTimestamp"));
         call->terminated = has_terminated(doc);
         call->grace_us = grace_of(doc);
+        call->labels = json_object_get(meta, "labels");
         kube_pod_read_application(doc, call->container, &call->application);
     }
-    json_decref(doc);
     call->done(call);
+    json_decref(doc);
 }
 
 void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns, const char *name)
@@ -151,6 +166,7 @@ void kube_pod_get(struct kube *kube, struct kube_pod_call *call, const char *ns,
     buf_add_url_component(&path, str_of(name));
     call->kube = kube;
     call->uid[0] = '\0';
+    call->labels = NULL;
     call->terminating = call->terminated = false;
     call->request = (struct kube_request){
         .method = KUBE_GET,

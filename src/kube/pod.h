@@ -15,14 +15,16 @@ struct kube_application {
     bool failing;
     char container[KUBE_NAMESPACE_BYTES_MAX + 1]; /* The first failing container. */
     char reason[KUBE_REASON_BYTES];               /* The reason for its failure, such as ImagePullBackOff. */
-    int64_t restarts;       /* The total restart count of the application's containers. */
-    bool unknown_container; /* True if the pod has no container with the requested name. */
+    int64_t restarts;         /* The total restart count of the application's containers. */
+    bool unknown_container;   /* True if the pod has no container with the requested name. */
+    bool ready;               /* The pod's Ready condition. A Service sends traffic only to ready pods. */
+    char unready_reason[160]; /* The condition's message, which lists the containers that are not ready. */
 };
 
 /*
  * Fills *out from the status of the container named `container`. If `container` is NULL, empty or not in the
- * pod, uses all regular containers. Init containers and native sidecars affect the result only while they
- * prevent the application from starting.
+ * pod, uses all regular containers. Init containers and native sidecars count as failing only while they
+ * prevent the application from starting. `ready` always applies to the whole pod.
  */
 void kube_pod_read_application(const json_t *pod, const char *container, struct kube_application *out);
 
@@ -42,6 +44,7 @@ struct kube_pod_call {
     bool terminated;  /* The phase is Failed or Succeeded, and no container is running. */
     int64_t grace_us; /* The pod's termination grace period. */
     struct kube_application application;
+    json_t *labels; /* Valid only until `done` returns. NULL if the pod has no labels or was not read. */
 
     struct kube *kube;
     struct kube_request request;

@@ -3,12 +3,11 @@ import copy
 import json
 
 import pytest
-import yaml
 
 import apiserver
-from elector import Elector, one_leads, pod, wait_for
+from elector import Elector, leading, one_leads, pod, wait_for
 from harness.agent import VARIANT
-from manifests import DEPLOY, guide_objects
+from manifests import guide_objects
 from test_elector import run
 
 USER = "system:serviceaccount:default:my-app"
@@ -19,8 +18,8 @@ SERVICE = "my-app-leader"
 
 @pytest.fixture
 def rules():
-    """The permissions of the kustomize component, and those that the guide adds."""
-    objects = [*yaml.safe_load_all((DEPLOY / "kustomize/components/elector/rbac.yaml").read_text()), *guide_objects("leader-service.yaml")]
+    """The permissions that the guide grants."""
+    objects = [*guide_objects("my-app.yaml"), *guide_objects("leader-service.yaml")]
     return [rule for o in objects if o["kind"] == "Role" for rule in o["rules"]]
 
 
@@ -33,10 +32,20 @@ def kube(kube_servers, rules):
 
 @pytest.fixture
 def sidecar(kube, electors):
-    def start(name, **flags):
-        kube.put({**pod(name), "metadata": {"name": name, "labels": APP}})
-        return electors(kube, name, token="t", with_pod=False, service=SERVICE, **{"lease_duration": "60s", **flags})
+    def start(name, ready=True, **flags):
+        put_pod(kube, name, ready)
+        return electors(kube, name, token="t", with_pod=False, **{"election": "my-app", "service": SERVICE, "lease_duration": "60s", **flags})
     return start
+
+
+def put_pod(kube, name, ready=True, labels=None):
+    """Creates or updates a running pod. With ready=None, the kubelet has not reported a status yet."""
+    current = kube.get("Pod", name) or {"metadata": {"labels": APP}}
+    condition = {"type": "Ready", "status": str(ready), **({} if ready else {"message": "containers with unready status: [app]"})}
+    status = {"phase": "Running", "conditions": [{"type": "PodScheduled", "status": "True"}, condition],
+              "containerStatuses": [{"name": "app", "ready": ready, "state": {"running": {}}}]}
+    kube.put({**pod(name), "metadata": {"name": name, "labels": labels or current["metadata"]["labels"]},
+              "status": {"phase": "Pending"} if ready is None else status})
 
 
 def put_service(kube, selector=None):
@@ -51,6 +60,12 @@ def selected(kube, electors):
     wanted = selector(kube)
     pods = filter(None, (kube.get("Pod", elector.name) for elector in electors))
     return [p["metadata"]["name"] for p in pods if wanted and wanted.items() <= p["metadata"]["labels"].items()]
+
+
+def warnings(elector):
+    """Omits warnings about pauses and timeouts, which a busy machine can cause."""
+    lines = (json.loads(line) for line in list(elector.log) if line.startswith("{"))
+    return [line for line in lines if line["level"] == "warning" and line["part"] in ("health", "service")]
 
 
 def hand_over(kube, leader):
@@ -70,7 +85,87 @@ def test_the_service_and_the_leader_endpoint_follow_the_leader(kube, sidecar, st
         hand_over(kube, leader)
         running.remove(leader)
     assert kube.get("Service", SERVICE)["spec"]["ports"] == [{"port": 80}]
-    assert kube.asked(verb="patch", resource="pods") <= 3 and not any(request["code"] == 403 for request in kube.requests)
+    # A read of the pod that overlaps its first patch can cause a second one.
+    assert kube.asked(verb="patch", resource="pods") <= 6 and not any(request["code"] == 403 for request in kube.requests)
+
+
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+@pytest.mark.parametrize("ready", [False, None])
+def test_a_pod_that_is_not_ready_does_not_campaign(kube, sidecar, strategy, ready):
+    put_service(kube)
+    new = sidecar("new", ready, strategy=strategy, container="app")
+    wait_for(lambda: "pod is not ready" in new.output or new.leads(), "a decision")
+    assert kube.get("Lease", "my-app") is None and new.metric("elector_is_eligible") == 0
+    old = sidecar("old", strategy=strategy)
+    wait_for(lambda: selected(kube, [new, old]) == ["old"] and new.leader == "old", "the Service to select the ready pod")
+    assert not warnings(new) + warnings(old)
+
+
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+def test_the_sidecar_becomes_ready_before_the_first_election(kube, sidecar, clock, strategy):
+    """The pod's readiness includes the sidecar's, so a sidecar that waited for a leader would prevent the election."""
+    elector = sidecar("pod-0", False, strategy=strategy)
+    wait_for(lambda: elector.get("/readyz", "probes")[0] == 200 and "pod is not ready" in elector.output, "the sidecar to be ready")
+    put_pod(kube, "pod-0")
+    clock.wait_for(elector.leads, "the ready pod to lead")
+
+
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+def test_a_leader_that_is_no_longer_ready_is_replaced(kube, sidecar, clock, strategy):
+    put_service(kube)
+    two = [sidecar(f"pod-{i}", strategy=strategy) for i in range(2)]
+    for _ in range(2):
+        leader = one_leads(two)
+        (other,) = set(two) - {leader}
+        put_pod(kube, other.name)
+        put_pod(kube, leader.name, False)
+        clock.wait_for(lambda e=other: leading(two) == [e] and selected(kube, two) == [e.name], "the failover", step=1)
+        wait_for(lambda e=leader: "releasing the lease" in e.output and "unready status: [app]" in e.output, "the warning")
+
+
+def test_a_pod_does_not_campaign_while_its_readiness_is_unknown(kube, sidecar, clock):
+    kube.fault(resource="pods", status=500)
+    elector = sidecar("pod-0", strategy="renew")
+    clock.wait_for(lambda: "cannot check whether this pod is ready" in elector.output or elector.leads(), "a decision")
+    assert kube.get("Lease", "my-app") is None
+    kube.heal()
+    clock.wait_for(elector.leads, "the pod to lead")
+
+
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+def test_readiness_is_ignored_without_a_service(sidecar, strategy):
+    wait_for(sidecar("pod-0", False, strategy=strategy, service=None).leads, "the pod to lead")
+
+
+def test_routing_follows_changes_of_the_leaders_labels(kube, sidecar, clock):
+    put_service(kube, APP)
+    elector = sidecar("pod-0")
+    label = {LABEL: kube.get("Pod", "pod-0")["metadata"]["uid"]}
+    wait_for(lambda: selector(kube) == {**APP, **label}, "the Service to select the leader")
+    for labels in (APP, label):
+        put_pod(kube, "pod-0", labels=labels)
+        clock.wait_for(lambda: selected(kube, [elector]), f"the repair after the labels became {labels}")
+    assert selector(kube) == label
+
+
+def test_two_elections_on_one_service_are_reported(kube, rules, sidecar, clock):
+    rules[0]["resourceNames"].append("canary")
+    put_service(kube)
+    main, canary = sidecar("main"), sidecar("canary-0", election="canary")
+    clock.wait_for(lambda: '"other_election":"canary"' in main.output and '"other_election":"my-app"' in canary.output, "both warnings", step=0.3)
+    canary.stop()
+    routed = main.output.count("Service selects this pod")
+    clock.wait_for(lambda: main.output.count("Service selects this pod") > routed and selected(kube, [main]), "the recovery", step=5)
+    assert "changed by another client" not in main.output + canary.output
+
+
+def test_a_renamed_election_takes_over_the_service_without_a_warning(kube, sidecar):
+    kube.put({"kind": "Service", "metadata": {"name": SERVICE, "annotations": {"election-agent/election": "former", "own": "kept"}},
+              "spec": {"selector": {LABEL: "gone"}}})
+    elector = sidecar("pod-0")
+    wait_for(lambda: "Service selects this pod" in elector.output, "the Service to select the leader")
+    assert kube.get("Service", SERVICE)["metadata"]["annotations"] == {"election-agent/election": "my-app", "own": "kept"}
+    assert not warnings(elector)
 
 
 def test_a_selector_that_is_reset_is_repaired(kube, sidecar, clock):
@@ -91,7 +186,7 @@ def test_a_write_is_conditional_on_the_version_that_the_leader_saw(kube, sidecar
 
     def overtaken(resource, *arguments):
         if resource.kind == "Service":
-            kube.put({"kind": "Lease", "metadata": {"name": "the-election"}, "spec": {"holderIdentity": "successor"}})
+            kube.put({"kind": "Lease", "metadata": {"name": "my-app"}, "spec": {"holderIdentity": "successor"}})
             put_service(kube)  # so that the version also changes before a retry
             put_service(kube, successor)
         return patch(resource, *arguments)
@@ -136,7 +231,7 @@ def test_service_requires_the_kubernetes_backend():
 @pytest.mark.skipif(VARIANT != "release", reason="sanitizers need more memory")
 def test_a_routing_leader_uses_at_most_3_mib_over_tls(kube_servers, pki, tmp_path):
     kube = kube_servers(cert=pki / "server.crt", key=pki / "server.key", tokens={"t": USER})
-    kube.put(pod("pod-0"))
+    put_pod(kube, "pod-0")
     config = tmp_path / "config"
     config.write_text(json.dumps(apiserver.kubeconfig(kube, "t", str(pki / "ca.crt"))))
     elector = Elector(tmp_path / "elector", "pod-0", config, strategy="renew", service=SERVICE).start()

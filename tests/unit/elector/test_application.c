@@ -15,9 +15,10 @@
 
 /*
  * Each character of `polls` is one response: r running, R running after a restart, f failing, t failing in a terminating
- * pod, x API server unavailable, d permission denied. `expected` has a 1 where the application is then down.
+ * pod, u running but not ready, x API server unavailable, d permission denied. `expected` has a 1 where the application is
+ * then down.
  */
-static void check(bool holds, const char *polls, const char *expected)
+static void check_with(bool needs_ready, bool holds, const char *polls, const char *expected)
 {
     struct clock_fake clock;
     struct loop *loop;
@@ -28,11 +29,13 @@ static void check(bool holds, const char *polls, const char *expected)
     log_set_level(LOG_FATAL);
     clock_fake_init(&clock);
     assert_int_equal(loop_new(&loop, &(struct loop_options){.clock = &clock.clock}, &error), EA_OK);
-    application_init(&application, &(struct application_options){.loop = loop, .container = ""});
+    application_init(&application, &(struct application_options){
+                                       .loop = loop, .container = "", .needs_ready = needs_ready});
     for (size_t i = 0; polls[i] != '\0'; i++) {
         call.err = polls[i] == 'x' ? EA_UNAVAILABLE : polls[i] == 'd' ? EA_DENIED : EA_OK;
         call.terminating = polls[i] == 't';
         call.application.failing = polls[i] == 'f' || polls[i] == 't';
+        call.application.ready = polls[i] == 'r' || polls[i] == 'R';
         call.application.restarts += polls[i] == 'R';
         application_observe(&application, &call, holds);
         down[i] = application.down ? '1' : '0';
@@ -42,6 +45,26 @@ static void check(bool holds, const char *polls, const char *expected)
     assert_string_equal(down, expected);
     application_fini(&application);
     loop_free(loop);
+}
+
+static void check(bool holds, const char *polls, const char *expected)
+{
+    check_with(false, holds, polls, expected);
+}
+
+static void readiness_counts_only_with_a_service(void **state)
+{
+    check_with(true, false, "uurur", "11010");
+    check_with(true, true, "ruuruuur", "00000010");
+    check_with(false, false, "uuuu", "0000");
+    check_with(false, true, "uuuu", "0000");
+}
+
+static void unknown_readiness_stops_only_a_follower(void **state)
+{
+    check_with(true, false, "xxr", "110");
+    check_with(true, true, "rxxxx", "00000");
+    check_with(true, true, "rtttt", "00000");
 }
 
 static void a_follower_is_down_immediately_and_until_it_recovers(void **state)
@@ -83,6 +106,8 @@ static void a_missing_permission_does_not_prevent_an_election(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(readiness_counts_only_with_a_service),
+        cmocka_unit_test(unknown_readiness_stops_only_a_follower),
         cmocka_unit_test(a_follower_is_down_immediately_and_until_it_recovers),
         cmocka_unit_test(a_leader_is_down_after_the_grace_period),
         cmocka_unit_test(a_leader_survives_single_crashes),
