@@ -27,7 +27,10 @@ public class Leader {
 
     public static void main(String[] args) throws Exception {
         var url = System.getenv().getOrDefault("ELECTOR_GET_URL", "http://localhost:6060/");
-        var me = System.getenv().getOrDefault("POD_NAME", InetAddress.getLocalHost().getHostName());
+        var me = System.getenv().getOrDefault("POD_NAME", "");
+        if (me.isEmpty()) { // an empty name would match an election without a leader
+            me = InetAddress.getLocalHost().getHostName();
+        }
         System.out.println(leads(url, me) ? "leader" : "not leader");
     }
 }

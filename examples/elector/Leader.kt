@@ -13,7 +13,7 @@ data class Leader(val name: String, val last_update: String)
 
 fun main() {
     val url = System.getenv("ELECTOR_SSE_URL") ?: "http://localhost:6060/sse"
-    val me = System.getenv("POD_NAME") ?: InetAddress.getLocalHost().hostName
+    val me = System.getenv("POD_NAME")?.ifEmpty { null } ?: InetAddress.getLocalHost().hostName
     val events = WebClient.create(url).get().retrieve()
         .bodyToFlux(object : ParameterizedTypeReference<ServerSentEvent<Leader>>() {})
         .timeout(Duration.ofSeconds(40))                      // keepalive comments count as events

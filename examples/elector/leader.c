@@ -52,9 +52,11 @@ int main(void)
     const char *me = getenv("POD_NAME");
     char host[256] = "";
     gethostname(host, sizeof host - 1);
+    if (me == NULL || me[0] == '\0') { /* an empty name would match an election without a leader */
+        me = host;
+    }
     curl_global_init(CURL_GLOBAL_DEFAULT);
-    puts(leads(url != NULL ? url : "http://localhost:6060/", me != NULL ? me : host) ? "leader"
-                                                                                     : "not leader");
+    puts(leads(url != NULL ? url : "http://localhost:6060/", me) ? "leader" : "not leader");
     curl_global_cleanup();
     return 0;
 }

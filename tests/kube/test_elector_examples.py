@@ -98,6 +98,10 @@ def test_an_example_that_asks_tells_whether_its_pod_leads(kube, electors, tmp_pa
 
     wait_for(lambda: says("pod-0") == "leader\n", "an answer in time", 30)  # a busy machine may keep it waiting for more than its limit
     assert says("pod") == "not leader\n"
+    kube.fault(verb="create", status=503)
+    kube.remove("Lease", "the-election")
+    wait_for(lambda: elector.leader == "", "a vacancy")
+    assert says("") == "not leader\n", "an empty name must not match a vacancy"
     elector.kill()
     assert says("pod-0") == "not leader\n"
 
