@@ -1,4 +1,5 @@
 """Agents and electors on a real kube-apiserver, with the rights that deploy/ gives them; and the test API server answers like the real one."""
+import hashlib
 import os
 import pathlib
 import signal
@@ -126,6 +127,30 @@ def test_helm_refuses_an_upgrade_that_changes_the_store(cluster):
     release.refuses('the URL in Secret "rotated/url"', "--reuse-values")
     release.accepts("upgrade", "--reuse-values", "--set", "allowStoreChange=true")
     release.accepts("upgrade", "--reuse-values", "--set", "allowStoreChange=false")
+
+
+def test_helm_ignores_the_credentials_of_a_keyword_connection_string(cluster):
+    release = Release(cluster, "keywords")
+    release.secret("store", "host=a user=u password=hunter2 dbname=d")
+    release.accepts("install", "--set", "replicaCount=0,driver=postgres,store.secretName=store")
+    deployment = cluster.get("Deployment", "elections", release.namespace)
+    earlier = hashlib.sha256(b"host=auser=upassword=hunter2dbname=d").hexdigest()[:16]  # as the chart of 4a1def79 recorded it
+    assert deployment["metadata"]["annotations"]["election-agent/store-address"] == hashlib.sha256(b"host=adbname=d").hexdigest()[:16]
+    path = cluster.path("Deployment", release.namespace, "apps/v1") + "/elections?fieldManager=helm"
+    assert cluster.ask("PATCH", path, {"metadata": {"annotations": {"election-agent/store-address": earlier}}}, headers=MERGE)[0] == 200
+    release.accepts("upgrade", "--reuse-values", "--dry-run=server")
+    assert cluster.ask("PATCH", path, {"metadata": {"annotations": deployment["metadata"]["annotations"]}}, headers=MERGE)[0] == 200
+    release.secret("store", r"password = 'it\'s new' host=a user=v dbname=d sslmode=require")
+    release.accepts("upgrade", "--reuse-values")
+    release.secret("store", "host=b user=u password=hunter2 dbname=d")
+    release.refuses('the URL in Secret "store/url"', "--reuse-values")
+
+
+def test_helm_refuses_a_change_of_the_store_url_alias(cluster):
+    release = Release(cluster, "alias")
+    release.accepts("install", "--set", "replicaCount=0,env.EA_STORE_URL=redis://:hunter2@a:6379")
+    release.accepts("upgrade", "--reuse-values", "--set", "env.EA_STORE_URL=redis://:other@a:6379")
+    release.refuses("env.EA_STORE_URL", "--reuse-values", "--set", "env.EA_STORE_URL=redis://:hunter2@b:6379")
 
 
 def test_a_release_of_the_833ce96_chart_upgrades_unchanged_and_keeps_its_store(cluster, tmp_path):

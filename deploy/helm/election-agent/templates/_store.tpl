@@ -4,21 +4,37 @@ These templates compare the store of the running Deployment with the one that an
 They need access to the cluster, so they do nothing under `helm template`.
 */ -}}
 
+{{- /* Hashes a URL or a `keyword=value` connection string, without credentials and TLS options. */ -}}
+{{- define "election-agent.addressHash" -}}
+{{- $keyword := `(^|\s)[a-z_]*(user|password|ssl|timeout)[a-z_]*\s*=\s*('(\\.|[^'\\])*'|(\\.|\S)*)` }}
+{{- include "election-agent.urlHash" (regexReplaceAll $keyword . "") }}
+{{- end }}
+
+{{- define "election-agent.urlHash" -}}
+{{- $url := regexReplaceAll "//[^/]*@" . "//" }}
+{{- $url = regexReplaceAll "\\s|[?&][a-z_]*(user|password|ssl|timeout)[a-z_]*=[^&,]*" $url "" }}
+{{- $url | replace "&" "?" | sha256sum | trunc 16 }}
+{{- end }}
+
 {{- /*
 Describes the store that the variables .env select in .namespace:
   settings  the variables that select it, with their defaults
   secret    the Secret and key that hold its URL
-  address   a hash of that URL without credentials and TLS options, if the Secret exists
+  address   a hash of that URL, if the Secret exists
+  legacy    the hash that earlier charts recorded, which covers the credentials of a `keyword=value` string
+  alias     a hash of EA_STORE_URL, which can be set only through `env`
 */ -}}
 {{- define "election-agent.store" -}}
 {{- $settings := dict "EA_DRIVER" "redis" "EA_KEY_PREFIX" "ela" "EA_REDIS_MODE" "single" "EA_REDIS_KEY_LAYOUT" "auto" "EA_KUBE_LEASE_NAMESPACE" .namespace }}
-{{- $store := dict "settings" $settings "secret" "" "address" "" }}
+{{- $store := dict "settings" $settings "secret" "" "address" "" "legacy" "" "alias" "" }}
 {{- $namespace := .namespace }}
 {{- range $variable := .env }}
   {{- $name := ternary "EA_KEY_PREFIX" $variable.name (eq $variable.name "EA_REDIS_PREFIX") }}
   {{- $source := dig "valueFrom" "secretKeyRef" dict $variable }}
   {{- if and (hasKey $settings $name) $variable.value }}
     {{- $_ := set $settings $name $variable.value }}
+  {{- else if and (eq $name "EA_STORE_URL") $variable.value }}
+    {{- $_ := set $store "alias" (include "election-agent.addressHash" $variable.value) }}
   {{- else if has $name (list "EA_STORE" "EA_REDIS_URLS") }}
     {{- $url := $variable.value | default "" }}
     {{- if $source }}
@@ -26,9 +42,8 @@ Describes the store that the variables .env select in .namespace:
       {{- $url = dig "data" $source.key "" (lookup "v1" "Secret" $namespace $source.name) | b64dec }}
     {{- end }}
     {{- if $url }}
-      {{- $url = regexReplaceAll "//[^/]*@" $url "//" }}
-      {{- $url = regexReplaceAll "\\s|[?&][a-z_]*(user|password|ssl|timeout)[a-z_]*=[^&,]*" $url "" }}
-      {{- $_ := set $store "address" ($url | replace "&" "?" | sha256sum | trunc 16) }}
+      {{- $_ := set $store "address" (include "election-agent.addressHash" $url) }}
+      {{- $_ := set $store "legacy" (include "election-agent.urlHash" $url) }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -51,8 +66,11 @@ Describes the store that the variables .env select in .namespace:
     {{- $changes = append $changes (printf "%s from %q to %q" $shown (get $old.settings $name) $value) }}
   {{- end }}
 {{- end }}
+{{- if ne $old.alias .new.alias }}
+  {{- $changes = append $changes "env.EA_STORE_URL" }}
+{{- end }}
 {{- if and $address .new.address }}
-  {{- if ne $address .new.address }}
+  {{- if not (has $address (list .new.address .new.legacy)) }}
     {{- $changes = append $changes (printf "the URL in Secret %q" .new.secret) }}
   {{- end }}
 {{- else if and (ne $old.secret .new.secret) (not $changes) }}
