@@ -61,7 +61,7 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
     write_archive(jobs, output, ["registry.example/jobs:1.0"], "/usr/bin/worker")
 
     library = pathlib.Path(os.__file__).parent
-    python = assemble("python", "/usr/bin/python3", "/usr/bin/openssl")  # openssl brings the libraries of the ssl module
+    python = assemble("python", "/usr/bin/python3", "/usr/bin/sh", "/usr/bin/curl")  # curl also brings the libraries of the ssl module
     shutil.copytree(library, python / library.relative_to("/"), ignore=shutil.ignore_patterns("test", "config-*", "lib2to3", "ensurepip"))
     shutil.copytree(ROOT / "clients/python/src/election_agent", python / "election_agent")
     shutil.copy(ROOT / "tests/cluster/app.py", python)

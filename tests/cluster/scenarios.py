@@ -2,6 +2,7 @@
 
 The file name does not begin with test_, so that other test runs do not collect it.
 """
+import base64
 import datetime
 import http.client
 import itertools
@@ -21,7 +22,7 @@ import yaml
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/kube"))
 
-from manifests import CHART, guide_files, write_kustomization  # noqa: E402
+from manifests import CHART, guide_files, leadership_check, write_kustomization  # noqa: E402
 
 pytestmark = pytest.mark.thorough
 GUIDE = (ROOT / "docs/guides/kubernetes.md").read_text()
@@ -58,8 +59,8 @@ def holder(election):
     return get("lease", election).get("spec", {}).get("holderIdentity", "")
 
 
-def roll_out(deployment):
-    kubectl("rollout", "status", f"deployment/{deployment}", f"--timeout={WAIT_S}s")
+def roll_out(name, kind="deployment"):
+    kubectl("rollout", "status", f"{kind}/{name}", f"--timeout={WAIT_S}s")
 
 
 def request(address, port, path="/"):
@@ -243,6 +244,180 @@ class TestSidecar:
             request(traffic.address, 80, "/crash")
             wait_for(lambda: traffic.pods()[-1] != first, "a response from the successor")
         assert traffic.pods() == [first, holder("my-app")] and first in pods("app=my-app")
+
+
+def guide_example(directory, strategy="renew", **options):
+    """Returns the workload and the other objects of the guide's example with routing, as kustomize builds them."""
+    manifest = kubectl("kustomize", write_kustomization(directory, routing=True, **options))
+    objects = list(yaml.safe_load_all(manifest.replace("strategy: renew", f"strategy: {strategy}")))
+    (workload,) = (o for o in objects if o["kind"] == "Deployment")
+    return workload, [o for o in objects if o is not workload]
+
+
+def is_ready(pod):
+    return any(c["type"] == "Ready" and c["status"] == "True" for c in pod["status"].get("conditions", []))
+
+
+def wait_for_routing(traffic, former=None):
+    """Returns the leader, once it responds through the Service."""
+    return wait_for(lambda: (name := holder("my-app")) != former and traffic.pods()[-1:] == [name] and name, "a response from the leader")
+
+
+class Events:
+    """Records each version of the pods and the Service. One etcd stores both, so resource versions give their order."""
+
+    def __init__(self, directory):
+        self.paths = [directory / kind for kind in ("pods", "services")]
+        self.watches = []
+        for path in self.paths:
+            with open(path, "w") as output:
+                self.watches.append(subprocess.Popen(["kubectl", "get", "--raw", f"/api/v1/namespaces/default/{path.name}?watch=1"], stdout=output))
+
+    def stop(self):
+        for watch in self.watches:
+            watch.terminate()
+            watch.wait()
+
+    def selections(self):
+        """(pod name, whether it was ready) for each change of the Service's selector."""
+        objects = [json.loads(line)["object"] for path in self.paths for line in path.read_text().split("\n")[:-1]]
+        by_uid, selected, result = {}, None, []
+        for o in sorted(objects, key=lambda o: int(o["metadata"]["resourceVersion"])):
+            if o["kind"] == "Pod":
+                by_uid[o["metadata"]["uid"]] = o
+            elif o["metadata"]["name"] == "my-app-leader" and (uid := o["spec"].get("selector", {}).get("election-agent/pod-uid")) != selected:
+                selected = uid
+                result.append((by_uid[uid]["metadata"]["name"], is_ready(by_uid[uid])))
+        return result
+
+
+@pytest.fixture
+def events(tmp_path):
+    recorder = Events(tmp_path)
+    yield recorder
+    recorder.stop()
+
+
+@pytest.mark.parametrize("strategy", ["owner", "renew"])
+def test_ten_deletions_never_route_to_a_pod_that_is_not_ready(apply, events, tmp_path, strategy):
+    workload, others = guide_example(tmp_path, strategy)
+    workload["spec"]["template"]["spec"]["containers"][0]["env"].append({"name": "STARTUP_S", "value": "15"})
+    apply(yaml.safe_dump_all([*others, workload]))
+    with Traffic() as traffic:
+        leader = wait_for_routing(traffic)
+        for _ in range(10):
+            # One follower is ready. The other is usually still starting, and so is the replacement of the deleted pod.
+            wait_for(lambda: sum(map(is_ready, pods("app=my-app").values())) >= 2, "a ready follower")
+            kubectl("delete", "pod", leader)
+            leader = wait_for_routing(traffic, former=leader)
+    wait_for(lambda: events.selections()[-1][0] == leader, "the last event")
+    assert events.selections() == [(name, True) for name in traffic.pods()] and len(traffic.pods()) == 11
+    times = [when for when, _ in traffic.responses]
+    print(f"\n{strategy}: longest time without a response: {max(b - a for a, b in zip(times, times[1:])):.1f} s")
+
+
+def test_a_leader_that_fails_its_readiness_probe_is_replaced(apply, tmp_path):
+    apply(kubectl("kustomize", write_kustomization(tmp_path, routing=True)))
+    roll_out("my-app")
+    with Traffic() as traffic:
+        first = wait_for_routing(traffic)
+        request(traffic.address, 80, "/unready")
+        wait_for_routing(traffic, former=first)
+    assert "pod is not ready; releasing the lease" in kubectl("logs", first, "-c", "elector")
+
+
+def test_the_manuals_check_passes_only_in_the_leaders_pod(apply, tmp_path):
+    def passing():
+        return [name for name in pods("app=my-app")
+                if "I am the leader" in kubectl("exec", name, "-c", "my-app", "--", "sh", "-c", leadership_check(), check=False)]
+
+    apply(kubectl("kustomize", write_kustomization(tmp_path)))
+    roll_out("my-app")
+    assert wait_for(passing, "the check to pass") == [holder("my-app")]
+    sidecars = run("pgrep", "-x", "elector").stdout.split()  # in the node's PID namespace
+    run("kill", "-STOP", *sidecars)
+    try:
+        assert passing() == []
+    finally:
+        run("kill", "-CONT", *sidecars, check=False)
+
+
+def sidecar_token():
+    (pid,) = run("pgrep", "-x", "elector").stdout.split()
+    return pathlib.Path(f"/proc/{pid}/root/var/run/secrets/kubernetes.io/serviceaccount/token").read_text()
+
+
+def test_the_token_is_limited_to_its_pod_and_its_lease(apply, tmp_path):
+    workload, others = guide_example(tmp_path)
+    workload["spec"]["replicas"] = 1
+    other = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "other"}, "spec": {
+        key: workload["spec"]["template"]["spec"][key] for key in ("securityContext", "containers")}}
+    apply(guide_files()["own-pod-policy.yaml"])
+    apply(yaml.safe_dump_all([*others, workload, other, {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "other"}}]))
+    with Traffic() as traffic:
+        name = wait_for_routing(traffic)
+    token = sidecar_token()
+    claims = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))
+    assert claims["exp"] - claims["iat"] == 3600 and claims["kubernetes.io"]["pod"]["name"] == name
+    assert "volumeMounts" not in get("pod", name)["spec"]["containers"][0]
+
+    def error(*arguments):
+        return run("kubectl", "--token", token, *arguments, check=False).stderr
+
+    assert not error("get", "lease", "my-app") and not error("label", "pod", name, "a=b")
+    assert "Forbidden" in error("get", "lease", "other") and "Forbidden" in error("get", "leases")
+    assert "only the metadata of its own pod" in error("label", "pod", "other", "a=b")
+    assert "only the metadata of its own pod" in error("set", "image", f"pod/{name}", "my-app=changed")
+    kubectl("delete", "pod", name)
+    wait_for(lambda: "You must be logged in" in error("get", "lease", "my-app"), "the token to become invalid")
+
+
+def test_a_statefulset_with_an_assigned_user_id_elects_a_leader(apply, tmp_path):
+    directory = write_kustomization(tmp_path, routing=True)
+    for path in directory.iterdir():
+        path.write_text(path.read_text().replace("kind: Deployment", "kind: StatefulSet").replace("65532", "1000680000")
+                        .replace("replicas: 3", "replicas: 2\n  serviceName: my-app"))
+    apply(kubectl("kustomize", directory))
+    roll_out("my-app", "statefulset")
+    assert run("ps", "-C", "elector", "-o", "uid:10=").stdout.split() == ["1000680000"] * 2
+    with Traffic() as traffic:
+        assert wait_for_routing(traffic) == "my-app-0"
+        kubectl("delete", "pod", "my-app-0")
+        assert wait_for_routing(traffic, former="my-app-0") == "my-app-1"
+
+
+def test_two_deployments_share_an_election(apply, tmp_path):
+    directory = write_kustomization(tmp_path, routing=True)
+    main, *permissions = yaml.safe_load_all(guide_files()["my-app.yaml"].replace("replicas: 3", "replicas: 1"))
+    main["spec"]["template"]["metadata"]["annotations"]["election-agent/service"] = "my-app-leader"
+    canary = json.loads(json.dumps(main).replace('"app": "my-app"', '"app": "canary"'))
+    canary["metadata"]["name"], canary["spec"]["replicas"] = "canary", 0
+    (directory / "my-app.yaml").write_text(yaml.safe_dump_all([main, canary, *permissions]))
+    apply(kubectl("kustomize", directory))
+    with Traffic() as traffic:
+        first = wait_for_routing(traffic)
+        kubectl("scale", "deployment/canary", "--replicas=1")
+        roll_out("canary")
+        kubectl("scale", "deployment/my-app", "--replicas=0")
+        second = wait_for_routing(traffic, former=first)
+    assert traffic.pods() == [first, second] and second.startswith("canary") and "two elections" not in kubectl("logs", second, "-c", "elector")
+
+
+def test_the_released_component_works_and_can_be_replaced_by_a_rollout(apply, tmp_path):
+    workload, others = guide_example(tmp_path / "released", released=True)
+    apply(yaml.safe_dump_all([*others, workload]))
+    roll_out("my-app")
+    with Traffic() as traffic:
+        wait_for_routing(traffic)
+        old, lease = set(pods("app=my-app")), get("lease", "my-app")["metadata"]["uid"]
+        workload, others = guide_example(tmp_path / "new")
+        binding = next(o for o in others if (o["kind"], o["metadata"]["name"]) == ("RoleBinding", "my-app-leader"))
+        binding["subjects"].append({"kind": "ServiceAccount", "name": "elector"})  # as the upgrade notes advise
+        apply(yaml.safe_dump_all([*others, workload]))
+        roll_out("my-app")
+        wait_for(lambda: not old & set(pods("app=my-app")), "the old pods to exit")
+        kubectl("delete", "secret/elector-token", "serviceaccount/elector", "role/elector", "rolebinding/elector")
+        assert wait_for_routing(traffic) not in old and get("lease", "my-app")["metadata"]["uid"] == lease
 
 
 def test_the_selector_is_repaired_after_helm_upgrade(apply, tmp_path):
