@@ -365,7 +365,7 @@ enum err config_value_parse(const struct config_row *row, struct str text, void 
     if (!str_is_utf8(text)) {
         return error_set(error, EA_CONFIG, "expected UTF-8, not another encoding");
     }
-    if (!is_list(row) && str_has_control(text)) {
+    if (!is_list(row) && (row->flags & CONFIG_ANY_TEXT) == 0 && str_has_control(text)) {
         return error_set(error, EA_CONFIG, "expected text without control characters");
     }
     switch (row->type) {

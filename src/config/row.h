@@ -33,6 +33,7 @@ enum {
      * agent elect a separate leader.
      */
     CONFIG_UNQUOTED = 32,
+    CONFIG_ANY_TEXT = 64, /* may contain control characters, such as tabs; the caller validates the text */
 };
 
 struct config_choice {
