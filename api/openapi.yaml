@@ -531,6 +531,12 @@ paths:
         required: false
         description: The `next_page_token` of the previous page; empty for the first page.
         schema: {type: string}
+      - name: prefix
+        in: query
+        required: false
+        description: List only elections whose names start with this text. The caller then needs permission
+          only for those names, instead of for the whole kind.
+        schema: {type: string}
       responses:
         '200':
           description: Success.
@@ -567,6 +573,12 @@ paths:
         in: query
         required: false
         description: The `next_page_token` of the previous page; empty for the first page.
+        schema: {type: string}
+      - name: prefix
+        in: query
+        required: false
+        description: List only elections whose names start with this text. The caller then needs permission
+          only for those names, instead of for the whole kind.
         schema: {type: string}
       responses:
         '200':

@@ -36,6 +36,7 @@ struct election_call {
     bool exclusive;
     bool preemptible; /* True for a renewal that specifies a priority. Its response may name a successor. */
     struct str successor;
+    struct str prefix; /* ListLeaders returns only the names that start with this text. */
     struct waiting_call *waiting;
 };
 

@@ -92,15 +92,18 @@ void info_respond_list(struct election_call *state)
     const struct election_list *list = &state->request.list;
     PB(Leaders) out = GRPC__ELECTION_AGENT__V1__LEADERS__INIT;
     PB(Leader) *leaders = alloc_repeated(call, list->n, sizeof *leaders, (void ***)(void *)&out.leaders);
-    out.n_leaders = list->n;
-    for (size_t i = 0; i < list->n; i++) {
+    /* The page starts at the prefix, so the first name without it ends the listing. */
+    while (out.n_leaders < list->n && str_starts(list->leaders[out.n_leaders].election, state->prefix)) {
+        out.n_leaders++;
+    }
+    for (size_t i = 0; i < out.n_leaders; i++) {
         leaders[i] = (PB(Leader))GRPC__ELECTION_AGENT__V1__LEADER__INIT;
         leaders[i].election = call_text(call, list->leaders[i].election);
         leaders[i].name = call_text(call, list->leaders[i].leader);
         leaders[i].token = list->leaders[i].token;
         leaders[i].metadata = call_text(call, list->leaders[i].metadata);
     }
-    if (list->more && list->n > 0) {
+    if (list->more && list->n > 0 && out.n_leaders == list->n) {
         out.next_page_token = (char *)page_token_of(list->leaders[list->n - 1].election, call->arena).p;
     }
     call_respond(state->call, &out.base);

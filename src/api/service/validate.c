@@ -209,6 +209,19 @@ enum err validate_get(struct election_call *state, struct error *error)
     return check_election(state, in->kind, in->election, error);
 }
 
+/*
+ * Returns a list cursor that sorts after all names below `prefix`, and before `prefix` itself. It is the prefix
+ * with its last byte decremented, followed by 0xFF, which does not occur in UTF-8.
+ */
+static struct str cursor_before(struct str prefix, struct arena *arena)
+{
+    char *cursor = arena_alloc(arena, prefix.n + 1);
+    memcpy(cursor, prefix.p, prefix.n);
+    cursor[prefix.n - 1] = (char)((unsigned char)prefix.p[prefix.n - 1] - 1);
+    cursor[prefix.n] = '\xFF';
+    return str_from(cursor, prefix.n < NAME_BYTES_MAX ? prefix.n + 1 : prefix.n);
+}
+
 enum err validate_list_leaders(struct election_call *state, struct error *error)
 {
     const PB(ListLeadersRequest) *in = REQUEST(ListLeadersRequest);
@@ -220,6 +233,13 @@ enum err validate_list_leaders(struct election_call *state, struct error *error)
         state->request.page_size = in->page_size > 0 ? (uint32_t)in->page_size : PAGE_SIZE_DEFAULT;
         state->request.after = page_token_name(str_of(in->page_token), state->call->arena);
         err = in->page_token[0] != '\0' ? name_check("page_token", state->request.after, error) : EA_OK;
+    }
+    state->prefix = str_of(in->prefix);
+    if (err == EA_OK && state->prefix.n > 0) {
+        err = name_check("prefix", state->prefix, error);
+    }
+    if (err == EA_OK && str_cmp(state->request.after, state->prefix) < 0) {
+        state->request.after = cursor_before(state->prefix, state->call->arena);
     }
     return err;
 }
