@@ -47,7 +47,7 @@ void json_decode_setup(void)
 static bool is_unitless(const ProtobufCFieldDescriptor *field)
 {
     return strcmp(field->name, "priority") == 0 || strcmp(field->name, "retries") == 0 ||
-           strcmp(field->name, "page_size") == 0;
+           strcmp(field->name, "page_size") == 0 || strcmp(field->name, "shards") == 0;
 }
 
 static const char *describe_integer(const ProtobufCFieldDescriptor *field)
