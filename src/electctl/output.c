@@ -23,13 +23,14 @@ bool output_has_color(FILE *file)
            strcmp(terminal, "dumb") != 0;
 }
 
-void output_escape(struct buf *out, const char *text)
+/* Appends `text`, escaped except for the ASCII characters in `kept`. */
+static void escape_except(struct buf *out, const char *text, const char *kept)
 {
     char piece[STR_ESCAPED_BYTES_MAX];
     size_t written;
     for (struct str rest = str_of(text); rest.n > 0;) {
-        if (rest.p[0] == '"') { /* the output is not quoted, so quotes need no escaping */
-            buf_add(out, "\"", 1);
+        if (strchr(kept, rest.p[0]) != NULL) {
+            buf_add(out, rest.p, 1);
             rest = (struct str){rest.p + 1, rest.n - 1};
             continue;
         }
@@ -37,6 +38,16 @@ void output_escape(struct buf *out, const char *text)
         buf_add(out, piece, written);
         rest = (struct str){rest.p + used, rest.n - used};
     }
+}
+
+void output_escape(struct buf *out, const char *text)
+{
+    escape_except(out, text, "\""); /* the output is not quoted, so quotes need no escaping */
+}
+
+void output_escape_message(struct buf *out, const char *text)
+{
+    escape_except(out, text, "\"\\");
 }
 
 /* Returns the number of terminal columns that escaped text occupies. */
@@ -244,8 +255,17 @@ json_t *output_json_error(enum err err, struct str message)
 
 void output_json(const json_t *value)
 {
-    (void)json_dumpf(value, stdout, JSON_COMPACT);
+    char *text = json_dumps(value, JSON_COMPACT);
+    /* Jansson escapes only the control characters below U+0020. A terminal also acts on others. */
+    for (struct str rest = str_of(text); rest.n > 0;) {
+        char piece[STR_ESCAPED_BYTES_MAX] = {rest.p[0]};
+        size_t written = 1;
+        size_t used = (unsigned char)rest.p[0] < 0x7F ? 1 : str_json_next(rest, piece, &written);
+        (void)fwrite(piece, 1, written, stdout);
+        rest = str_from(rest.p + used, rest.n - used);
+    }
     (void)fputc('\n', stdout);
+    free(text);
 }
 
 void output_json_new(json_t *value)

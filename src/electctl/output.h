@@ -44,6 +44,8 @@ void output_table_print(struct output_table *table, FILE *file);
 
 /* Appends untrusted text with its control characters escaped. */
 void output_escape(struct buf *out, const char *text);
+/* Like output_escape(), but keeps backslashes, because parts of a message can already be escaped. */
+void output_escape_message(struct buf *out, const char *text);
 
 /* output_duration() formats a duration for people, such as "350 ms", "4.2 s" or "2 h 5 min". */
 #define OUTPUT_DURATION_BYTES 32
