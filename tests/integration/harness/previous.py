@@ -15,6 +15,7 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMIT = "219e835"
 BUILD_S = 900
+PROGRAMS = {COMMIT: ["election-agent"], "833ce96": ["election-agent", "electctl", "elector"], "4a1def79": ["election-agent", "electctl"]}
 HEADERS = "assert errno inttypes stdarg stdatomic stdbool stdio stdlib string unistd uv".split()
 FLAGS = ["-std=gnu17", "-D_GNU_SOURCE", "-D_FILE_OFFSET_BITS=64", "-fPIC", "-pthread"]
 
@@ -56,6 +57,6 @@ def previous_agent():
 
 
 if __name__ == "__main__":
-    previous_agent()
-    for name in "election-agent", "electctl", "elector":
-        released(name)
+    for release, names in PROGRAMS.items():
+        for name in names:
+            released(name, release)
