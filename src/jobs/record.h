@@ -53,8 +53,12 @@ struct job_success {
 
 struct job_attempt {
     enum job_result result;
-    int status;      /* exit status; 0 while running */
-    uint32_t number; /* 1 for the first attempt in `period`, 2 for the first retry on any host, and so on */
+    int status; /* exit status; 0 while running */
+    /*
+     * 1 for the first attempt in `period`, 2 for the first retry on any host, and so on. A missing command does
+     * not raise the number, which can therefore be 0.
+     */
+    uint32_t number;
     struct wall period; /* the scheduled time, or the start of the --once-per period */
     struct wall invoked;
     struct wall started;

@@ -262,7 +262,7 @@ def test_once_with_restart_ends_with_the_first_success(start, clock, tmp_path):
     run = start("--once", "--restart", command=f"test -e {tmp_path}/second || {{ touch {tmp_path}/second; exit 1; }}; echo done",
                 term="20s")
     wait_for((tmp_path / "second").exists, "the first attempt")
-    assert run.ended_within(60) == 0 and run.output == "done\n"
+    assert run.ended_within(60) == 0 and run.output == "electctl: command failed with status 1; campaigning again\ndone\n"
 
 
 @both_ways

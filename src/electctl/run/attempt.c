@@ -102,10 +102,13 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
     if (attempt->decision.action == PLAN_SKIP) {
         char host[4 * JOB_HOST_BYTES];
         char finished[WALL_TEXT_BYTES];
+        char label[LABEL_BYTES];
         (void)str_escape(str_of(record->success.host), host, sizeof host);
         wall_format(record->success.finished, finished);
-        run_log(run, RUN_ON_TERMINAL, "skipped: already succeeded in this period, on %s at %s", host,
-                finished);
+        run_log(run, RUN_ON_TERMINAL,
+                "skipped: already succeeded in this period, on %s at %s (%s); to force a run, omit --%s",
+                host, finished, period_label(&run->plan, &run->plan.current, label),
+                run->plan.is_once_per ? "once-per" : "schedule");
     }
     return EA_OK;
 }
@@ -117,14 +120,41 @@ static enum err write_record(const struct run_attempt *attempt, char reason[ELEC
     return job_write_checkpoint(attempt->leadership->election, attempt->token, text, reason);
 }
 
-enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
+static void start_record(struct run_attempt *attempt, uint64_t token, uint32_t number)
 {
     char host[HOST_NAME_MAX + 1] = "";
     (void)gethostname(host, sizeof host);
-    plan_start(&attempt->leadership->run->plan, &attempt->record, attempt->decision.attempts + 1, host,
-               clock_wall(&clock_system));
+    plan_start(&attempt->leadership->run->plan, &attempt->record, number, host, clock_wall(&clock_system));
     attempt->token = token;
+}
+
+/* Names the run that a late start makes up for, because the user may expect it to count as the next run. */
+static void report_late_start(const struct run_state *run)
+{
+    char current[LABEL_BYTES];
+    char next[LABEL_BYTES];
+    run_log(run, RUN_ALWAYS, "late start of job \"%s\": it counts as %s, and does not replace %s",
+            run->election, period_label(&run->plan, &run->plan.current, current),
+            period_label(&run->plan, &run->plan.next, next));
+}
+
+enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[ELECTION_TEXT_BYTES])
+{
+    const struct run_state *run = attempt->leadership->run;
+    if (run->plan.is_late && attempt->token == 0) {
+        report_late_start(run);
+    }
+    start_record(attempt, token, attempt->decision.attempts + 1);
     attempt->is_in_progress = true;
+    return write_record(attempt, reason);
+}
+
+enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
+                                    char reason[ELECTION_TEXT_BYTES])
+{
+    start_record(attempt, token, attempt->decision.attempts);
+    attempt->record.attempt.result = JOB_RESULT_FAILED;
+    attempt->record.attempt.status = attempt->leadership->run->spawn_error;
     return write_record(attempt, reason);
 }
 

@@ -28,6 +28,13 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token,
                        char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
 
 /*
+ * Records that the command is missing or not executable on this host. That does not count against --attempts,
+ * so another host can still run the job. Blocks for up to 3 seconds.
+ */
+enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
+                                    char reason[ELECTION_TEXT_BYTES]) EA_MUST_CHECK;
+
+/*
  * Stores the attempt's result in the job's record, and logs a failed attempt. If the attempt succeeded, the
  * write is retried for up to one term.
  */

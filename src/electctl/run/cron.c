@@ -30,12 +30,11 @@ static const struct field {
     unsigned low;
     unsigned high;
     const char *const *names; /* names of the values, starting at `low`; optional */
+    int64_t unit_s;           /* the longest time between two consecutive values */
 } fields[CRON_FIELDS] = {
-    {"minute", 0, 59, NULL},
-    {"hour", 0, 23, NULL},
-    {"day of month", 1, 31, NULL},
-    {"month", 1, 12, months},
-    {"day of week", 0, SUNDAY, weekdays},
+    {"minute", 0, 59, NULL, MINUTE_S},           {"hour", 0, 23, NULL, 60 * MINUTE_S},
+    {"day of month", 1, 31, NULL, DAY_S},        {"month", 1, 12, months, 31 * DAY_S},
+    {"day of week", 0, SUNDAY, weekdays, DAY_S},
 };
 
 static const char *const macros[][2] = {
@@ -250,9 +249,10 @@ static bool parse_value(const struct field *field, struct str text, unsigned *ou
 
 /*
  * Parses one item of a field's list, and sets the matching bits in *values. An item is "*", "A" or "A-B",
- * each with an optional "/STEP", or the random range "A~B".
+ * each with an optional "/STEP", or the random range "A~B". Raises *random_width to B - A.
  */
-static enum err parse_item(const struct field *field, struct str item, uint64_t *values, struct error *error)
+static enum err parse_item(const struct field *field, struct str item, uint64_t *values,
+                           unsigned *random_width, struct error *error)
 {
     char shown[SHOWN_BYTES];
     struct str first = item;
@@ -292,12 +292,10 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
                          "%s \"%s\": the range ends before it starts; use a list of two ranges", field->name,
                          shown);
     }
-    /*
-     * For "A~B", cron(8) picks a random value in the range, which differs between hosts. electctl needs the
-     * same scheduled time on all hosts, so it uses the middle of the range.
-     */
+    /* All hosts need the same scheduled time, and no host's random choice may precede it. */
     if (random) {
-        low = high = (low + high + 1) / 2;
+        *random_width = high - low > *random_width ? high - low : *random_width;
+        high = low;
     }
     for (unsigned value = low; value <= high; value++) {
         *values |= (value - low) % step == 0 ? UINT64_C(1) << value : 0;
@@ -318,12 +316,17 @@ static enum err parse_fields(struct str text, struct cron *out, struct error *er
     }
     for (unsigned i = 0; i < CRON_FIELDS; i++) {
         struct str list = take_word(&text);
+        unsigned random_width = 0;
+        if (str_eq(list, STR("?"))) { /* as in a Kubernetes CronJob */
+            list = STR("*");
+        }
         out->wildcard[i] = str_starts(list, STR("*"));
         for (struct str item; str_split(&list, ',', &item);) {
-            if (parse_item(&fields[i], item, &out->values[i], error) != EA_OK) {
+            if (parse_item(&fields[i], item, &out->values[i], &random_width, error) != EA_OK) {
                 return EA_CONFIG;
             }
         }
+        out->random_delay_s += random_width * fields[i].unit_s;
     }
     out->values[CRON_WEEKDAY] |= out->values[CRON_WEEKDAY] >> SUNDAY;
     return matches_days(out, 1) ? EA_OK
@@ -360,13 +363,18 @@ enum err cron_parse(struct str text, struct cron *out, struct error *error)
         return EA_CONFIG;
     }
     text = str_trim(text);
-    if (!str_starts(text, STR("@"))) {
-        return parse_fields(text, out, error);
-    }
     for (size_t i = 0; i < ARRAY_LENGTH(macros); i++) {
         if (str_eq_nocase(text, str_of(macros[i][0]))) {
             return parse_fields(str_of(macros[i][1]), out, error);
         }
+        if (str_eq_nocase(text, str_of(macros[i][0] + 1))) {
+            return error_set(error, EA_CONFIG,
+                             "expected 5 fields or a name that starts with @; did you mean %s?",
+                             macros[i][0]);
+        }
+    }
+    if (!str_starts(text, STR("@"))) {
+        return parse_fields(text, out, error);
     }
     return error_set_str(error, EA_CONFIG,
                          "expected @hourly, @daily, @midnight, @weekly, @monthly, @yearly or @annually",

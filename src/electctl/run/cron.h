@@ -23,6 +23,11 @@ struct cron {
      * of week combine, and how daylight saving changes are handled.
      */
     bool wildcard[CRON_FIELDS];
+    /*
+     * cron(8) picks a value in a range "A~B" at random, separately on each host. `values` has only A, and this
+     * is how much later a host can start the job.
+     */
+    int64_t random_delay_s;
     /* The zone in a CRON_TZ= prefix, or empty. The caller must apply it with zone_call(). */
     char zone[CRON_ZONE_BYTES];
 };

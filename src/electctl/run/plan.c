@@ -52,21 +52,23 @@ void plan_once_per(struct job_plan *plan, struct wall invoked, int64_t length_s)
     }
 }
 
-static time_t halfway(time_t a, time_t b)
+/*
+ * Returns the earliest start that belongs to the scheduled time `at`. A start can be hours late, but only a
+ * clock difference makes it early. A larger allowance would let a late start replace the next run.
+ */
+static time_t earliest_start(time_t previous, time_t at)
 {
-    return a + (b - a) / 2;
+    return at - min((at - previous + 1) / 2, SKEW_MAX_MS / 1000);
 }
 
-/*
- * Returns the period of the run at times[1], given three consecutive scheduled times. The period starts
- * midway between times[0] and times[1], and ends midway between times[1] and times[2].
- */
-static struct plan_period scheduled_period(const time_t times[3])
+/* Returns the period of the run at times[1], given three consecutive scheduled times. */
+static struct plan_period scheduled_period(const struct cron *cron, const time_t times[3])
 {
-    return (struct plan_period){.at = times[1],
-                                .span = {halfway(times[0], times[1]), halfway(times[1], times[2])},
-                                .expected = times[1],
-                                .grace_ms = min((times[2] - times[1]) * 500, GRACE_MAX_MS)};
+    return (struct plan_period){
+        .at = times[1],
+        .span = {earliest_start(times[0], times[1]), earliest_start(times[1], times[2])},
+        .expected = times[1] + cron->random_delay_s,
+        .grace_ms = min((times[2] - times[1]) * 500, GRACE_MAX_MS)};
 }
 
 /*
@@ -99,12 +101,14 @@ bool plan_schedule(struct job_plan *plan, struct wall invoked, const struct cron
             return false;
         }
     }
-    const time_t *nearest = &times[now < halfway(times[2], times[3]) ? 2 : 3];
+    const time_t *current = &times[now < earliest_start(times[2], times[3]) ? 2 : 3];
     *plan = (struct job_plan){.invoked = invoked,
-                              .previous = scheduled_period(nearest - 2),
-                              .current = scheduled_period(nearest - 1),
-                              .next = scheduled_period(nearest),
-                              .length_ms = (nearest[1] - nearest[0]) * 1000,
+                              .previous = scheduled_period(cron, current - 2),
+                              .current = scheduled_period(cron, current - 1),
+                              .next = scheduled_period(cron, current),
+                              .length_ms = (current[1] - current[0]) * 1000,
+                              .is_late =
+                                  now - (current[0] + cron->random_delay_s) > (current[1] - current[0]) / 2,
                               .grace_ms = -1};
     set_text(plan, str_trim(str_of(expression)));
     return true;
@@ -177,9 +181,9 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
         decision.action = PLAN_SKIP;
     } else if (attempt->invoked.us >= end_us && !future_attempt) {
         decision.action = PLAN_SUPERSEDED;
-    } else if (contains(&plan->current, attempt->invoked) && attempt->number > 0) {
+    } else if (contains(&plan->current, attempt->invoked)) {
         decision.attempts = attempt->number;
-        decision.backoff_ms = remaining_backoff_ms(plan, attempt, has_run, now);
+        decision.backoff_ms = attempt->number > 0 ? remaining_backoff_ms(plan, attempt, has_run, now) : 0;
         decision.action =
             plan->attempts_max > 0 && attempt->number >= plan->attempts_max ? PLAN_EXHAUSTED : PLAN_RUN;
     } else if (contains(&plan->previous, succeeded)) {
@@ -204,6 +208,22 @@ static struct wall due_time(const struct job_plan *plan, const struct plan_perio
     return (struct wall){period->expected * SECOND_US + grace_ms * 1000};
 }
 
+/* Returns the due time of a job that has no success under this schedule yet. */
+static struct wall first_due_time(const struct job_plan *plan)
+{
+    /*
+     * The default --grace includes the job's duration, which is not known yet. With --schedule, use 0 in its
+     * place. With --once-per, use the time from the start of the period to this invocation.
+     */
+    int64_t duration_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
+    /* A first start can be almost a whole period late. Its grace then counts from the invocation. */
+    struct plan_period period = plan->current;
+    if (period.expected < plan->invoked.us / SECOND_US) {
+        period.expected = plan->invoked.us / SECOND_US;
+    }
+    return due_time(plan, &period, duration_ms);
+}
+
 void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t number, const char *host,
                 struct wall now)
 {
@@ -222,12 +242,7 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
      *   - The schedule has changed.
      */
     if (record->due.us == 0 || record->forgotten || future || !has_same_text(plan, record)) {
-        /*
-         * The default --grace includes the job's duration, which is not known yet. With --schedule, use 0 in
-         * its place. With --once-per, use the time from the start of the period to this invocation.
-         */
-        int64_t late_ms = plan->is_once_per ? plan->invoked.us / 1000 - plan->current.at * 1000 : 0;
-        record->due = due_time(plan, &plan->current, late_ms);
+        record->due = first_due_time(plan);
     }
     record->forgotten = false;
     record->attempt = (struct job_attempt){.result = JOB_RESULT_RUNNING,

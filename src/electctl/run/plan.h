@@ -26,6 +26,7 @@ struct job_plan {
     struct plan_period next;
     int64_t length_ms; /* the --once-per length, or the time from current.at to next.at */
     bool is_once_per;
+    bool is_late; /* with --schedule: more than half of length_ms has passed since current.expected */
     char text[JOB_SCHEDULE_BYTES];
     /*
      * The next two members come from options. The caller sets them after plan_once_per() or plan_schedule().

@@ -20,6 +20,7 @@
 #include "base/random.h"
 #include "core/names.h"
 #include "electctl/command.h"
+#include "electctl/output.h"
 #include "electctl/run/process_tree.h"
 #include "electctl/run/spawn.h"
 #include "electctl/run/zone.h"
@@ -62,7 +63,7 @@ const struct option options_run[] = {
     OPTION(TEXT, struct run_options, schedule, 0, "schedule", "CRON", NULL,
            "Succeed once per scheduled time across all hosts. Takes the cron expression that starts this "
            "command",
-           .high = CRON_BYTES_MAX),
+           .high = CRON_BYTES_MAX, .flags = CONFIG_ANY_TEXT),
     OPTION(DURATION, struct run_options, once_per_us, 0, "once-per", "PERIOD", NULL,
            "Succeed once per clock-aligned period across all hosts, from 1s to 7d", .low = CONFIG_SECOND_US,
            .high = WEEK_US),
@@ -117,21 +118,21 @@ const struct option options_run[] = {
 
 void run_log(const struct run_state *run, enum run_log_level level, const char *format, ...)
 {
-    char line[LINE_BYTES];
+    char message[LINE_BYTES] = "";
+    struct buf line = BUF_EMPTY;
     va_list arguments;
     bool on_terminal = level == RUN_ON_TERMINAL && isatty(STDERR_FILENO) == 1;
     if (level != RUN_ALWAYS && !run->options->verbose && !on_terminal) {
         return;
     }
-    int head = snprintf(line, sizeof line, "electctl: ");
     va_start(arguments, format);
-    int n = vsnprintf(line + head, sizeof line - (size_t)head - 1, format, arguments);
+    (void)vsnprintf(message, sizeof message, format, arguments);
     va_end(arguments);
-    size_t length = strnlen(line, sizeof line - 2);
-    line[length] = '\n';
-    if (n >= 0) {
-        (void)fd_write_timeout(STDERR_FILENO, line, length + 1, LOG_TIMEOUT_MS);
-    }
+    buf_add_str(&line, STR("electctl: "));
+    output_escape_message(&line, message);
+    buf_add_str(&line, STR("\n"));
+    (void)fd_write_timeout(STDERR_FILENO, line.p, line.n, LOG_TIMEOUT_MS);
+    buf_fini(&line);
 }
 
 void run_set_timer(int fd, struct mono at)
@@ -228,7 +229,10 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
     if (cron_parse(str_of(run->options->schedule), &s.cron, error) != EA_OK) {
         return error_wrap(error, "--schedule");
     }
-    const char *zone = s.cron.zone[0] != '\0' ? s.cron.zone : getenv("TZ");
+    const char *zone = s.cron.zone[0] != '\0' ? s.cron.zone : getenv("CRON_TZ");
+    if (zone == NULL || zone[0] == '\0') {
+        zone = getenv("TZ");
+    }
     if (zone_check(zone, error) != EA_OK) {
         return error_wrap(error, "--schedule");
     }
@@ -421,11 +425,13 @@ int command_run(const struct invocation *invocation)
         return command_fail(&error);
     }
     plan_wait(&run);
-    int missing = spawn_check(invocation->args[1]);
-    if (missing != 0) {
+    run.spawn_error = spawn_check(invocation->args[1]);
+    if (run.spawn_error != 0) {
         run_log(&run, RUN_ALWAYS, "%s: %s", invocation->args[1],
-                missing == SPAWN_NOT_FOUND ? "command not found" : "not executable");
-        return missing;
+                run.spawn_error == SPAWN_NOT_FOUND ? "command not found" : "not executable");
+        if (!run.is_job) {
+            return run.spawn_error;
+        }
     }
     run.shared = mmap(NULL, sizeof *run.shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (run.shared == MAP_FAILED) {
@@ -438,5 +444,5 @@ int command_run(const struct invocation *invocation)
     int code = run_processes(&run);
     free_command(command);
     (void)munmap(run.shared, sizeof *run.shared);
-    return code;
+    return run.spawn_error != 0 ? run.spawn_error : code;
 }

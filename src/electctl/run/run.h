@@ -97,6 +97,10 @@ struct run_state {
     pid_t cleanup_pid;
     char candidate[RUN_CANDIDATE_BYTES + 1];
     char **command;
+    /*
+     * The result of spawn_check() at startup. If it is not 0, a job campaigns only to record its failure.
+     */
+    int spawn_error;
     struct deadlines deadlines;
     struct shared_state *shared;
     sigset_t mask; /* signal mask at startup, restored in the command */
@@ -149,7 +153,7 @@ enum run_log_level {
     RUN_VERBOSE
 };
 
-/* Writes a line to standard error. Drops the line if the write would block for long. */
+/* Writes a line to standard error, with control characters escaped. Drops it if the write would block for long. */
 void run_log(const struct run_state *run, enum run_log_level level, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
 

@@ -442,6 +442,8 @@ static void finish_run(struct supervisor *s, struct mono now)
     }
     if (s->run->is_job) {
         attempt_end(&s->attempt, job_result(s), s->code, mono_sub(now, s->started_at) / 1000);
+    } else if (options->restart && s->code != 0 && s->abort_reason == NULL && s->exit_signal == 0) {
+        run_log(s->run, RUN_ALWAYS, "command failed with status %d; campaigning again", s->code);
     }
     if (!mono_before(now, mono_add_ms(s->started_at, STABLE_MS))) {
         s->backoff_ms = 0;

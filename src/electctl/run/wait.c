@@ -80,7 +80,8 @@ static int apply_decision(const struct wait *wait)
     case PLAN_SKIP:
         return 0;
     case PLAN_EXHAUSTED:
-        attempt_report_missed(attempt, "--attempts %u is used up", wait->leadership->run->plan.attempts_max);
+        attempt_report_missed(attempt, "--attempts %u is used up; electctl jobs forget resets the count",
+                              wait->leadership->run->plan.attempts_max);
         return RUN_EXIT_ATTEMPTS;
     case PLAN_SUPERSEDED:
         attempt_report_missed(attempt, "the job has already been started for a later period");
@@ -135,6 +136,11 @@ static int check_job(struct wait *wait, struct election_context *context, struct
                                   : on_record_error(wait, err, "cannot read the last success", text, now);
         if (err != EA_OK || status != WAIT_CONTINUE) {
             return status;
+        }
+        if (run->spawn_error != 0) {
+            err = attempt_record_spawn_error(wait->attempt, token, text);
+            return err == EA_OK ? run->spawn_error
+                                : on_record_error(wait, err, "cannot record the failure", text, now);
         }
         wait->read_token = token;
         wait->retry_at = mono_add_ms(now, decision->backoff_ms);

@@ -47,7 +47,8 @@ static void spellings_select_the_same_values(void **state)
         {"*/20 8-18/5 * Mar-May,december *", "0,20,40 8,13,18 * 3,4,5,12 *"},
         {"50/4 */99 * * 7", "50,54,58 0 * * 0"},
         {"0 0 * * fri-sun", "0 0 * * 0,5,6"},
-        {"~ 2~4 * * *", "30 3 * * *"},
+        {"~ 2~4 * * *", "0 2 * * *"},
+        {"0 2 ? * mon", "0 2 * * 1"},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct cron a = parse(rows[i][0]);
@@ -65,6 +66,7 @@ static void errors_name_the_cause(void **state)
     static const char *const rows[][2] = {
         {"", "got 0"},
         {"0", "quotes"},
+        {"daily", "did you mean @daily?"},
         {"0 0 2 * * *", "got 6"},
         {"60 * * * *", "minute \"60\": expected values from 0 to 59"},
         {"0 0 0 * *", "day of month \"0\""},

@@ -131,12 +131,46 @@ static void period_includes_its_first_instant_and_not_its_end(void **state)
     assert_int_equal(succeed(periodic(DAY, midnight + DAY)).action, PLAN_RUN);
 }
 
-static void invocation_belongs_to_the_nearest_time(void **state)
+static void start_is_at_most_five_minutes_early(void **state)
 {
-    assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 9, 30) - 1).current.at, local(5, 1, 9, 0));
-    assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 9, 30)).current.at, local(5, 1, 10, 0));
+    assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 9, 55) - 1).current.at, local(5, 1, 9, 0));
+    assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 9, 55)).current.at, local(5, 1, 10, 0));
     assert_int_equal(scheduled("0 9,10 * * *", local(5, 1, 10, 0)).length_ms, 23 * HOUR * 1000);
+    assert_int_equal(scheduled("@monthly", local(5, 31, 23, 54)).current.at, local(5, 1, 0, 0));
     assert_int_equal(scheduled("@monthly", local(5, 31, 23, 59)).current.at, local(6, 1, 0, 0));
+    assert_int_equal(scheduled("* * * * *", local(5, 1, 9, 0) + 29).current.at, local(5, 1, 9, 0));
+    assert_int_equal(scheduled("* * * * *", local(5, 1, 9, 0) + 30).current.at, local(5, 1, 9, 1));
+}
+
+static void any_delay_gives_one_run_per_day(void **state)
+{
+    struct rng rng;
+    rng_seed(&rng, 1);
+    for (int day = 1; day <= 60; day++) {
+        time_t first = local(5, day, 2, 0) + rng_range(&rng, 0, DAY - 6 * MINUTE);
+        time_t second = rng_range(&rng, first, local(5, day + 1, 1, 54));
+        struct plan_decision decision = succeed(scheduled("0 2 * * *", first));
+        assert_true(decision.action == PLAN_RUN && !decision.missed && !decision.mismatch);
+        assert_int_equal(succeed(scheduled("0 2 * * *", second)).action, PLAN_SKIP);
+        assert_int_equal(state_at(second + 10, false), JOB_OK);
+    }
+}
+
+static void first_late_start_is_not_overdue(void **state)
+{
+    invoke(scheduled("0 2 * * *", local(5, 1, 20, 0)), JOB_RESULT_RUNNING);
+    assert_int_equal(state_at(local(5, 2, 8, 0), true), JOB_RUNNING);
+    assert_int_equal(state_at(local(5, 2, 8, 1), true), JOB_OVERDUE);
+}
+
+static void grace_of_a_random_range_counts_from_its_end(void **state)
+{
+    for (int day = 1; day <= 3; day++) {
+        struct job_plan plan = scheduled("~ 0~20 * * *", local(5, day, 20, 59));
+        assert_int_equal(state_at(local(5, day, 20, 59), false), JOB_OK);
+        assert_true(succeed(plan).action == PLAN_RUN && !plan.is_late);
+    }
+    assert_int_equal(record().due.us, wall(local(5, 4, 20, 59) + 12 * HOUR + 10).us);
 }
 
 static void retries_back_off_and_count_per_period(void **state)
@@ -279,7 +313,10 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup(thirty_nights_with_jitter_have_thirty_successes, reset),
         cmocka_unit_test_setup(period_includes_its_first_instant_and_not_its_end, reset),
-        cmocka_unit_test_setup(invocation_belongs_to_the_nearest_time, reset),
+        cmocka_unit_test_setup(start_is_at_most_five_minutes_early, reset),
+        cmocka_unit_test_setup(any_delay_gives_one_run_per_day, reset),
+        cmocka_unit_test_setup(first_late_start_is_not_overdue, reset),
+        cmocka_unit_test_setup(grace_of_a_random_range_counts_from_its_end, reset),
         cmocka_unit_test_setup(retries_back_off_and_count_per_period, reset),
         cmocka_unit_test_setup(hung_lost_and_missed_runs_become_overdue, reset),
         cmocka_unit_test_setup(grace_covers_the_weekend_of_a_daily_period, reset),
