@@ -2,7 +2,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 #include "electctl/output.h"
 
@@ -15,15 +14,19 @@
 
 #define SUFFIX_DIGITS_MIN 6
 
+struct str candidate_name_stem(const char *candidate)
+{
+    const char *dot = strrchr(candidate, '.');
+    size_t digits = dot != NULL && dot != candidate ? strspn(dot + 1, "0123456789abcdef") : 0;
+    return digits >= SUFFIX_DIGITS_MIN && dot[1 + digits] == '\0'
+               ? str_from(candidate, (size_t)(dot - candidate))
+               : str_of(candidate);
+}
+
 bool candidate_name_matches(const char *candidate, const char *name)
 {
-    size_t n = strlen(name);
-    if (n == 0 || strncmp(candidate, name, n) != 0) {
-        return false;
-    }
-    const char *rest = candidate + n;
-    size_t digits = rest[0] == '.' ? strspn(rest + 1, "0123456789abcdef") : 0;
-    return rest[0] == '\0' || (digits >= SUFFIX_DIGITS_MIN && rest[1 + digits] == '\0');
+    return name[0] != '\0' &&
+           (strcmp(candidate, name) == 0 || str_eq(candidate_name_stem(candidate), str_of(name)));
 }
 
 static bool is_leading(const json_t *candidate)
@@ -33,10 +36,44 @@ static bool is_leading(const json_t *candidate)
 
 static bool is_live(const json_t *candidate, struct wall now)
 {
-    struct tm parts = {0};
-    const char *seen = json_string_value(json_object_get(candidate, "last_seen"));
-    return is_leading(candidate) || seen == NULL || strptime(seen, "%Y-%m-%dT%H:%M:%S", &parts) == NULL ||
-           now.us / 1000000 - timegm(&parts) <= LIVE_S;
+    struct wall seen = object_time(candidate, "last_seen");
+    return is_leading(candidate) || seen.us == 0 || now.us / 1000000 - seen.us / 1000000 <= LIVE_S;
+}
+
+/*
+ * True if the candidate has not been seen since its lease ended. The client libraries campaign under a new
+ * suffix after each leadership, so such a name usually belongs to no process.
+ */
+static bool is_former_leader(const json_t *info, const json_t *candidate)
+{
+    size_t i;
+    json_t *event;
+    json_array_foreach(json_object_get(info, "events"), i, event)
+    {
+        const char *action = object_text(event, "action");
+        const char *ended = strcmp(action, "elected") == 0       ? ""
+                            : strcmp(action, "handed_over") == 0 ? object_text(event, "previous")
+                                                                 : object_text(event, "leader");
+        if (strcmp(ended, object_text(candidate, "name")) == 0 &&
+            object_time(event, "at").us >= object_time(candidate, "last_seen").us) {
+            return !is_leading(candidate);
+        }
+    }
+    return false;
+}
+
+static bool has_active_match(const json_t *info, const char *name, struct wall now)
+{
+    size_t i;
+    json_t *candidate;
+    json_array_foreach(json_object_get(info, "candidates"), i, candidate)
+    {
+        if (is_live(candidate, now) && candidate_name_matches(object_text(candidate, "name"), name) &&
+            !is_former_leader(info, candidate)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static void add_name(struct buf *list, const char *name)
@@ -53,11 +90,15 @@ const char *candidate_name_resolve(const json_t *info, const char *name, struct 
     const char *found = name;
     size_t matches = 0;
     bool exact = false;
+    bool skips_former_leaders = has_active_match(info, name, now);
     size_t i;
     json_t *candidate;
     json_array_foreach(json_object_get(info, "candidates"), i, candidate)
     {
         exact = exact || strcmp(object_text(candidate, "name"), name) == 0;
+        if (skips_former_leaders && is_former_leader(info, candidate)) {
+            continue;
+        }
         if (is_live(candidate, now) && candidate_name_matches(object_text(candidate, "name"), name)) {
             found = object_text(candidate, "name");
             matches++;

@@ -10,12 +10,16 @@
 
 #include "base/clock.h"
 
+/* Returns `candidate` without its random suffix, if it has one. */
+struct str candidate_name_stem(const char *candidate);
+
 /* Whether `candidate` is `name`, or `name` followed by a period and a random suffix. */
 bool candidate_name_matches(const char *candidate, const char *name);
 
 /*
  * Resolves `name` against the live candidates in `info`, which is a GetElection response or NULL. If one
  * matches, returns its full name. If several match, prints them and returns NULL. If none matches, returns
- * `name`, and prints a warning if other candidates are waiting.
+ * `name`, and prints a warning if other candidates are waiting. A former leader that has not campaigned again
+ * matches only if no other candidate does.
  */
 const char *candidate_name_resolve(const json_t *info, const char *name, struct wall now);

@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
+#include "electctl/variables.h"
 #include "election.h"
 
 #define SHOWN_BYTES 80
@@ -173,6 +174,13 @@ static enum err check_arguments(const struct invocation *invocation, struct erro
     return EA_OK;
 }
 
+const char *command_selected_kind(const struct invocation *invocation)
+{
+    const char *kind = invocation->global->kind;
+    bool is_given = option_source(&invocation->options[OPTIONS_GLOBAL], "kind") != OPTION_DEFAULT;
+    return is_given && strcmp(kind, "*") != 0 ? kind : NULL;
+}
+
 /* --- parsing the command line --- */
 
 enum intent { INTENT_COMMAND, INTENT_HELP, INTENT_VERSION };
@@ -281,7 +289,11 @@ static int run(struct invocation *invocation, char **argv, char **env)
     }
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
-    return err == EA_OK ? invocation->command->run(invocation) : command_fail(&error);
+    if (err != EA_OK) {
+        return command_fail(&error);
+    }
+    variables_warn(invocation, env);
+    return invocation->command->run(invocation);
 }
 
 int command_main(int argc, char **argv, char **env)

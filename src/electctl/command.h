@@ -74,6 +74,9 @@ const struct command *command_find(char *const *args, int *used);
 /* Sets an EA_CONFIG error for an unknown command, with a suggestion if one is similar. */
 enum err command_unknown(char *const *args, struct error *error);
 
+/* For a command that lists all kinds by default: returns the value of --kind, or NULL for all kinds. */
+const char *command_selected_kind(const struct invocation *invocation);
+
 /* Parses the command line, runs the command and returns the exit status. */
 int command_main(int argc, char **argv, char **env);
 

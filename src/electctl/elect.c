@@ -297,6 +297,18 @@ const struct option options_step_down[] = {OPTION(TEXT, struct lease_options, fr
                                            OPTION_END(struct lease_options)};
 
 /*
+ * Checks that the caller may resign as the placeholder. Otherwise the leader would stop, and no candidate could
+ * lead until the placeholder's lease expired. No lease has the token 1, so the request changes nothing.
+ */
+static enum outcome check_placeholder(struct ctl_session *session)
+{
+    const struct election_request probe = {.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME), .token = 1};
+    return session->direct == NULL && session_submit(session, probe) == EA_DENIED
+               ? session_fail_as(session, STEP_DOWN_NAME)
+               : OUTCOME_SUCCESS;
+}
+
+/*
  * Makes the leader step down by handing its lease over to a placeholder candidate, with a drain timeout. The
  * placeholder then resigns. This works with every client that supports handovers.
  */
@@ -312,12 +324,15 @@ int command_step_down(const struct invocation *invocation)
     const char *current = response_text(&session.response, "leader");
     char *leader = mem_text(str_of(
         options->from == NULL || candidate_name_matches(current, options->from) ? current : options->from));
-    session.fields.drain_ms = options->drain_us / 1000;
-    outcome = submit_or_report(&session, (struct election_request){.op = OP_HANDOVER,
-                                                                   .candidate = STR(STEP_DOWN_NAME),
-                                                                   .from = str_of(leader),
-                                                                   .term_ms = STEP_DOWN_TERM_MS});
-    session.fields.drain_ms = 0;
+    outcome = check_placeholder(&session);
+    if (outcome == OUTCOME_SUCCESS) {
+        session.fields.drain_ms = options->drain_us / 1000;
+        outcome = submit_or_report(&session, (struct election_request){.op = OP_HANDOVER,
+                                                                       .candidate = STR(STEP_DOWN_NAME),
+                                                                       .from = str_of(leader),
+                                                                       .term_ms = STEP_DOWN_TERM_MS});
+        session.fields.drain_ms = 0;
+    }
     if (outcome == OUTCOME_SUCCESS) {
         outcome = submit_or_report(
             &session, (struct election_request){.op = OP_RESIGN, .candidate = STR(STEP_DOWN_NAME)});

@@ -116,11 +116,28 @@ static void print_jobs(const json_t *jobs)
     output_table_print(&table, stdout);
 }
 
+/*
+ * True if nothing has ever used the store under this key prefix. The URL or the prefix is then probably wrong,
+ * and an empty list must not pass a monitoring check.
+ */
+static bool is_store_unused(struct ctl_session *session)
+{
+    char id[STORE_ID_BYTES];
+    return session->direct != NULL && session->response.result == EA_OK &&
+           json_array_size(json_object_get(session->response.json, "jobs")) == 0 &&
+           direct_store_id(session->direct, id) && id[0] == '\0';
+}
+
 static enum outcome list(struct ctl_session *session)
 {
     const struct invocation *invocation = session->invocation;
-    bool one_kind = option_source(&invocation->options[OPTIONS_GLOBAL], "kind") != OPTION_DEFAULT &&
-                    strcmp(session->kind, "*") != 0;
+    if (is_store_unused(session)) {
+        return output_error(
+            EA_NOT_FOUND,
+            STR("cannot list jobs: the store has no jobs and no store ID; check its URL and --key-prefix"),
+            invocation->global->output);
+    }
+    const char *kind = command_selected_kind(invocation);
     const json_t *all = json_object_get(session->response.json, "jobs");
     json_t *jobs = json_array();
     bool healthy = true;
@@ -129,7 +146,7 @@ static enum outcome list(struct ctl_session *session)
     enum outcome outcome = output_failure(&session->response, invocation->global->output);
     json_array_foreach(all, i, job)
     {
-        if (!one_kind || strcmp(object_text(job, "kind"), session->kind) == 0) {
+        if (kind == NULL || strcmp(object_text(job, "kind"), kind) == 0) {
             healthy = healthy && !needs_attention(job);
             (void)json_array_append(jobs, job);
         }
@@ -203,7 +220,7 @@ static enum outcome forget(struct ctl_session *session)
                                                           .candidate = STR(FORGET_NAME),
                                                           .term_ms = FORGET_TERM_MS,
                                                           .priority = PRIORITY_MAX}) != EA_OK) {
-        return output_failure(&session->response, output);
+        return session_fail_as(session, FORGET_NAME);
     }
     const char *leader = response_text(&session->response, "leader");
     if (strcmp(leader, FORGET_NAME) != 0) {

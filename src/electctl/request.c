@@ -1,6 +1,7 @@
 #include "electctl/request.h"
 
 #include <string.h>
+#include <time.h>
 
 #include "agent_client/agent_client.h"
 #include "agent_client/response.h"
@@ -132,6 +133,18 @@ const char *object_text(const json_t *object, const char *name)
 {
     const char *text = json_string_value(json_object_get(object, name));
     return text != NULL ? text : "";
+}
+
+struct wall object_time(const json_t *object, const char *name)
+{
+    struct tm parts = {0};
+    uint64_t ms = 0;
+    const char *rest = strptime(object_text(object, name), "%Y-%m-%dT%H:%M:%S", &parts);
+    if (rest == NULL) {
+        return (struct wall){0};
+    }
+    bool has_ms = rest[0] == '.' && strlen(rest) > 3 && str_to_u64(str_from(rest + 1, 3), &ms);
+    return (struct wall){timegm(&parts) * 1000000 + (has_ms ? (int64_t)ms * 1000 : 0)};
 }
 
 const char *response_text(const struct ctl_response *response, const char *name)

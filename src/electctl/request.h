@@ -64,3 +64,6 @@ bool response_flag(const struct ctl_response *response, const char *name);
 
 /* Returns a string field of a JSON object, or "" if there is none. `object` may be NULL. */
 const char *object_text(const json_t *object, const char *name);
+
+/* Returns a timestamp field of a JSON object, or 0 if it is missing or malformed. */
+struct wall object_time(const json_t *object, const char *name);

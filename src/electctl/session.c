@@ -111,6 +111,21 @@ const char *describe_block(const struct ctl_response *response, char out[BLOCK_T
     return out;
 }
 
+enum outcome session_fail_as(const struct ctl_session *session, const char *candidate)
+{
+    enum output output = session->invocation->global->output;
+    struct error error;
+    if (session->response.result != EA_DENIED ||
+        strstr(response_text(&session->response, "message"), "auth.bind_candidate") == NULL) {
+        return output_failure(&session->response, output);
+    }
+    (void)error_set(&error, EA_DENIED,
+                    "permission denied: this command acts as candidate \"%s\", which auth.bind_candidate "
+                    "does not allow for this caller; use the admin role",
+                    candidate);
+    return output_error(EA_DENIED, str_of(error.text), output);
+}
+
 int session_close(struct ctl_session *session, enum outcome outcome)
 {
     response_fini(&session->response);

@@ -48,4 +48,10 @@ enum outcome session_send(struct ctl_session *session, const char *method, const
  */
 enum err session_submit(struct ctl_session *session, struct election_request request);
 
+/*
+ * Like output_failure(), for a request that electctl made under a candidate name of its own. If
+ * auth.bind_candidate has rejected that name, the message states the required role.
+ */
+enum outcome session_fail_as(const struct ctl_session *session, const char *candidate);
+
 int session_close(struct ctl_session *session, enum outcome outcome);

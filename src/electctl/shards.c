@@ -4,10 +4,14 @@
  */
 #include <stdio.h>
 
+#include "base/hlc.h"
 #include "core/shards/plan.h"
+#include "electctl/candidate_name.h"
 #include "electctl/session.h"
+#include "electctl/shard_groups.h"
 
-#define PAGE_SIZE 600 /* large enough for all shards and slots of the largest group */
+#define PAGE_SIZE         600        /* large enough for all shards and slots of the largest group */
+#define COUNTER_TOKEN_MAX UINT32_MAX /* a Kubernetes Lease stores its fencing token in 32 bits */
 
 static struct str text_of(const json_t *object, const char *name)
 {
@@ -16,7 +20,8 @@ static struct str text_of(const json_t *object, const char *name)
 
 /*
  * Appends the leaders of the group's elections to `leaders`. ListLeaders accepts an election name as its page
- * token, so the listing can skip directly to the group.
+ * token, so the listing can skip other names with the group's prefix. With `prefix`, the caller needs
+ * permission only for the group.
  */
 static enum outcome list_group(struct ctl_session *session, struct str group, json_t *leaders,
                                struct arena *arena)
@@ -25,7 +30,9 @@ static enum outcome list_group(struct ctl_session *session, struct str group, js
     while (after.n > 0) {
         struct buf path = BUF_EMPTY;
         agent_request_path(&path, "elections", str_of(session->kind), STR(""));
-        buf_format(&path, "?page_size=%d&page_token=", PAGE_SIZE);
+        buf_format(&path, "?prefix=");
+        buf_add_url_component(&path, group);
+        buf_format(&path, ".&page_size=%d&page_token=", PAGE_SIZE);
         buf_add_url_component(&path, after);
         buf_add(&path, "", 1);
         enum outcome outcome = session_send(session, "GET", path.p, NULL);
@@ -54,25 +61,34 @@ static const struct shard_plan *read_plan(struct str group, const json_t *leader
         rows[i] = (struct election_leader){.election = text_of(row, "election"),
                                            .leader = text_of(row, "name"),
                                            .metadata = text_of(row, "metadata")};
+        if (!str_to_u64(text_of(row, "token"), &rows[i].token)) {
+            rows[i].token = 0;
+        }
     }
     struct shard_plan *plan = arena_alloc(arena, sizeof *plan);
     shard_plan_compute(plan, group, rows, n);
     return plan;
 }
 
+/* Returns the name of a shard's leader without its suffix, which is different for each shard. */
+static struct str process_of(const struct plan_shard *shard)
+{
+    return candidate_name_stem(shard->leader.n > 0 ? shard->leader.p : "");
+}
+
 /*
  * Returns a JSON array of shard numbers. The arguments select the shards:
  *
- *   a member's ID             the shards that this member leads
- *   NO_MEMBER and a `leader`  the shards of that leader, which is not a member of the group
- *   NO_MEMBER and ""          the vacant shards
+ *   a member's ID              the shards that this member leads
+ *   NO_MEMBER and a `process`  the shards of that process, which is not a member of the group
+ *   NO_MEMBER and ""           the vacant shards
  */
-static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str leader)
+static json_t *new_shard_list(const struct shard_plan *plan, int member, struct str process)
 {
     json_t *list = json_array();
     for (int i = 0; i < plan->n_shards; i++) {
         const struct plan_shard *shard = &plan->shards[i];
-        if (shard->owner == member && (member != NO_MEMBER || str_eq(shard->leader, leader))) {
+        if (shard->owner == member && (member != NO_MEMBER || str_eq(process_of(shard), process))) {
             (void)json_array_append_new(list, json_integer(i));
         }
     }
@@ -86,8 +102,8 @@ static void add_owner(json_t *owners, struct str name, struct str slot, json_t *
 }
 
 /*
- * Returns a JSON array of the group's members, followed by candidates that lead a shard without being
- * members. Such a candidate is shutting down, has crashed, or received the shard by a handover.
+ * Returns a JSON array of the group's members, followed by processes that lead a shard without being members.
+ * Such a process is shutting down, has crashed, or received the shard by a handover.
  */
 static json_t *new_owners(const struct shard_plan *plan, struct str group, struct arena *arena)
 {
@@ -102,14 +118,53 @@ static json_t *new_owners(const struct shard_plan *plan, struct str group, struc
         if (shard->owner != NO_MEMBER || shard->leader.n == 0) {
             continue;
         }
-        json_t *shards = new_shard_list(plan, NO_MEMBER, shard->leader);
+        json_t *shards = new_shard_list(plan, NO_MEMBER, process_of(shard));
         if (json_integer_value(json_array_get(shards, 0)) == i) {
-            add_owner(owners, shard->leader, STR(""), shards);
+            add_owner(owners, process_of(shard), STR(""), shards);
         } else {
-            json_decref(shards); /* this leader was already listed at its lowest shard */
+            json_decref(shards); /* this process was already listed at its lowest shard */
         }
     }
     return owners;
+}
+
+/*
+ * Returns the time at which a shard's lease was granted, or 0 if it is unknown. On most stores that time is the
+ * fencing token (base/hlc.h). On Kubernetes the token is a counter, so each shard takes a request.
+ */
+static struct wall granted_at(struct ctl_session *session, const struct shard_name *shard, uint64_t token,
+                              struct arena *arena)
+{
+    if (token > COUNTER_TOKEN_MAX && token < HLC_LIMIT) {
+        return (struct wall){(int64_t)token};
+    }
+    if (session->response.result != EA_OK && session->response.result != EA_NOT_FOUND) {
+        return (struct wall){0}; /* an earlier request failed, and hundreds more could time out */
+    }
+    const struct election_request request = {
+        .op = OP_INFO, .kind = str_of(session->kind), .election = shard_name_format(shard, arena)};
+    request_election(&session->agent, &request, &session->fields, &session->response);
+    return object_time(session->response.json, "elected_at");
+}
+
+/* Sets `newest_lease_age` in milliseconds. It is null if the owner has no shard, or if a grant time is unknown. */
+static void add_lease_age(struct ctl_session *session, const struct shard_plan *plan, struct str group,
+                          json_t *owner, struct arena *arena)
+{
+    const json_t *shards = json_object_get(owner, "shards");
+    bool is_known = json_array_size(shards) > 0;
+    int64_t newest_us = 0;
+    for (size_t i = 0; i < json_array_size(shards) && is_known; i++) {
+        const struct shard_name shard = {.group = group,
+                                         .index = (int)json_integer_value(json_array_get(shards, i)),
+                                         .shards = plan->n_shards};
+        struct wall at = granted_at(session, &shard, plan->shards[shard.index].token, arena);
+        is_known = at.us > 0;
+        newest_us = at.us > newest_us ? at.us : newest_us;
+    }
+    int64_t age_ms = (clock_wall(&clock_system).us - newest_us) / 1000;
+    (void)json_object_set_new(owner, "newest_lease_age",
+                              is_known ? json_integer(age_ms > 0 ? age_ms : 0) : json_null());
 }
 
 /* Adds two cells to the table: the number of shards, and their list as ranges such as "0-3,7". */
@@ -136,19 +191,25 @@ static void add_shard_cells(struct output_table *table, enum text_style style, c
 
 static void print_owners(const json_t *owners, const json_t *vacant)
 {
-    struct output_table table = {.columns = 4};
-    output_table_add_header(&table, (const char *const[]){"MEMBER", "SLOT", "COUNT", "SHARDS"});
+    struct output_table table = {.columns = 5};
+    output_table_add_header(&table,
+                            (const char *const[]){"MEMBER", "SLOT", "COUNT", "SHARDS", "NEWEST LEASE"});
     for (size_t i = 0; i < json_array_size(owners); i++) {
         const json_t *owner = json_array_get(owners, i);
+        const json_t *age = json_object_get(owner, "newest_lease_age");
         struct str slot = text_of(owner, "slot");
+        char span[OUTPUT_DURATION_BYTES];
         output_table_add(&table, STYLE_PLAIN, text_of(owner, "name").p);
         output_table_add(&table, STYLE_PLAIN, slot.n > 0 ? slot.p : "-");
         add_shard_cells(&table, STYLE_PLAIN, json_object_get(owner, "shards"));
+        output_table_add(&table, STYLE_PLAIN,
+                         json_is_null(age) ? "-" : output_duration_ms(json_integer_value(age), span));
     }
     if (json_array_size(vacant) > 0) {
         output_table_add(&table, STYLE_BAD, "(vacant)");
         output_table_add(&table, STYLE_BAD, "-");
         add_shard_cells(&table, STYLE_BAD, vacant);
+        output_table_add(&table, STYLE_BAD, "-");
     }
     output_table_print(&table, stdout);
 }
@@ -160,7 +221,7 @@ static enum outcome fail_not_found(const struct ctl_session *session, struct str
     return output_error(EA_NOT_FOUND, message, session->invocation->global->output);
 }
 
-static enum outcome show(const struct ctl_session *session, struct str group, const json_t *leaders,
+static enum outcome show(struct ctl_session *session, struct str group, const json_t *leaders,
                          struct arena *arena)
 {
     const struct shard_plan *plan = read_plan(group, leaders, arena);
@@ -168,6 +229,9 @@ static enum outcome show(const struct ctl_session *session, struct str group, co
         return fail_not_found(session, group, arena);
     }
     json_t *owners = new_owners(plan, group, arena);
+    for (size_t i = 0; i < json_array_size(owners); i++) {
+        add_lease_age(session, plan, group, json_array_get(owners, i), arena);
+    }
     json_t *vacant = new_shard_list(plan, NO_MEMBER, STR(""));
     enum outcome outcome = json_array_size(vacant) > 0 ? OUTCOME_NEGATIVE : OUTCOME_SUCCESS;
     json_t *value =
@@ -186,6 +250,9 @@ static enum outcome show(const struct ctl_session *session, struct str group, co
 
 int command_shards(const struct invocation *invocation)
 {
+    if (invocation->n_args == 0) {
+        return shard_groups_list(invocation);
+    }
     struct str group = str_of(invocation->args[0]);
     struct error error = ERROR_NONE;
     if (shard_group_check(group, &error) != EA_OK) {

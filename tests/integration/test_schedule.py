@@ -16,11 +16,13 @@ from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl, advance_
 from harness.postgres import Postgres
 from harness.previous import released
 from harness.program import BUILD, SEED, Program, wait_for
+from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.run import ATTEMPTS_USED, HELD, TIMED_OUT, address, run_once
 from harness.run_fixtures import at_noon, both_ways, job, read, store  # noqa: F401
+from harness.terminal import Terminal
 from test_redis import on
 
-NOON = "--schedule=0 12 * * *"  # at_noon makes this the nearest time for the whole test
+NOON = "--schedule=0 12 * * *"  # at_noon makes this the last scheduled time for the whole test
 WORK = ("--", "sh", "-c", "printf x >>work")
 
 
@@ -70,6 +72,61 @@ def test_thirty_nights_with_jitter_have_thirty_successes(run_at):
         assert read("work") == "x" * (night + 1)
 
 
+NIGHTLY = "--schedule=0 2 * * *"
+
+
+def january(day, hour, minute=0):
+    return datetime.datetime(2026, 1, day, hour, minute)
+
+
+def test_late_start_after_a_success_is_skipped_and_the_next_run_is_kept(run_at):
+    for day in (5, 6):
+        assert run_at(january(day, 2), NIGHTLY, *WORK) == run_at(january(day, 15), NIGHTLY, *WORK) == (0, "")
+        assert read("work") == "x" * (day - 4)
+
+
+def test_rerun_clears_an_overdue_job_and_the_next_run_is_kept(run_at, agent):
+    assert run_at(january(5, 2), NIGHTLY, "--", "false")[0] == 1
+    assert run_at(january(5, 15), NIGHTLY, "--", "false")[0] == 1 and state(agent) == "overdue"
+    assert run_at(january(5, 16), NIGHTLY, *WORK)[0] == 0 and state(agent) == "ok"
+    assert run_at(january(6, 2), NIGHTLY, *WORK) == (0, "") and read("work") == "xx"
+
+
+def test_trial_run_names_its_scheduled_time_and_keeps_the_first_real_run(run_at):
+    assert run_at(january(5, 20), NIGHTLY, "--", "true") == (0, (
+        'electctl: late start of job "job": it counts as the run scheduled for 2026-01-05T02:00:00Z, '
+        "and does not replace the run scheduled for 2026-01-06T02:00:00Z\n"))
+    assert run_at(january(6, 2), NIGHTLY, *WORK) == (0, "") and read("work") == "x"
+
+
+@pytest.mark.parametrize("old, last, new, first", [("0 2 * * *", january(10, 2), "0 2 * * 0", january(11, 2)),
+                                                   ("0 2 * * *", january(31, 2), "@monthly", datetime.datetime(2026, 2, 1)),
+                                                   ("@hourly", january(5, 1), "0 2 * * *", january(5, 2))])
+def test_first_run_of_a_rarer_schedule_is_not_skipped(run_at, agent, old, last, new, first):
+    assert run_at(last, "--schedule", old, *WORK) == (0, "")
+    assert run_at(first, "--schedule", new, *WORK)[0] == 0
+    assert read("work") == "xx" and state(agent) == "ok"
+
+
+@pytest.mark.parametrize("option", [NOON, "--once-per=1d"])
+def test_skip_on_a_terminal_explains_how_to_force_a_run(redis, option):
+    assert run_once(redis, "job", option, *WORK) == (0, "")
+    terminal = Terminal(BUILD / "electctl", "run", *address(redis), "job", option, *WORK)
+    try:
+        terminal.says(f"electctl: skipped: already succeeded in this period, on .*; to force a run, omit {option.partition('=')[0]}")
+        assert terminal.ended() == 0
+    finally:
+        terminal.end()
+    assert run_once(redis, "job", *WORK) == (0, "") and read("work") == "xx"
+
+
+def test_schedule_accepts_tabs_and_uses_cron_tz(run_at, agent, monkeypatch):
+    monkeypatch.setenv("CRON_TZ", "JST-9")
+    assert run_at(january(5, 17), "--schedule=0\t2\t*\t*\t*", "--grace=0", *WORK) == (0, "")
+    row = jobs(*address(agent))[1]["job"]
+    assert (row["schedule"], row["due_at"]) == ("0 2 * * *", "2026-01-06T17:00:00.000Z")
+
+
 def test_doubled_missed_and_future_runs_are_reported(run_at):
     def daily(*at):
         code, output = run_at(datetime.datetime(*at), "--once-per=1d", *WORK)
@@ -110,7 +167,7 @@ def test_invalid_schedules_are_usage_errors(redis, monkeypatch):
 
 
 def test_zone_of_the_schedule_does_not_reach_the_command(redis):
-    assert run_once(redis, "job", "--schedule=CRON_TZ=Asia/Tokyo @daily", "--", "printenv", "TZ") == (0, os.environ["TZ"] + "\n")
+    assert run_once(redis, "job", "--schedule=CRON_TZ=Asia/Tokyo * * * * *", "--", "printenv", "TZ") == (0, os.environ["TZ"] + "\n")
 
 
 @pytest.mark.parametrize("words, term", [([NOON], 120000), (["--schedule=*/5 * * * *"], 75000), ([NOON, "--term=1m"], 60000)])
@@ -189,6 +246,29 @@ def test_attempt_whose_host_died_counts_and_shows_as_failed(job, redis, clock): 
     wait_for(lambda: state(redis) == "failed", "the lease to expire")
     assert jobs(*address(redis))[1]["job"]["last_attempt"]["result"] == "lost"
     assert run_once(redis, "job", NOON, "--attempts=1", *WORK)[0] == ATTEMPTS_USED and read("work") == ""
+
+
+@both_ways
+def test_missing_command_is_a_failure_that_uses_no_attempt(store, tmp_path):  # noqa: F811
+    def run():
+        return run_once(store, "job", NOON, "--attempts=1", "--restart", "--", "./backup.sh")
+
+    def failure():
+        code, rows = jobs(*address(store))
+        return code, rows["job"]["state"], rows["job"]["last_attempt"]["status"]
+
+    assert run() == (127, "electctl: ./backup.sh: command not found\n") and failure() == (NO, "failed", 127)
+    (tmp_path / "backup.sh").write_text("#!/bin/sh\n")
+    assert run() == (126, "electctl: ./backup.sh: not executable\n") and failure() == (NO, "failed", 126)
+    (tmp_path / "backup.sh").chmod(0o755)
+    assert run() == (0, "")
+    (tmp_path / "backup.sh").unlink()
+    assert run()[0] == 127 and state(store) == "ok"
+
+
+def test_command_that_is_removed_after_a_success_is_a_failure(run_at, agent):
+    assert run_at(january(5, 2), NIGHTLY, "--", "true") == (0, "")
+    assert run_at(january(6, 2), NIGHTLY, "--", "no-such-program")[0] == 127 and state(agent) == "failed"
 
 
 def test_hung_job_is_reported_and_becomes_overdue(job, redis, clock):  # noqa: F811
@@ -277,6 +357,25 @@ def test_jobs_lists_each_state_and_forgets(target, tmp_path):
     assert code == YES and set(rows) == {"busy", "slow"}
 
 
+@pytest.mark.parametrize("target", ["redis", pytest.param("postgres", marks=pytest.mark.thorough)], indirect=True)
+def test_jobs_fails_for_a_store_that_was_never_used(target):
+    for prefix in ("ela", "typo"):
+        code, out, err = Electctl().run("jobs", *target, "--key-prefix", prefix)
+        assert (code, out) == (NO, "") and "check its URL and --key-prefix" in err
+        assert Electctl().run("run", "job", NOON, *target, "--", "true")[0] == 0
+
+
+def test_job_that_is_forgotten_on_a_quorum_stays_retired(servers, agents):  # noqa: F811
+    nodes = servers(3)
+    agent = agents(**on(nodes, LEASE_MAX_TERM="1h")).start()
+    all_count(agent, nodes)
+    assert run_once(agent, "job", NOON, "--", "true") == (0, "") and state(agent) == "ok"
+    assert Electctl(agent).run("jobs", "forget", "job")[0] == YES
+    for target in (address(agent), ("--store", ",".join(node.url for node in nodes)), address(agent)):
+        result = wait_for(lambda: (done := Electctl().json("jobs", *target))[0] == YES and done[1], "the store ID to be readable")
+        assert result == {"jobs": []}
+
+
 def test_jobs_rejects_bad_arguments_and_reports_an_unreachable_agent(redis):
     for words in (["forget"], ["list"], ["forget", "x" * 300], ["forget", "a\nb"]):
         assert Electctl().run("jobs", *words, *address(redis))[0] == WRONG_USE, words
@@ -313,3 +412,31 @@ def test_record_is_shared_with_the_previous_release(store):  # noqa: F811
     assert run_once(store, "b", NOON, "--", "true") == (0, "")
     assert old("run", "b", *daily) == (0, "")
     assert json.loads(old("elect", "info", "b", "-o", "json")[1])["last_success"]["host"] == socket.gethostname()
+
+
+@pytest.mark.thorough
+def test_late_starts_beside_release_4a1def79(run_at, agent, clock):
+    program = released("electctl", "4a1def79")
+
+    def old(at, *words):
+        clock.step_wall(at.replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())
+        env = {**os.environ, **clock.environment(), "TZ": "UTC0"}
+        return subprocess.run([program, "run", *address(agent), "job", *words], capture_output=True, timeout=120, env=env).returncode
+
+    def runs(start, at):
+        before = read("work")
+        start(at, NIGHTLY, "--attempts=2", *WORK)
+        return read("work") != before
+
+    # Punctual starts share each run.
+    assert runs(old, january(5, 2)) and not runs(run_at, january(5, 2, 1))
+    assert runs(run_at, january(6, 2)) and not runs(old, january(6, 2, 1))
+    # The old build counts a late start as the next run, but an upgraded host still runs that one.
+    assert runs(old, january(6, 15)) and not runs(run_at, january(6, 16))
+    assert not runs(old, january(7, 2)) and runs(run_at, january(7, 2, 1))
+    # The same holds after an upgraded host has made up for a missed run.
+    assert runs(run_at, january(8, 15))
+    assert not runs(old, january(9, 2)) and runs(run_at, january(9, 2, 1))
+    # The old build retries a run whose command was missing on an upgraded host.
+    assert run_at(january(10, 2), NIGHTLY, "--", "no-such-program")[0] == 127
+    assert runs(old, january(10, 2, 1)) and state(agent) == "ok"

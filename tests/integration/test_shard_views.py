@@ -1,4 +1,6 @@
 """Shard groups in `electctl elect shards` and on the status page."""
+import re
+
 import pytest
 
 from harness.browser import Page, chromium  # noqa: F401
@@ -21,15 +23,19 @@ def test_electctl_lists_owners_and_vacant_shards(agent):
     ann.take([0, 1, 2, 4, 10, 11])
     for shard in (5, 7):
         campaign(agent, f"orders.{shard}-of-12", "visitor")
-    assert electctl.run("elect", "shards", "orders") == (NO, (
-        "MEMBER            SLOT             COUNT  SHARDS\n"
-        "ann               orders.member-0  6      0-2,4,10-11\n"
-        "idle\\xe2\\x80\\xae  orders.member-1  0      -\n"
-        "visitor           -                2      5,7\n"
-        "(vacant)          -                4      3,6,8-9\n"), "")
+    code, out, err = electctl.run("elect", "shards", "orders")
+    assert (code, re.sub(r"[\d.]+ (us|ms|s|min .*)$", "AGE", out, flags=re.M), err) == (NO, (
+        "MEMBER            SLOT             COUNT  SHARDS       NEWEST LEASE\n"
+        "ann               orders.member-0  6      0-2,4,10-11  AGE\n"
+        "idle\\xe2\\x80\\xae  orders.member-1  0      -            -\n"
+        "visitor           -                2      5,7          AGE\n"
+        "(vacant)          -                4      3,6,8-9      -\n"), "")
 
     idle.take([3, 6, 8, 9])
-    assert electctl.json("elect", "shards", "orders") == (YES, {
+    code, group = electctl.json("elect", "shards", "orders")
+    for member in group["members"]:
+        del member["newest_lease_age"]
+    assert (code, group) == (YES, {
         "kind": "default", "group": "orders", "shards": 12, "vacant": [],
         "members": [{"name": "ann", "slot": "orders.member-0", "shards": [0, 1, 2, 4, 10, 11]},
                     {"name": idle.name, "slot": "orders.member-1", "shards": [3, 6, 8, 9]},

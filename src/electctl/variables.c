@@ -1,0 +1,112 @@
+#include "electctl/variables.h"
+
+#include <stdio.h>
+
+#include "base/mem.h"
+#include "config/store_url.h"
+#include "config/suggest.h"
+
+#define SHOWN_BYTES 80
+#define TYPOS_MAX   2
+
+/* The variables that select a target in the agent and the client libraries, and one that resembles them. */
+static const char *const equivalents[][2] = {
+    {"EA_STORE", "ELECTCTL_STORE"},
+    {"EA_REDIS_URLS", "ELECTCTL_STORE"},
+    {"ELECTION_STORE", "ELECTCTL_STORE"},
+    {"ELECTION_ENDPOINTS", "ELECTCTL_HOST"},
+};
+
+static bool is_set(const struct invocation *invocation, int table, const char *option)
+{
+    return option_source(&invocation->options[table], option) != OPTION_DEFAULT;
+}
+
+static bool uses_default_host(const struct invocation *invocation)
+{
+    bool has_store = is_set(invocation, OPTIONS_STORE, "store") || is_set(invocation, OPTIONS_STORE, "redis");
+    return !(has_store && invocation->command->store) && !is_set(invocation, OPTIONS_GLOBAL, "host") &&
+           !is_set(invocation, OPTIONS_COMMAND, "agent");
+}
+
+static bool needs_target(const struct command *command)
+{
+    return command->run != command_help && command->run != command_completion &&
+           command->run != command_schema && command->run != command_active_zone;
+}
+
+/* Returns the variable of electctl that equals `name` or differs from it by a typo, or NULL. */
+static const char *closest_variable(struct str name)
+{
+    const struct option *const tables[] = {options_global, options_store};
+    const char *closest = NULL;
+    unsigned shortest = TYPOS_MAX + 1;
+    for (size_t i = 0; i < ARRAY_LENGTH(tables); i++) {
+        for (const struct option *option = tables[i]; option->value.key != NULL; option++) {
+            const char *variable = option->value.variable;
+            unsigned distance =
+                variable != NULL ? edit_distance(name, str_of(variable), TYPOS_MAX) : shortest;
+            if (distance < shortest) {
+                shortest = distance;
+                closest = variable;
+            }
+        }
+    }
+    return closest;
+}
+
+/* Returns the variable to set instead of one that belongs to another program, or NULL. */
+static const char *equivalent_variable(struct str name, struct str value)
+{
+    /* Only an agent can serve a store that has a name instead of a URL, such as "embedded". */
+    for (size_t i = 0; i < ARRAY_LENGTH(equivalents) && value.n > 0; i++) {
+        if (str_eq(name, str_of(equivalents[i][0])) && !config_store_is_name(value)) {
+            return equivalents[i][1];
+        }
+    }
+    return NULL;
+}
+
+/*
+ * Appends the reason why a variable has no effect, or nothing. If a target is selected, only typos are
+ * reported, because other variables can be meant for a calling script or for the command of `run`.
+ */
+static void describe(const struct invocation *invocation, struct str name, struct str value, struct buf *out)
+{
+    const char *closest = closest_variable(name);
+    const char *equivalent = equivalent_variable(name, value);
+    bool is_store = str_eq(name, STR("ELECTCTL_STORE")) || str_eq(name, STR("ELECTCTL_REDIS"));
+    if (closest != NULL && !str_eq(name, str_of(closest))) {
+        buf_format(out, "unknown variable; did you mean %s?", closest);
+    } else if (!uses_default_host(invocation)) {
+        return;
+    } else if (value.n == 0 && (is_store || str_eq(name, STR("ELECTCTL_HOST")))) {
+        buf_format(out, "it is empty");
+    } else if (is_store) {
+        buf_format(out, "electctl %s requires an agent; set ELECTCTL_HOST", invocation->command->name);
+    } else if (equivalent != NULL) {
+        buf_format(out, "electctl does not read it; set %s",
+                   invocation->command->store ? equivalent : "ELECTCTL_HOST");
+    } else if (closest == NULL && str_starts(name, STR("ELECTCTL_"))) {
+        buf_format(out, "unknown variable; set ELECTCTL_STORE or ELECTCTL_HOST");
+    }
+}
+
+void variables_warn(const struct invocation *invocation, char *const *env)
+{
+    bool falls_back = uses_default_host(invocation);
+    for (; needs_target(invocation->command) && env != NULL && *env != NULL; env++) {
+        struct str name;
+        struct str value = str_of(option_split(*env, &name));
+        struct buf reason = BUF_EMPTY;
+        describe(invocation, name, value, &reason);
+        if (reason.n > 0) {
+            char shown[SHOWN_BYTES];
+            (void)str_escape(name, shown, sizeof shown);
+            (void)fprintf(stderr, "electctl: warning: ignoring %s%s%s: %.*s\n", shown,
+                          falls_back ? " and using the agent at " : "",
+                          falls_back ? invocation->global->host : "", STR_ARG(buf_str(&reason)));
+        }
+        buf_fini(&reason);
+    }
+}
