@@ -74,9 +74,12 @@ def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
 
 @pytest.mark.thorough
 def test_readme_cron_job_runs_once(terminal):
+    (entry,) = blocks("README.md", "crontab")
+    *fields, line = entry.split(maxsplit=5)
+    assert f"--schedule '{' '.join(fields)}'" in line
     with Postgres() as database:
-        line = "build/" + command("README.md", "electctl").replace("postgres://app@db/app", shlex.quote(database.start().url()))
-        zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # keeps midnight away from the test
+        line = "build/" + line.replace("postgres://app@db/app", shlex.quote(database.start().url())).replace("./backup.sh", "echo backing up")
+        zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # keeps the next scheduled time away from the test
         hosts = [terminal(line, TZ=zone) for _ in range(2)]
         assert [host.ended() for host in hosts] == [0, 0], [host.output for host in hosts]
         assert sum(host.log.count("backing up") for host in hosts) == 1

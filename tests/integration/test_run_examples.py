@@ -1,7 +1,9 @@
 """examples/run and the README's first command, as cron, a container's runtime, systemd and people start them."""
+import datetime
 import json
 import os
 import re
+import shlex
 import shutil
 import signal
 import socket
@@ -11,9 +13,10 @@ import time
 
 import pytest
 
-from harness.program import SLOW, Program, wait_for
+from harness.program import BUILD, SLOW, Program, wait_for
 from harness.run import ELECTCTL, children, is_alive, keeper_of
 from harness.terminal import Terminal
+from test_docs import blocks
 from test_tour import ROOT
 
 EXAMPLES = ROOT / "examples/run"
@@ -47,6 +50,40 @@ def test_a_cron_job_makes_one_backup_on_three_machines_and_no_mail(machine, tmp_
     assert (tmp_path / "runs").read_text() == "run\n"
     with tarfile.open(tmp_path / "backups/backup.tar.gz") as backup:
         assert backup.extractfile("./file").read() == b"worth keeping"
+
+
+@pytest.mark.thorough
+def test_systemd_timer_of_the_guide(redis, tmp_path):
+    (tmp_path / "backup.sh").write_text(f"#!/bin/sh\necho run >>{tmp_path}/runs\n")
+    (tmp_path / "backup.sh").chmod(0o755)
+    units = {}
+    for text in blocks("docs/guides/cron-and-commands.md", "ini"):
+        text = re.sub(r"redis://.*", redis.url, text).replace("/usr/bin/electctl", str(ELECTCTL)).replace("/opt/", f"{tmp_path}/")
+        name = re.match(r"# (\S+)", text)[1]
+        (tmp_path / name).write_text(text)
+        units[name] = dict(re.findall(r"^(\w+)=(.*)$", text, re.M))
+    service, timer = units["nightly-backup.service"], units["nightly-backup.timer"]
+
+    def analyze(*words):
+        env = {**os.environ, "TZ": "UTC", "LC_ALL": "C"}
+        return subprocess.run(["systemd-analyze", *words], env=env, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=True).stdout
+
+    # An unknown key is only a warning, which names the file.
+    assert "nightly-backup" not in analyze("verify", *(tmp_path / name for name in units))
+
+    command = shlex.split(service["ExecStart"])
+    schedule = command[command.index("--schedule") + 1]
+    calendar = analyze("calendar", "--iterations=10", "--base-time=2026-01-01 12:00", timer["OnCalendar"])
+    starts = [int(datetime.datetime.fromisoformat(f"{text}+00:00").timestamp()) for text in re.findall(r"(\d+-\d+-\d+ [\d:]+) UTC", calendar)]
+    lines = "".join(f"{at + 30} CRON_TZ=UTC0 {schedule}\n" for at in starts[:-1])
+    ours = subprocess.run([BUILD / "tests/unit/electctl/cron_times"], input=lines, capture_output=True, text=True, check=True, timeout=120).stdout
+    assert len(starts) == 10 and ours.splitlines() == [f"{at} {following}" for at, following in zip(starts, starts[1:])]
+
+    env = dict([service["Environment"].split("=", 1)], TZ=f"TEST{time.gmtime().tm_hour - 2:+}")  # just after the scheduled time
+    for _ in range(2):
+        done = subprocess.run(command, env=env, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=30 * SLOW)
+        assert (done.returncode, done.stdout, done.stderr) == (0, "", "")
+    assert (tmp_path / "runs").read_text() == "run\n"
 
 
 def test_an_upload_of_a_former_leader_is_refused(machine, tmp_path):
