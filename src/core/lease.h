@@ -6,6 +6,12 @@
 #include "base/clock.h"
 
 /*
+ * The longest wait before a failed renewal is retried. With a longer one, a lease could expire although the
+ * store has recovered in time.
+ */
+#define LEASE_RETRY_MAX_MS INT64_C(800)
+
+/*
  * Returns the safety margin that a leader subtracts from its term: 1% for clocks that run at different rates,
  * plus 2 ms for timer resolution (L2).
  */

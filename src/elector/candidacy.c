@@ -4,6 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/lease.h"
+
 #define VACANCY_DELAY_US INT64_C(1000000)
 /*
  * How long the sidecar keeps reporting the last known leader after the stream of leader events fails.
@@ -300,7 +302,8 @@ enum candidacy_action candidacy_next_action(struct candidacy *c, struct mono now
 
 static void schedule_retry(struct candidacy *c, struct mono now)
 {
-    int64_t max_us = c->term_us / 10 < RETRY_MAX_US ? c->term_us / 10 : RETRY_MAX_US;
+    int64_t limit_us = sm_now(&c->state) == CANDIDACY_HOLDING ? LEASE_RETRY_MAX_MS * 1000 : RETRY_MAX_US;
+    int64_t max_us = c->term_us / 10 < limit_us ? c->term_us / 10 : limit_us;
     c->retry_at = mono_add_us(now, rng_backoff(&c->rng, RETRY_FIRST_US, max_us, c->failures++));
 }
 

@@ -69,7 +69,7 @@ func (l *leadership) keepRenewing(ctx context.Context, s *session) {
 		case errors.Is(err, ErrLost):
 			l.lease.revoke(ErrLost)
 		case err != nil:
-			sleep(ctx.Done(), s.failed(err))
+			sleep(ctx.Done(), min(s.failed(err), maxRenewalBackoff))
 		}
 	}
 }

@@ -79,6 +79,9 @@ func (m *membership) follow(ctx context.Context, retryRejections bool, apply fun
 			m.last = reply{} // the next call takes a new slot
 		default:
 			delay := m.failed(err)
+			if m.last.Slot != "" {
+				delay = min(delay, maxRenewalBackoff)
+			}
 			if isRejection(err) && !retryRejections {
 				rejection = err
 			}

@@ -15,7 +15,8 @@ const (
 	maxWait            = 20 * time.Second // below the idle timeout of common proxies
 	maxWaitMargin      = 5 * time.Second
 	minBackoff         = 100 * time.Millisecond
-	minStartupAttempts = 3 // one address may stand for several agents
+	maxRenewalBackoff  = 800 * time.Millisecond // a lease must not expire in a backoff
+	minStartupAttempts = 3                      // one address may stand for several agents
 )
 
 // A session sends the requests of one candidate: campaign, renew and resign. One goroutine uses

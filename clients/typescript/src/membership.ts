@@ -5,6 +5,7 @@ import { ConfigError, isRejection, messageOf, NotLeaderError } from './errors.js
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import type { Reply } from './reply.js'
+import { MAX_RENEWAL_BACKOFF_MS } from './session.js'
 import { between, clamp, sleep } from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
@@ -119,6 +120,7 @@ export class Membership {
     const { endpoints, termMs } = this.group.config
     const rounds = failures / endpoints.length
     if (!Number.isInteger(rounds)) return 0
-    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, termMs / 6))
+    const longestMs = this.#last ? MAX_RENEWAL_BACKOFF_MS : Infinity
+    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, termMs / 6, longestMs))
   }
 }

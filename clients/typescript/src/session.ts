@@ -12,6 +12,8 @@ const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MAX_MARGIN_MS = 5000
 const MAX_WAITED_MS = 3_600_000
 const MIN_BACKOFF_MS = 100
+/** A lease must not expire in a backoff after the store has recovered. */
+export const MAX_RENEWAL_BACKOFF_MS = 800
 const MIN_STARTUP_ATTEMPTS = 3
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
@@ -71,7 +73,7 @@ export class Session {
           this.monitor.record(error)
           lease.revoke('lost')
         } else if (!done.aborted) {
-          await sleep(this.#failed(error), done, options)
+          await sleep(Math.min(this.#failed(error), MAX_RENEWAL_BACKOFF_MS), done, options)
         }
       }
     }

@@ -96,7 +96,8 @@ void hold_renewed(struct hold_timing *hold, struct mono start)
 void hold_failed(struct hold_timing *hold, struct mono now)
 {
     hold->is_renewing = false;
-    hold->renew_at = mono_add_us(now, term_fraction_us(hold, 10));
+    hold->renew_at =
+        mono_min(mono_add_us(now, term_fraction_us(hold, 10)), mono_add_ms(now, LEASE_RETRY_MAX_MS));
 }
 
 void hold_lost(struct hold_timing *hold)

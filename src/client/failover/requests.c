@@ -225,6 +225,9 @@ static void on_renew_response(struct failover *f, const struct failover_response
         f->must_resign = response->held && f->settings.long_poll;
         return;
     }
+    if (response->outcome == FAILOVER_UNKNOWN) {
+        f->tick_at = mono_min(f->tick_at, mono_add_ms(now, LEASE_RETRY_MAX_MS));
+    }
     struct mono from = lease_start(f, response);
     struct mono until = lease_valid_until(from, f->settings.ttl_ms);
     if (response->outcome == FAILOVER_OK && mono_before(f->renewed_at, from)) {

@@ -67,6 +67,20 @@ static void its_states_make_sense(void **state)
     assert_true(sm_table_is_sound(candidacy_states, CANDIDACY_STATES, CANDIDACY_CAMPAIGNING));
 }
 
+static void a_failed_renewal_of_a_long_term_is_retried_within_a_second(void **state)
+{
+    begin();
+    candidacy_init(&c, "pod-a", 60000 * MS, 7);
+    wants(CANDIDACY_CAMPAIGN);
+    answer(CANDIDACY_DONE, "", 5, 59000);
+    pass(20000);
+    for (int i = 0; i < 20; i++) {
+        wants(CANDIDACY_RENEW);
+        answer(CANDIDACY_FAILED, "", 0, 0);
+        pass(900);
+    }
+}
+
 static void it_leads_for_what_was_granted_counted_from_before_it_asked(void **state)
 {
     begin();
@@ -469,6 +483,7 @@ int main(int argc, char **argv)
     }
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(its_states_make_sense),
+        cmocka_unit_test(a_failed_renewal_of_a_long_term_is_retried_within_a_second),
         cmocka_unit_test(it_leads_for_what_was_granted_counted_from_before_it_asked),
         cmocka_unit_test(a_grant_after_a_long_wait_is_extended_first),
         cmocka_unit_test(a_tenure_that_is_over_is_believed_at_once),

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from ._config import Config
 from ._errors import ElectionError, NotLeaderError
 from ._lease import CancelReason, RenewableLease
-from ._session import Session
+from ._session import MAX_RENEWAL_BACKOFF, Session
 from ._timing import TICK, Flag, Stopwatch
 
 
@@ -88,7 +88,8 @@ class Leadership:
                     self.lease.revoke(CancelReason.LOST)
                 except ElectionError as error:
                     if not self._done.is_set:
-                        failure, backoff = Stopwatch(), self._session.failed(error)
+                        failure = Stopwatch()
+                        backoff = min(self._session.failed(error), MAX_RENEWAL_BACKOFF)
             elif self.lease.is_valid() and self.lease.age() < interval:
                 self.lease.wait_for_age(interval)
             else:

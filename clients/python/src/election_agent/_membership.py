@@ -11,7 +11,7 @@ from ._config import Config, path_segment
 from ._connections import Pool
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError
 from ._log import FailureLog, Log
-from ._session import Health, Session
+from ._session import MAX_RENEWAL_BACKOFF, Health, Session
 from ._timing import Flag
 
 _MAX_WAIT_MS = 20_000  # below the idle timeout of common proxies
@@ -77,7 +77,7 @@ class Membership(Session):
                         rejection = error
                     if rejection and self._no_agent_accepts():
                         raise rejection from rejection.__cause__
-                    stop.wait(delay)
+                    stop.wait(min(delay, MAX_RENEWAL_BACKOFF) if self._last else delay)
             else:
                 self._succeeded()
                 yield self._last.assigned

@@ -19,6 +19,7 @@ from ._log import FailureLog
 from ._timing import Flag, Stopwatch
 
 MIN_BACKOFF = 0.1
+MAX_RENEWAL_BACKOFF = 0.8  # a lease must not expire in a backoff after the store has recovered
 _MAX_WAIT = 20.0  # below the idle timeout of common proxies
 _MAX_WAIT_MARGIN = 5.0
 _MAX_WAITED = 3600.0

@@ -68,6 +68,17 @@ static void what_cannot_be_renewed_is_lost_when_its_validity_is_over(void **stat
     assert_int_equal(hold_due(&hold, at_ms(ms)), HOLD_NOTHING);
 }
 
+static void a_failed_renewal_of_a_long_term_is_retried_within_a_second(void **state)
+{
+    (void)state;
+    struct hold_timing hold;
+    hold_init(&hold, 60000, false, at_ms(0));
+    hold_elected(&hold, 7, at_ms(0));
+    assert_int_equal(hold_due(&hold, at_ms(21000)), HOLD_RENEW);
+    hold_failed(&hold, at_ms(21000));
+    assert_int_equal(hold_due(&hold, at_ms(21900)), HOLD_RENEW);
+}
+
 static void who_sends_no_heartbeat_is_not_renewed_and_not_elected(void **state)
 {
     (void)state;
@@ -163,6 +174,7 @@ int main(void)
         cmocka_unit_test(a_tenure_is_renewed_every_third_of_its_term),
         cmocka_unit_test(those_who_renew_at_nearly_the_same_time_renew_together),
         cmocka_unit_test(what_cannot_be_renewed_is_lost_when_its_validity_is_over),
+        cmocka_unit_test(a_failed_renewal_of_a_long_term_is_retried_within_a_second),
         cmocka_unit_test(who_sends_no_heartbeat_is_not_renewed_and_not_elected),
         cmocka_unit_test(a_client_stops_before_the_store_does),
     };

@@ -165,6 +165,22 @@ static void validity_counts_from_before_the_question_was_sent(void **state)
     assert_string_equal(s.leader, "me");
 }
 
+static void a_failed_renewal_is_retried_within_a_second_despite_a_long_tick(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    s.f.settings.ttl_ms = 60000;
+    s.f.settings.max_drift_ms = 30000;
+    s.f.settings.tick_ms = 10000;
+    elect(&s, 11);
+    failover_on_start_returned(&s.f, 0, s.now);
+    assert_int_equal(until_question(&s), FAILOVER_RENEW);
+    struct mono failed = s.now;
+    answer(&s, FAILOVER_UNKNOWN, "", 0);
+    assert_int_equal(until_question(&s), FAILOVER_RENEW);
+    assert_in_range(mono_sub(s.now, failed), 100 * MS, 900 * MS);
+}
+
 static void a_slow_renewal_counts_from_when_it_was_sent(void **state)
 {
     struct scene s;
@@ -709,6 +725,7 @@ int main(void)
         cmocka_unit_test(grant_after_a_long_poll_is_confirmed_before_work_starts),
         cmocka_unit_test(successor_or_rejected_renewal_releases_the_lease_after_the_work),
         cmocka_unit_test(validity_counts_from_before_the_question_was_sent),
+        cmocka_unit_test(a_failed_renewal_is_retried_within_a_second_despite_a_long_tick),
         cmocka_unit_test(a_slow_renewal_counts_from_when_it_was_sent),
         cmocka_unit_test(an_election_that_comes_too_late_is_given_back),
         cmocka_unit_test(ticks_are_up_to_a_fifth_shorter_or_longer),

@@ -143,6 +143,9 @@ final class Membership {
     }
     int rounds = Math.min(failures / config.urls.size(), 16);
     long limit = Math.min(MIN_BACKOFF_MILLIS << rounds, config.termMillis / 6);
+    if (last != null) {
+      limit = Math.min(limit, Session.MAX_RENEWAL_BACKOFF_MILLIS);
+    }
     return ThreadLocalRandom.current()
         .nextLong(MIN_BACKOFF_MILLIS, Math.max(limit, MIN_BACKOFF_MILLIS) + 1);
   }

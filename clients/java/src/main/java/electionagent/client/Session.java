@@ -18,6 +18,8 @@ final class Session {
   private static final long MAX_MARGIN_MILLIS = 5_000;
   private static final long MAX_WAITED_MILLIS = 3_600_000;
   private static final long MIN_BACKOFF_MILLIS = 100;
+  // A lease must not expire in a backoff after the store has recovered.
+  static final long MAX_RENEWAL_BACKOFF_MILLIS = 800;
   private static final int MIN_STARTUP_ATTEMPTS = 3;
 
   private final Config config;
@@ -76,7 +78,7 @@ final class Session {
       monitor.remember(e);
       lease.revoke(CancelReason.LOST);
     } catch (ElectionException e) {
-      return failed(e);
+      return Math.min(failed(e), MAX_RENEWAL_BACKOFF_MILLIS);
     }
     return 0;
   }
