@@ -149,10 +149,15 @@ static void add_sweep(struct postgres *pg)
     pg_add(pg, sweep_sql, STR(""));
 }
 
+void pg_probe_add(struct pg_sql *sql, PGconn *conn, const char *process_id)
+{
+    pg_sql_add(sql, conn, begin_write_sql, str_of(process_id));
+    pg_sql_add(sql, conn, probe_sql, str_of(process_id));
+}
+
 void pg_probe_build(struct postgres *pg)
 {
-    pg_add(pg, begin_write_sql, str_of(pg->process_id));
-    pg_add(pg, probe_sql, str_of(pg->process_id));
+    pg_probe_add(&pg->sql, pg->connection.conn, pg->process_id);
     add_sweep(pg);
 }
 

@@ -10,6 +10,12 @@
 #include "base/mem.h"
 #include "net/dns.h"
 
+/*
+ * The time limit for the server to accept the socket. It never grows, because even an overloaded server's
+ * kernel accepts promptly, and TCP's own retries become rare.
+ */
+#define ACCEPT_MS 2000
+
 /* --- descriptors --- */
 
 static void free_handle(uv_handle_t *handle)
@@ -148,7 +154,8 @@ static void fail(struct pg_connection *c, const char *what, const char *message)
 static int64_t limit_ms(const struct pg_connection *c)
 {
     int64_t configured_ms = c->target->connect_timeout_ms;
-    return c->conn != NULL ? c->response_ms : configured_ms > 0 ? configured_ms : c->connect_ms;
+    int64_t login_ms = c->reached ? c->connect_ms : ACCEPT_MS;
+    return c->conn != NULL ? c->response_ms : configured_ms > 0 ? configured_ms : login_ms;
 }
 
 static int64_t left_us(const struct pg_connection *c)
@@ -346,8 +353,8 @@ static void on_login_socket(uv_poll_t *handle, int status, int events)
 
 void pg_connect_again(struct pg_connection *c)
 {
-    start_timeout(c);
     c->reached = false;
+    start_timeout(c);
     if (mono_before(loop_now(c->loop), c->kept.preferred_until) && resume_session(c)) {
         return;
     }
@@ -357,6 +364,11 @@ void pg_connect_again(struct pg_connection *c)
                                   PQERRORS_VERBOSE); /* the only way to get a login error's SQLSTATE */
     continue_login(c,
                    libpq.status(c->attempt) == CONNECTION_BAD ? PGRES_POLLING_FAILED : PGRES_POLLING_WRITING);
+}
+
+static void use_addresses(struct pg_connection *c)
+{
+    (c->on_resolved != NULL ? c->on_resolved : pg_connect_again)(c);
 }
 
 static void on_resolved(uv_poll_t *handle, int status, int events)
@@ -375,7 +387,7 @@ static void on_resolved(uv_poll_t *handle, int status, int events)
                                       PG_ADDRESS_BYTES, NULL, 0, NI_NUMERICHOST) == 0;
     }
     freeaddrinfo(found);
-    pg_connect_again(c);
+    use_addresses(c);
 }
 
 /*
@@ -391,7 +403,7 @@ void pg_connect(struct pg_connection *c, const struct pg_host *host)
     c->n_addresses = 0;
     if (!host->needs_lookup) {
         (void)snprintf(c->addresses[c->n_addresses++], PG_ADDRESS_BYTES, "%s", host->address);
-        pg_connect_again(c);
+        use_addresses(c);
     } else if (dns_lookup_open(&c->lookup, host->name, &error) != EA_OK) {
         fail(c, "", error.text);
     } else {
@@ -400,6 +412,15 @@ void pg_connect(struct pg_connection *c, const struct pg_host *host)
             fail(c, "", strerror(failed));
         }
     }
+}
+
+void pg_connect_to(struct pg_connection *c, const struct pg_connection *resolved, size_t address)
+{
+    c->host = resolved->host;
+    memcpy(c->addresses, resolved->addresses, sizeof c->addresses);
+    c->n_addresses = resolved->n_addresses;
+    c->address = address;
+    pg_connect_again(c);
 }
 
 bool pg_connect_next(struct pg_connection *c)

@@ -34,6 +34,8 @@ struct pg_connection {
      * callback can prevent the timeout by raising response_ms.
      */
     void (*on_slow)(struct pg_connection *connection);
+    /* Optional. If set, pg_connect() calls this when the host's addresses are known, instead of connecting. */
+    void (*on_resolved)(struct pg_connection *connection);
     /* Optional. Called for each NOTIFY from another session. Must not send or close. */
     void (*on_notify)(struct pg_connection *connection, const char *payload);
 
@@ -74,6 +76,8 @@ struct pg_connection {
 
 /* Resolves the host and connects to its first address. */
 void pg_connect(struct pg_connection *connection, const struct pg_host *host);
+/* Connects to one of the addresses that another connection has resolved. */
+void pg_connect_to(struct pg_connection *connection, const struct pg_connection *resolved, size_t address);
 /* Connects to the same address again. */
 void pg_connect_again(struct pg_connection *connection);
 /* Connects to the host's next address. False if there is none. */

@@ -5,6 +5,7 @@
  *   postgres.c    the store's operations and the engine's back end
  *   session.c     the order of messages to the server, epochs, and the change feed
  *   reconnect.c   the choice of a server, backoff and time limits
+ *   search.c      the search for another primary while a server does not respond
  *   batch.c       queued reads and writes as one transaction
  *   peers.c       messages between processes, heartbeats and the agents' standby state
  */
@@ -78,6 +79,13 @@ enum pg_message {
     PG_BATCH
 };
 
+struct pg_search {
+    struct loop_timer timer;
+    struct list checks; /* kept for reuse until the store closes */
+    /* the connection that found another primary, until pg_reconnect() takes its address */
+    const struct pg_connection *found;
+};
+
 struct postgres {
     struct cas_store cas;
     struct pg_target target;
@@ -117,6 +125,7 @@ struct postgres {
     struct pg_failure host_failure;
     size_t host;
     size_t hosts_tried;
+    struct pg_search search;
     bool was_ever_up;
     struct mono failed_at;
     /*
@@ -189,6 +198,13 @@ void pg_reconnect_succeeded(struct postgres *pg);
  */
 void pg_record_response_time(struct postgres *pg);
 
+/* search.c */
+void pg_search_init(struct postgres *pg);
+/* Call before a login or message. Starts a search unless the server responds soon. */
+void pg_search_schedule(struct postgres *pg);
+void pg_search_stop(struct postgres *pg);
+void pg_search_fini(struct postgres *pg);
+
 /* batch.c */
 /*
  * Queues an operation, which the caller must fill in during the current loop iteration. It is freed after its
@@ -211,6 +227,8 @@ void pg_queue_complete_unsent(struct postgres *pg, const char *reason);
  * replicate. The write does not depend on the current epoch, so it can be sent before the epoch is known.
  */
 void pg_probe_build(struct postgres *pg);
+/* Appends the same test write to a message for another connection. */
+void pg_probe_add(struct pg_sql *sql, PGconn *conn, const char *process_id);
 
 /* peers.c: hooks of struct store_ops */
 void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text);

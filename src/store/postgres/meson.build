@@ -14,6 +14,7 @@ store_postgres_lib = static_library(
     'peers.c',
     'postgres.c',
     'reconnect.c',
+    'search.c',
     'session.c',
     'settings.c',
     'sql.c',

@@ -2,7 +2,7 @@
  * Chooses a server after a connection failure, and adjusts the time limits.
  *
  * Servers are tried in rounds. A round tries each address of each host once, without pausing. It ends early
- * when a server commits a test write.
+ * when a server commits a test write. While one server does not respond, search.c checks the others.
  *
  * libpq's target_session_attrs cannot replace the test write. That option accepts a former primary, and can
  * reject a newly promoted server behind PgBouncer.
@@ -43,6 +43,7 @@ void pg_record_response_time(struct postgres *pg)
 {
     const struct pg_connection *c = &pg->connection;
     struct mono now = loop_now(pg->cas.loop);
+    pg_search_stop(pg);
     if (c->took_ms >= SLOW_MS) {
         pg->slow_at = now;
         if (c->took_ms > pg->cas.slow_ms) {
@@ -75,6 +76,7 @@ static void on_slow(struct pg_connection *connection)
 void pg_reconnect_init(struct postgres *pg)
 {
     pg->connection.on_slow = on_slow;
+    pg_search_init(pg);
     pg->backoff_ms = BACKOFF_MIN_MS;
     set_limits(pg, RESPONSE_MIN_MS);
 }
@@ -143,7 +145,18 @@ void pg_reconnect(struct postgres *pg)
     }
     pg->message = PG_CONNECT;
     pg->host_failure = (struct pg_failure){.cause = PG_TRANSIENT};
-    pg_connect(&pg->connection, &pg->target.hosts[pg->host]);
+    const struct pg_connection *found = pg->search.found;
+    pg->search.found = NULL;
+    pg_search_stop(pg);
+    pg_search_schedule(pg);
+    if (found != NULL) {
+        pg->host = (size_t)(found->host - pg->target.hosts);
+        pg->hosts_tried = 0;
+        pg->round_failure.text[0] = '\0';
+        pg_connect_to(&pg->connection, found, found->address);
+    } else {
+        pg_connect(&pg->connection, &pg->target.hosts[pg->host]);
+    }
 }
 
 void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
@@ -152,14 +165,16 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
     bool was_up = pg->verified;
     bool was_stable = was_up && !mono_before(now, mono_add_ms(pg->failed_at, STABLE_MS));
     loop_timer_stop(pg->cas.loop, &pg->timer);
+    pg_search_stop(pg);
     pg->verified = false;
     pg->failed_at = now;
     if (was_stable) {
         pg->backoff_ms = BACKOFF_MIN_MS;
     }
-    if (failure->cause == PG_TIMEOUT) {
+    if (failure->cause == PG_TIMEOUT && pg->connection.reached) {
         set_limits(pg, 2 * pg->connection.response_ms);
-    } else if (was_stable) {
+    }
+    if (pg->search.found != NULL || (was_stable && failure->cause != PG_TIMEOUT)) {
         log_debug("postgres", "reconnecting to PostgreSQL", LOG_TEXT("why", failure->text));
         pg_reconnect(pg); /* queued requests wait for the new connection */
         return;
@@ -175,6 +190,7 @@ void pg_reconnect_after(struct postgres *pg, const struct pg_failure *failure)
         pg->host_failure = *failure;
     }
     pg->message = PG_CONNECT;
+    pg_search_schedule(pg);
     if (pg_connect_next(&pg->connection)) {
         return;
     }

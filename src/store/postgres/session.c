@@ -112,6 +112,7 @@ static void send_message(struct postgres *pg, enum pg_message message)
     if (message == PG_POLL || message == PG_BATCH) {
         pg_execute(pg, epoch_sql, STR(""));
     }
+    pg_search_schedule(pg);
     pg_send(&pg->connection, pg->sql.text.p);
     buf_clear(&pg->sql.text);
 }
@@ -512,6 +513,7 @@ void pg_session_close(struct postgres *pg)
 {
     loop_timer_stop(pg->cas.loop, &pg->timer);
     pg_close(&pg->connection);
+    pg_search_fini(pg);
     pg_batch_abort(pg, CAS_CLOSING_TEXT);
     /*
      * Schedule send_next(), which fails the operations that are still queued. It runs inside cas_close(),
