@@ -81,9 +81,9 @@ def test_role_without_ddl_privileges(postgres, on, prefix):  # noqa: F811
     postgres.sql("BEGIN;" + electctl("store", "schema", "Web-App", tables).stdout + "COMMIT;")
     wait_for(agent.ready, "the agent to recover")
     assert campaign(agent, "job", "a", 60000)[1]["elected"] and "wrong" not in findings(store, *options)
-    postgres.sql(f'REVOKE DELETE ON {tables}_records FROM "Web-App"; ALTER TABLE {tables}_epoch SET LOGGED')
+    postgres.sql(f'REVOKE DELETE ON {tables}_records FROM "Web-App"')
     found = findings(store, *options)
-    assert "lacks DELETE" in found and "SET UNLOGGED" in found
+    assert "lacks DELETE" in found
 
 
 @pytest.mark.thorough

@@ -49,10 +49,26 @@ static const char catalog_sql[] =
     "SELECT 'wrong', format('role %I lacks %s on %s; " SCHEMA_FIX "', current_user, string_agg(p, ', '), t)"
     "  FROM unnest(ARRAY[$r, $e]) t, unnest(ARRAY['SELECT', 'INSERT', 'UPDATE', 'DELETE']) p"
     "  WHERE NOT has_table_privilege(t, p) GROUP BY t"
-    " UNION ALL SELECT 'wrong', format('table %s is logged, so a failover can cause split brain; run ALTER TABLE %s SET UNLOGGED', $e, $e)"
-    "  FROM pg_class WHERE oid = to_regclass($e) AND relpersistence <> 'u'"
     " UNION ALL SELECT 'note', format('publication %I includes %s; a subscriber that lacks the table stops replicating', pubname, $r)"
     "  FROM pg_publication_tables WHERE schemaname = $S AND tablename = '$P_records'";
+
+static const char unlogged_sql[] =
+    "SELECT 'ok', format('a crash or failover starts a hold-off, because table %s is unlogged', $e)";
+
+/*
+ * Asynchronous standbys are not proof of a mistake, because a service that replicates its disks can also have
+ * read replicas. sync_state is NULL unless the role has pg_read_all_stats.
+ */
+static const char logged_sql[] =
+    PG_OWN_ROLE
+    "SELECT 'ok', format('a crash or failover starts no hold-off, because table %s is logged; the database must not lose"
+    " an acknowledged commit', $e)"
+    " UNION ALL SELECT 'note', format('all standbys are asynchronous (%s), so promoting one can cause split brain; use"
+    " synchronous replication, or run ALTER TABLE %s SET UNLOGGED', why, $e) FROM (SELECT CASE"
+    "  WHEN current_setting('synchronous_standby_names') = '' THEN 'synchronous_standby_names is empty'"
+    "  WHEN current_setting('synchronous_commit') = 'local' THEN 'synchronous_commit is local'"
+    "  WHEN bool_and(sync_state = 'async') THEN 'none matches synchronous_standby_names' END why"
+    "  FROM pg_stat_replication HAVING count(*) > 0) s WHERE why IS NOT NULL";
 
 /*
  * Checks the size of the records table, the number of checkpoints and the epoch.
@@ -302,7 +318,9 @@ static void examine_primary(struct pg_examination *x)
                 "index %s_version is missing, so every poll of an agent reads the whole table; " SCHEMA_FIX,
                 pg_sql_base(&x->sql));
         }
-        ok = check_catalogs(x, catalog_sql) && query(x, tables_sql, handle_findings);
+        ok = check_catalogs(x, catalog_sql) &&
+             check_catalogs(x, x->server.epoch_is_logged ? logged_sql : unlogged_sql) &&
+             query(x, tables_sql, handle_findings);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
         report_finding(x, POSTGRES_WRONG, "%s", failure.text);
     } else if (ok) {

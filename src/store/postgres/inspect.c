@@ -26,12 +26,13 @@ static const char tables_sql[] =
     " me = relowner OR me IN (SELECT grantee FROM aclexplode(relacl)),"
     " pg_has_role(relowner, 'USAGE'),"
     " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid),"
-    " EXISTS (SELECT FROM pg_class i JOIN pg_index ON indexrelid = i.oid WHERE i.relname = '$P_version' AND indrelid = c.oid AND indisvalid)"
+    " EXISTS (SELECT FROM pg_class i JOIN pg_index ON indexrelid = i.oid WHERE i.relname = '$P_version' AND indrelid = c.oid AND indisvalid),"
+    " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid AND relpersistence = 'p')"
     " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace CROSS JOIN to_regrole(quote_ident(current_user)) me"
     " WHERE relname = '$P_records' AND relpersistence <> 't' ORDER BY place, nspname;";
 
 static const char server_sql[] =
-    "SELECT pg_postmaster_start_time(), (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
+    "SELECT " PG_SERVER_STARTED ", (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
     " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(), current_schema()";
 
 /*
@@ -59,7 +60,15 @@ static const char schema_publications_sql[] =
     " WHERE nspname = coalesce(nullif($1, ''), current_schema()))";
 /* clang-format on */
 
-enum { TABLE_SCHEMA, TABLE_PATH_POSITION, TABLE_GRANTED, TABLE_OWNED, TABLE_HAS_EPOCH, TABLE_HAS_INDEX };
+enum {
+    TABLE_SCHEMA,
+    TABLE_PATH_POSITION,
+    TABLE_GRANTED,
+    TABLE_OWNED,
+    TABLE_HAS_EPOCH,
+    TABLE_HAS_INDEX,
+    TABLE_EPOCH_IS_LOGGED
+};
 enum {
     SERVER_STARTED,
     SERVER_UPTIME,
@@ -188,11 +197,12 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     if (chosen >= 0) {
         server->has_tables = pg_is_true(tables, chosen, TABLE_HAS_EPOCH);
         server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
+        server->epoch_is_logged = pg_is_true(tables, chosen, TABLE_EPOCH_IS_LOGGED);
         server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
         /*
          * server->publication matters only if creating the tables would add one to that publication. That
-         * cannot happen here. The records table already exists, and the epoch table is unlogged, so it is
-         * never published.
+         * cannot happen here. The records table already exists, and a new epoch table is unlogged, so it is
+         * not published.
          */
         server->publication[0] = '\0';
     }

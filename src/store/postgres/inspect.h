@@ -18,6 +18,7 @@ struct pg_server {
     bool few_slots_free;
     bool has_tables;
     bool has_index;
+    bool epoch_is_logged; /* a crash or failover starts no new epoch */
     bool owns_tables;
     /*
      * Some logical replication publications automatically include new tables. If one would include this

@@ -21,10 +21,11 @@
 #define PG_BATCH_MAX 100
 
 /*
- * A row's version: the ID of the transaction that wrote it, and the epoch (a period without lost commits).
- * The epoch is needed because the server reuses the transaction IDs of lost commits.
+ * A row's version: the transaction ID and time of its write, and the epoch (a period without lost commits).
+ * The ID alone is not unique, because the server reuses the IDs of lost commits. That can happen within an
+ * epoch if the epoch table is logged (R9). The encoding fits CAS_VERSION_BYTES and depends on no setting.
  */
-#define PG_VERSION "r.version::text || '@' || r.epoch"
+#define PG_VERSION "r.version::xid::text || encode(timestamptz_send(r.written), 'base64') || '@' || r.epoch"
 
 /*
  * The columns that every read of records returns. The query puts one column before them: PG_TAG, the index of

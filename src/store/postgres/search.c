@@ -91,7 +91,7 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
 {
     struct pg_check *check = CONTAINER_OF(connection, struct pg_check, connection);
     if (check->message == PG_CONNECT) {
-        pg_inspect_build(&check->sql, connection);
+        pg_inspect_build(&check->sql, connection, check->pg->denied_catalogs);
         send_check(check, PG_INSPECT);
     } else if (check->message == PG_INSPECT) {
         handle_inspection(check, results, n);
@@ -103,7 +103,9 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
 /* Failures are not reported here, because the store's own connection tries every address in turn. */
 static void on_failure(struct pg_connection *connection, const struct pg_failure *failure)
 {
-    end_check(CONTAINER_OF(connection, struct pg_check, connection));
+    struct pg_check *check = CONTAINER_OF(connection, struct pg_check, connection);
+    (void)pg_inspect_omit(&check->pg->denied_catalogs, failure);
+    end_check(check);
 }
 
 static bool uses_address(const struct pg_connection *c, const struct pg_host *host, const char *address)

@@ -63,9 +63,9 @@ static const char new_epoch_sql[] =
     " WHERE NOT " PG_EPOCH_IS_VALID " OR e.id::text = $1;";
 
 static const char epoch_sql[] =
-    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot() FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
+    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot(), " PG_SERVER_STARTED " FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
 /* clang-format on */
-enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT };
+enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT, EPOCH_SERVER_STARTED };
 
 /*
  * True if the store is connected but its tables do not exist. This happens only to a read-only store, because
@@ -337,6 +337,14 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
         pg_fail(&pg->connection, &failure);
         return;
     }
+    if (server->epoch_is_logged) {
+        /*
+         * The server may have crashed or been replaced without a new epoch. It then reuses transaction IDs
+         * that the last snapshot counts as finished, so a poll would miss their rows (R9).
+         */
+        mem_free(pg->snapshot);
+        pg->snapshot = NULL;
+    }
     server->pooled = server->pooled || pg->session_is_shared;
     pg->pooled = server->pooled;
     pg_sql_begin_session(&pg->sql, !server->pooled);
@@ -391,7 +399,13 @@ static void handle_other_epoch(struct postgres *pg, const PGresult *rows, const 
 static void handle_rows(struct postgres *pg, PGresult *const *results, size_t n)
 {
     const PGresult *epoch = results[n - 1];
-    if (libpq.ntuples(epoch) == 0 || !str_eq(pg_field(epoch, 0, EPOCH_ID), str_of(pg->sql.epoch))) {
+    if (libpq.ntuples(epoch) > 0 &&
+        !str_eq(pg_field(epoch, 0, EPOCH_SERVER_STARTED), str_of(pg->server.started))) {
+        /* A pooler has kept the connection open. The new server may be a standby, so start over. */
+        struct pg_failure failure;
+        pg_failure_set(&failure, PG_TRANSIENT, "the server behind the pooler was restarted or replaced");
+        pg_fail(&pg->connection, &failure);
+    } else if (libpq.ntuples(epoch) == 0 || !str_eq(pg_field(epoch, 0, EPOCH_ID), str_of(pg->sql.epoch))) {
         handle_other_epoch(pg, results[0], epoch);
     } else if (pg->message == PG_POLL) {
         handle_poll(pg, results[0], epoch);

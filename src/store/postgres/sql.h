@@ -79,7 +79,10 @@ extern const char pg_sql_upgrade[];
  * ID of the transaction that wrote the row, so it normally equals `xmin`. A restore keeps `xact` but assigns
  * a new `xmin`.
  *
- * A crash or promotion needs no such check. The epoch table is unlogged, so it is empty afterward.
+ * A crash or promotion needs no such check. The epoch table is unlogged, so it is empty afterward. An operator
+ * who makes the table logged declares that those events lose no acknowledged commit (R9).
  */
 #define PG_EPOCH_IS_VALID "e.xmin = e.xact::xid"
+/* The server's start time, which identifies it. The text depends on no session setting. */
+#define PG_SERVER_STARTED "(extract(epoch FROM pg_postmaster_start_time()) * 1000000)::int8"
 #define PG_AGE_US(column) "(extract(epoch FROM clock_timestamp() - " column ") * 1000000)::int8"
