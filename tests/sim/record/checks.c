@@ -16,13 +16,16 @@ struct lease {
     struct tenure_facts facts;
     struct mono confirmed_until[PROCESSES]; /* the latest deadline that each process has written */
     bool replaced_another;                  /* by a handover */
+    bool never_granted; /* its commit was lost before the acknowledgment, so its token is free again */
 };
 
 /* What a read could return between two commits. */
 struct state {
     const struct lease *held; /* NULL: vacant */
     struct mono expires;
+    size_t n_leases;
     bool after_loss; /* nothing has been written in this epoch, so processes may know more than the record */
+    bool row_was_lost; /* a process that read the row keeps its lease, as after a deletion */
 };
 
 struct commit {
@@ -35,8 +38,7 @@ struct commit {
     const struct question *question; /* of the cause */
 };
 
-static struct lease
-    leases[HISTORY_MAX]; /* all that were committed, including lost ones, by ascending token */
+static struct lease leases[HISTORY_MAX]; /* all that were committed, including lost ones */
 static size_t n_leases;
 static struct state states[HISTORY_MAX];
 static size_t n_states;
@@ -54,7 +56,7 @@ unsigned name_index(struct str name)
 
 static struct lease *find_lease(uint64_t token)
 {
-    for (size_t i = n_leases; i-- > 0 && leases[i].facts.token >= token;) {
+    for (size_t i = n_leases; i-- > 0;) {
         if (leases[i].facts.token == token) {
             return &leases[i];
         }
@@ -78,6 +80,7 @@ static void add_state(struct state state)
     if (n_states == HISTORY_MAX) {
         abort();
     }
+    state.n_leases = n_leases;
     states[n_states++] = state;
 }
 
@@ -91,6 +94,23 @@ void checks_init(void)
 void check_failover(void)
 {
     add_state((struct state){.after_loss = true});
+}
+
+void check_rollback(const struct row *row)
+{
+    struct state state = states[row->state];
+    struct lease *held = held_lease(row->record);
+    if (held != NULL) {
+        held->facts.expires = state.expires;
+        held->facts.uncovered = false;
+    }
+    state.row_was_lost = row->version[0] == '\0';
+    for (struct lease *lease = &leases[state.n_leases]; lease < leases + n_leases; lease++) {
+        check(!lease->facts.told, "R9", "a confirmed lease was lost without a hold-off");
+        lease->never_granted = true;
+        lease->facts.expires = (struct mono){0};
+    }
+    add_state(state);
 }
 
 /* --- commits --- */
@@ -156,8 +176,10 @@ static void check_waited(const struct commit *c)
 static void check_grant(const struct commit *c)
 {
     uint64_t token = (uint64_t)c->after.token;
-    check(n_leases == 0 || token > leases[n_leases - 1].facts.token, "T1",
-          "a token does not exceed all earlier ones");
+    for (const struct lease *earlier = leases; earlier < leases + n_leases; earlier++) {
+        check(earlier->never_granted || token > earlier->facts.token, "T1",
+              "a token does not exceed all earlier ones");
+    }
     check(token > 0 && token < HLC_LIMIT, "T5", "a token is out of range");
     if (!is_op(c, OP_CAMPAIGN) && !is_op(c, OP_HANDOVER)) {
         check(false, "E4", "a lease began without a campaign or handover");
@@ -217,9 +239,10 @@ static void check_lease(const struct commit *c)
         }
         return;
     }
-    if (lease == NULL) {
+    if (lease == NULL || (lease->never_granted && c->before.token != c->after.token)) {
         check_grant(c);
     } else {
+        lease->never_granted = false;
         check_continuation(c, lease);
     }
     lease = held_lease(&c->after);
@@ -268,10 +291,11 @@ static void check_changes(const struct commit *c)
     }
 }
 
-void check_commit(const struct row *before, const struct message *write)
+size_t check_commit(const struct row *before, const struct message *write)
 {
     const struct exchange *cause = write->cause;
-    struct commit c = {.before = *before->record,
+    /* Inserting a lost row again is the same as if its writes had arrived late. */
+    struct commit c = {.before = write->cached != NULL ? *write->cached : *before->record,
                        .after = *write->row.record,
                        .inherited = states[n_states - 1].after_loss,
                        .decided = write->decided,
@@ -304,6 +328,7 @@ void check_commit(const struct row *before, const struct message *write)
     }
     const struct lease *held = held_lease(&c.after);
     add_state((struct state){.held = held, .expires = held != NULL ? held->facts.expires : MONO_NEVER});
+    return n_states - 1;
 }
 
 /* --- responses and events --- */
@@ -331,7 +356,7 @@ static void check_read(const struct exchange *x)
           "an inherited record was reported during the hold-off");
     bool explained = false;
     for (const struct state *s = &states[x->first_state]; s < states + n_states; s++) {
-        explained = explained || s->after_loss || explains(x, s->held) ||
+        explained = explained || s->after_loss || s->row_was_lost || explains(x, s->held) ||
                     (s->held != NULL && is_due(s->expires) && explains(x, NULL));
     }
     check(explained, "R2", "a response matches no state that was stored during the request");

@@ -1,4 +1,5 @@
 /* The simulated database, and the back end that connects each process to it with one message in flight. */
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -66,9 +67,27 @@ void database_replicate(void)
     world.n_commits = 1;
 }
 
+/* A synchronous standby has this transaction and all earlier ones. */
+static void replicate_through(unsigned xid)
+{
+    while (world.n_commits > 1 && world.commits[1].xid <= xid) {
+        memmove(&world.commits[0], &world.commits[1], --world.n_commits * sizeof world.commits[0]);
+    }
+}
+
 void database_fail_over(size_t lost)
 {
-    world.n_commits -= lost < world.n_commits ? lost : world.n_commits - 1;
+    lost = lost < world.n_commits ? lost : world.n_commits - 1;
+    world.n_commits -= lost;
+    if (world.epoch_is_logged) {
+        world.counters->unacknowledged_lost += lost;
+        world.counters->unacknowledged_kept += world.n_commits - 1;
+        database_replicate();
+        world.xid = current()->xid;
+        world.server++;
+        check_rollback(current());
+        return;
+    }
     world.epoch++;
     world.epoch_began = world.clock.mono;
     check_failover();
@@ -79,9 +98,13 @@ static void commit(struct row row)
     bool survives = world.longer_terms_survive &&
                     cas_record_longest_ms(row.record) > cas_record_longest_ms(current()->record);
     if (world.n_commits == COMMITS_MAX) {
-        memmove(&world.commits[0], &world.commits[1], --world.n_commits * sizeof row);
+        replicate_through(world.commits[1].xid);
     }
-    (void)snprintf(row.version, sizeof row.version, "%u@%u", ++world.xid, world.epoch);
+    row.xid = ++world.xid;
+    world.counters->reused_xids += row.xid <= world.highest_xid;
+    world.highest_xid = row.xid > world.highest_xid ? row.xid : world.highest_xid;
+    (void)snprintf(row.version, sizeof row.version, "%u.%" PRId64 "@%u", row.xid,
+                   world.mutation == MUTATION_R9_VERSION_IS_XID ? 0 : world.clock.mono.us, world.epoch);
     row.epoch = world.epoch;
     row.written = world.clock.mono;
     world.commits[world.n_commits++] = row;
@@ -101,10 +124,12 @@ static void execute(struct message *message)
     } else if (message->write && strcmp(message->row.version, current()->version) != 0) {
         message->outcome = CAS_CONFLICT;
     } else if (message->write) {
-        check_commit(current(), message);
+        message->row.state = check_commit(current(), message);
         commit(message->row);
     }
     message->executed = true;
+    message->server = world.server;
+    message->last_xid = world.xid;
     message->row = *current();
     message->age_us = mono_sub(world.clock.mono, current()->written);
     message->epoch_began = world.epoch_began;
@@ -134,6 +159,10 @@ static void queue_write(struct cas_store *cas, struct cas_call *call, const stru
                                 .process = (unsigned)(process_of(cas) - world.processes)};
     memcpy(message->row.version, record->version, sizeof record->version);
     message->row.record = store_value(record);
+    const struct cas_view *view = &CONTAINER_OF(call, struct cas_entry, io)->view;
+    if (world.epoch_is_logged && !view_exists(view) && view->record.nonce != 0) {
+        message->cached = store_value(&view->record);
+    }
 }
 
 static void cancel(struct cas_store *cas, struct cas_call *call)
@@ -166,18 +195,30 @@ static void abandon(const struct message *message)
 
 static void feed(struct process *process, const struct message *message, const struct cas_record *record)
 {
-    bool load = message->epoch != process->epoch;
+    bool new_epoch = message->epoch != process->epoch;
+    bool load = new_epoch ||
+                (message->server != process->server && world.mutation != MUTATION_R9_POLL_KEEPS_POSITION);
+    bool changed = load || message->row.xid > process->polled_xid;
+    process->server = message->server;
+    process->polled_xid = message->last_xid;
     process->must_load = false;
     process->poll_at = mono_add_ms(world.clock.mono, POLL_MS);
     if (load) {
-        process->epoch = message->epoch;
         process->last_event_leader = UINT64_MAX;
+    }
+    if (new_epoch) {
+        process->epoch = message->epoch;
         cas_cache_begin_epoch(&process->cas,
                               (struct cas_epoch){message->epoch > 1, message->epoch_began, world.holdoff_ms});
+    }
+    if (load) {
         cas_cache_load_begin(&process->cas);
     }
-    if (record != NULL) {
+    if (record != NULL && changed) {
         cas_cache_update(&process->cas, "election/default/e", &election, record);
+    } else if (record != NULL) {
+        const struct cas_view *view = &cas_cache_entry(&process->cas, STR("default"), STR("e"))->view;
+        check(strcmp(view->record.version, record->version) == 0, "R9", "a poll missed a write");
     }
     if (load) {
         cas_cache_load_end(&process->cas);
@@ -196,12 +237,17 @@ static void receive(struct process *process)
     struct cas_result result = {message.outcome,
                                 message.executed && message.row.record != &absent ? &record : NULL,
                                 "simulated failure", 0};
+    /* A server that has failed acknowledges nothing, although other processes may have read its commits. */
+    bool disconnected =
+        message.server != process->server || (message.write && message.server != world.server);
     if (message.poll) {
         feed(process, &message, result.record);
-    } else if (message.times_out || message.epoch != process->epoch) {
+    } else if (message.times_out || disconnected || message.epoch != process->epoch) {
         abandon(&message);
         process->must_load = true;
         result.outcome = message.write ? CAS_UNKNOWN : CAS_FAILED;
+    } else if (message.write && message.outcome == CAS_DONE && world.epoch_is_logged) {
+        replicate_through(world.mutation == MUTATION_R9_ASYNCHRONOUS_STANDBY ? 0 : message.row.xid);
     }
     if (message.call != NULL) {
         world.acknowledging = message.write && result.outcome == CAS_DONE;

@@ -53,6 +53,11 @@ static void run_with_faults(void)
     uint64_t failover_one_in = one_in(3) ? 2000 : 250;
     uint64_t operator_one_in = one_in(2) ? 30 : 1000;
     world.timeout_one_in = one_in(3) ? 4 : 15;
+    world.epoch_is_logged = one_in(3);
+    if (world.epoch_is_logged) {
+        failover_one_in = 40;
+        world.longer_terms_survive = false;
+    }
     world.calm = false;
     for (int ms = 0; ms < RUN_MS && !trace_failed(world.trace); ms += TICK_MS) {
         for (size_t i = 0; i < CLIENTS; i++) {
@@ -75,6 +80,29 @@ static void run_with_faults(void)
     (void)operator_send((struct question){.op = OP_SET_OPTIONS}, 0); /* removes the lock delay */
     advance(150);
     database_replicate();
+}
+
+/* With a logged epoch table, a failover delays neither renewals nor a successor. */
+static void check_failover_without_holdoff(void)
+{
+    struct client *leader = &world.clients[1];
+    struct client *successor = &world.clients[2];
+    call(leader, OP_CAMPAIGN);
+    uint64_t token = leading_token();
+    for (int i = 0; i < 6; i++) {
+        database_fail_over(COMMITS_MAX);
+        leader->process = (leader->process + 1) % PROCESSES;
+        call(leader, OP_RENEW);
+    }
+    check(token != 0 && leading_token() == token, "liveness", "a failover ended a lease");
+    database_fail_over(COMMITS_MAX);
+    advance(300);
+    call(leader, OP_RESIGN);
+    call(successor, OP_CAMPAIGN);
+    check(!is_due(successor->until), "liveness", "a failover delayed a campaign");
+    call(successor, OP_RESIGN);
+    advance(LONG_MS);
+    world.epoch_is_logged = false;
 }
 
 static void check_progress(void)
@@ -166,6 +194,9 @@ static void play(void *user, uint64_t seed, unsigned mutation, bool tracing)
     }
     choose_terms();
     run_with_faults();
+    if (!trace_failed(world.trace) && world.epoch_is_logged) {
+        check_failover_without_holdoff();
+    }
     if (!trace_failed(world.trace)) {
         check_progress();
         check_switchover();

@@ -35,6 +35,9 @@
     M(R3_AGE_ALWAYS)            \
     M(R3_AGE_NEVER)             \
     M(R4_READ_CONFIRMS)         \
+    M(R9_VERSION_IS_XID)        \
+    M(R9_POLL_KEEPS_POSITION)   \
+    M(R9_ASYNCHRONOUS_STANDBY)  \
     M(WRITE_IGNORES_EPOCH)      \
     M(HOLDOFF_IGNORES_TERM)     \
     M(HOLDOFF_IGNORES_LONGEST)  \
@@ -74,6 +77,9 @@ enum mutation {
     C(checkpoints)             \
     C(hold_offs)               \
     C(lock_delays)             \
+    C(unacknowledged_kept)     \
+    C(unacknowledged_lost)     \
+    C(reused_xids)             \
     C(lagged_observers)
 
 struct counters {
@@ -114,8 +120,10 @@ struct client {
 struct row {
     const struct cas_record *record; /* empty, like `version`, if the row is absent */
     char version[CAS_VERSION_BYTES];
+    unsigned xid;
     unsigned epoch;
     struct mono written;
+    size_t state; /* the result of check_commit() */
 };
 
 /* A read, poll or write. It executes at `arrives`, and the process gets the result at `returns`. */
@@ -128,12 +136,16 @@ struct message {
     bool times_out;
     struct mono arrives;
     struct mono returns;
-    unsigned epoch; /* the sender's, then the database's */
-    struct row row; /* to write, with the expected version; then the current row */
+    unsigned epoch;    /* the sender's, then the database's */
+    unsigned server;   /* that executed it */
+    unsigned last_xid; /* on that server, at that time */
+    struct row row;    /* to write, with the expected version; then the current row */
     int64_t age_us;
     struct mono epoch_began;
     enum cas_outcome outcome;
     const struct exchange *cause; /* of a write; NULL: no request */
+    const struct cas_record
+        *cached; /* of an insert: the record that the process read before it was lost, if any */
     struct mono decided;
     unsigned process;
 };
@@ -141,6 +153,8 @@ struct message {
 struct process {
     struct cas_store cas;
     unsigned epoch;
+    unsigned server;
+    unsigned polled_xid; /* the next poll returns the row only if a later transaction wrote it */
     bool must_load;
     struct mono poll_at;
     struct message queued;
@@ -156,7 +170,8 @@ struct world {
     struct rng rng;
     struct clock_fake clock;
     struct loop *loop;
-    bool calm; /* no delays or faults */
+    bool calm;            /* no delays or faults */
+    bool epoch_is_logged; /* a failover keeps the epoch, and loses only unacknowledged commits (R9) */
     int64_t holdoff_ms;
     bool longer_terms_survive; /* a commit that raises the record's longest term is never lost */
     uint64_t timeout_one_in;   /* messages to the database */
@@ -169,6 +184,8 @@ struct world {
     struct row commits[COMMITS_MAX]; /* the last one is current */
     size_t n_commits;
     unsigned xid;
+    unsigned highest_xid; /* on any server */
+    unsigned server;      /* counts the failovers that kept the epoch */
     unsigned epoch;
     struct mono epoch_began;
     struct message abandoned[8]; /* writes that arrive after their sender has given up */
@@ -214,8 +231,11 @@ uint64_t leading_token(void);
 
 /* checks.c */
 void checks_init(void);
-void check_commit(const struct row *before, const struct message *write);
+/* Returns the index of the stored state after the commit. */
+size_t check_commit(const struct row *before, const struct message *write);
 void check_failover(void);
+/* The commits after this row were lost, and the epoch continues. */
+void check_rollback(const struct row *row);
 void check_submit(struct exchange *exchange);
 void check_response(const struct exchange *exchange);
 void check_event(struct process *process, const struct election_event *event);
@@ -230,7 +250,7 @@ struct mono after_delay(struct mono from);
 void process_start(struct process *process);
 void process_restart(struct process *process);
 void database_tick(void);
-/* Loses up to `lost` commits and begins a new epoch. */
+/* Loses up to `lost` commits. Begins a new epoch unless the epoch table is logged. */
 void database_fail_over(size_t lost);
 /* No commit so far can be lost. */
 void database_replicate(void);
