@@ -7,9 +7,11 @@ A cluster has `routes` ({name: store URL}), the `term` and `holdoff` of its reci
     wait_for_promotion()    waits for the new primary
     accepts_writes(route)   tries one write that must reach the new primary
     bring_back()            lets the old primary return in the belief that it is still the primary
+    go_silent()             optional; the primary's host stops responding until repair()
     repair()                makes the old primary a replica
 """
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -20,7 +22,7 @@ import urllib.request
 
 from harness import postgres, redis
 from harness.ports import free_port
-from harness.program import Program, wait_for
+from harness.program import BUILD, Program, wait_for
 from harness.replicated import Sentinel, sentinel_url
 from harness.run import children, is_alive
 
@@ -118,6 +120,8 @@ class ManualPromotion(PostgresCluster):
         self.standby = self.add("standby", postgres.Postgres(self.primary)).start()
         ports = [self.primary.port, self.standby.port]
         self.poolers = {port: self.add(f"pgbouncer-{port}", PgBouncer(port)) for port in ports}
+        self.frozen = []
+        stack.callback(self.thaw)
         self.routes = {"hosts": postgres_url(*ports), "pgbouncers": postgres_url(*(pooler.port for pooler in self.poolers.values()))}
 
     def wait_until_healthy(self):
@@ -132,6 +136,23 @@ class ManualPromotion(PostgresCluster):
     def crash(self):
         self.primary.shut_down(signal.SIGQUIT)  # like a crash, it writes no checkpoint
 
+    def freeze(self, *pids):
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGSTOP)
+                self.frozen.append(pid)
+
+    def thaw(self):
+        while self.frozen:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.frozen.pop(), signal.SIGCONT)
+
+    def go_silent(self):
+        self.stack.callback(self.thaw)  # before the latest server is stopped
+        self.freeze(self.poolers[self.primary.port].pid, self.primary.pid)
+        self.freeze(*children(self.primary.pid))
+        assert not INTERRUPTED.wait(self.term / 3), "interrupted"  # as long as a failover manager might need
+
     def wait_for_promotion(self):
         self.former, self.primary = self.primary, self.standby
         self.primary.configure("synchronous_standby_names", "")
@@ -144,8 +165,36 @@ class ManualPromotion(PostgresCluster):
         self.former.start()  # it accepts connections, and every commit waits for a standby
 
     def repair(self):
+        self.thaw()
         self.former.stop()
         self.standby = self.add(f"standby-{self.former.port}", postgres.Postgres(self.primary, port=self.former.port)).start()
+
+
+class LoggedEpoch(ManualPromotion):
+    """The same servers, with failover without a hold-off. Each crash meets unacknowledged commits, which are lost and kept in turn."""
+
+    holdoff = 0
+    WAITING = "FROM pg_stat_activity WHERE wait_event = 'SyncRep'"
+
+    def __init__(self, directory, stack):
+        super().__init__(directory, stack)
+        self.loses_commits = itertools.cycle([True, False])
+        for prefix in self.routes:
+            script = subprocess.check_output([BUILD / "electctl", "store", "schema", "app", prefix], text=True, timeout=60)
+            self.primary.sql(script.replace("UNLOGGED ", ""), user="app")
+
+    def crash(self):
+        loses = next(self.loses_commits)
+        # What the stopped receiver has not read stays in its socket, and is replayed later.
+        self.stack.callback(self.thaw)
+        self.freeze(int(self.primary.sql("SELECT pid FROM pg_stat_replication") if loses else self.standby.sql("SELECT pid FROM pg_stat_wal_receiver")))
+        poll(lambda: int(self.primary.sql(f"SELECT count(*) {self.WAITING}")) >= 4, "commits that wait for the standby")
+        # A canceled wait makes the commit visible to polls. The new primary uses the other transaction IDs again, too.
+        self.primary.sql(f"SELECT pg_cancel_backend(pid) {self.WAITING};" + "SELECT pg_current_xact_id();" * 200 + "SELECT pg_sleep(0.5)")
+        if loses:
+            os.kill(self.frozen.pop(), signal.SIGKILL)
+        super().crash()
+        self.thaw()
 
 
 class PatroniNode(postgres.Server):
@@ -326,4 +375,4 @@ class RedisSentinel(Cluster):
             self.restart_host(self.replica_options())
 
 
-CLUSTERS = {"patroni": Patroni, "promotion": ManualPromotion, "sentinel": RedisSentinel}
+CLUSTERS = {"patroni": Patroni, "promotion": ManualPromotion, "logged": LoggedEpoch, "sentinel": RedisSentinel}

@@ -23,8 +23,9 @@ from harness.agent import Agent  # noqa: E402
 from harness.program import BUILD, SANITIZER, Program  # noqa: E402
 from harness.run import ABORTED  # noqa: E402
 from harness.stalls import Stalls, Watcher, now  # noqa: E402
+from spread_leaders import SpreadLeaders  # noqa: E402
 
-KINDS = ("planned", "crash", "return")
+KINDS = ("planned", "crash", "return", "silent")
 CLIENTS = ("agents", "electctl", "libelection")
 REPORT_S = 0.2
 # `read` waits without starting a process.
@@ -147,7 +148,7 @@ class Route:
 
 class Scenario:
     def __init__(self, directory, stack, store, term, routes):
-        self.cluster = CLUSTERS[store](directory, stack)
+        self.cluster, self.stack = CLUSTERS[store](directory, stack), stack
         self.cluster.term = term or self.cluster.term
         self.cluster.wait_until_healthy()
         urls = {name: url for name, url in self.cluster.routes.items() if not routes or name in routes}
@@ -215,15 +216,21 @@ class Scenario:
 
     def fail_over(self, kind):
         """Returns (figures, violations)."""
+        spread = kind == "silent" and self.stack.enter_context(SpreadLeaders(self.routes, self.stalls))
         cluster, began = self.cluster, now()
         leases, logged = self.steady_leases(), {name: len(agent.events()) for name, agent in self.agents.items()}
         assert not INTERRUPTED.is_set(), "interrupted"
-        {"planned": cluster.switch_over, "crash": cluster.crash, "return": cluster.fail}[kind]()
+        getattr(cluster, {"planned": "switch_over", "crash": "crash", "return": "fail", "silent": "go_silent"}[kind])()
         cluster.wait_for_promotion()
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(lambda route: self.wait_for_writes(route, began), self.routes))
         self.wait_for_recovery(now())
         found = self.check_reported(leases, logged)
+        if spread:
+            self.wait_for_recovery(began, cluster.term)
+            found += self.check_kept(leases, "the silent host") + spread.finish()
+        if not cluster.holdoff:
+            found += [f"agent {name} started a hold-off" for name, agent in self.agents.items() if "may have lost commits" in agent.output]
         if kind == "return" and not self.violations():
             current = self.steady_leases()
             cluster.bring_back()
@@ -280,7 +287,8 @@ def main():
     results = []
     for store in options.stores:
         with concurrent.futures.ThreadPoolExecutor() as pool:  # the scenarios mostly wait
-            runs = [pool.submit(run, store, kind, options.failovers, routes=options.routes) for kind in options.kinds]
+            runs = [pool.submit(run, store, kind, options.failovers, routes=options.routes) for kind in options.kinds
+                    if kind != "silent" or hasattr(CLUSTERS[store], "go_silent")]
             while concurrent.futures.wait(runs, timeout=1).not_done:
                 pass  # signal handlers run only when this thread wakes up
             results += [one.result() for one in runs]
