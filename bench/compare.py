@@ -20,14 +20,15 @@ from collections.abc import Callable, Sequence
 import grpc
 
 from common import BUILD, CONNECTIONS, memory_mib, percentile, print_table, require_optimized, wrk
-from deployments import LONG_TERM_S, Agents, Deployment, Etcd, OnEmbedded, OnPostgres, OnRedis, renewal_rate
+from deployments import LONG_TERM_S, Agents, Deployment, Etcd, OnEmbedded, OnPostgres, OnPostgresWithoutHoldoff, OnRedis, renewal_rate
 
-COMPARED: Sequence[Callable[[], Deployment]] = (OnRedis, OnPostgres, Etcd)
+COMPARED: Sequence[type[Deployment]] = (OnRedis, OnPostgres, OnPostgresWithoutHoldoff, Etcd)
 ROUND = 24  # handovers; a multiple of the number of server pairs
 SHORT_TERM_S = 2  # the shortest lease that etcd grants by default
 DEFAULT_TERM_S = 15
 RETRY_S = 0.25  # etcd can hold a request for 7 s if its Raft leader has failed
 CLIENTS = 3000
+PAUSE_TITLE = "Pause in granting after a server is killed (ms)"
 
 
 def alternate(rounds: int, measures: Sequence[Callable[[], float]]) -> list[list[float]]:
@@ -108,6 +109,15 @@ def pause_ms(deployment: Deployment) -> float:
     return max(later - earlier for earlier, later in itertools.pairwise(grants[first:])) * 1000
 
 
+def pauses_ms(kills: int) -> list[list[float]]:
+    """The pauses of each compared deployment, which is started again for every kill."""
+    def measure(make: type[Deployment]) -> float:
+        with make() as deployment:
+            return pause_ms(deployment)
+
+    return alternate(kills, [functools.partial(measure, make) for make in COMPARED])
+
+
 def compare_with_etcd(options: argparse.Namespace) -> None:
     rows = []
     with contextlib.ExitStack() as stack:
@@ -125,15 +135,15 @@ def compare_with_etcd(options: argparse.Namespace) -> None:
                                                for each in deployments])
             rows.append([f"Renewals/s, {name}", *(f"{round(statistics.median(each), -2):,.0f}" for each in rates)])
         memory = [f"{sum(map(memory_mib, each.pids())):.0f}" for each in deployments]
-    pauses = []
-    for make in COMPARED:
-        samples = []
-        for _ in range(options.kills):
-            with make() as deployment:
-                samples.append(pause_ms(deployment))
-        pauses.append(f"{statistics.median(samples):,.0f}")
-    rows += [["Pause in granting after a server is killed (ms)", *pauses], ["Memory of all servers (MiB)", *memory]]
+    rows += [[PAUSE_TITLE, *(f"{statistics.median(each):,.0f}" for each in pauses_ms(options.kills))], ["Memory of all servers (MiB)", *memory]]
     print_table(["", *(each.title for each in deployments)], rows)
+
+
+def compare_pauses(options: argparse.Namespace) -> None:
+    pauses = pauses_ms(options.kills)
+    print_table([PAUSE_TITLE, *(make.title for make in COMPARED)],
+                [["Median", *(f"{statistics.median(each):,.0f}" for each in pauses)],
+                 ["Range", *(f"{min(each):,.0f} to {max(each):,.0f}" for each in pauses)]])
 
 
 def many_clients(options: argparse.Namespace) -> None:
@@ -176,17 +186,17 @@ def compare_with_previous(options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    tables = {"etcd": compare_with_etcd, "clients": many_clients, "previous": compare_with_previous}
+    tables = {"etcd": compare_with_etcd, "pause": compare_pauses, "clients": many_clients, "previous": compare_with_previous}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--previous", type=pathlib.Path, metavar="BUILD", help="also compare the renewal rate with this build directory")
-    parser.add_argument("--only", nargs="+", choices=tables, help="print only these tables")
+    parser.add_argument("--only", nargs="+", choices=tables, help="print only these tables; pause is one row of etcd")
     parser.add_argument("--handovers", type=int, default=300, help="handovers per deployment")
     parser.add_argument("--rounds", type=int, default=5, help="measurements of each renewal rate")
     parser.add_argument("--seconds", type=int, default=2, help="duration of each of these measurements")
-    parser.add_argument("--kills", type=int, default=3, help="server failures per deployment")
+    parser.add_argument("--kills", type=int, default=5, help="server failures per deployment")
     parser.add_argument("--requests", type=int, default=60, help=f"requests of each of the {CLIENTS} clients")
     options = parser.parse_args()
-    wanted = options.only or [name for name in tables if name != "previous" or options.previous]
+    wanted = options.only or [name for name in tables if name != "pause" and (name != "previous" or options.previous)]
     if "previous" in wanted and not options.previous:
         parser.error("--only previous requires --previous")
     for build in filter(None, (BUILD, options.previous)):

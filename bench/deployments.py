@@ -173,6 +173,16 @@ class OnPostgres(Agents):
         return 0, fail_over
 
 
+class OnPostgresWithoutHoldoff(OnPostgres):
+    title = "The same, without a hold-off"
+
+    def start_agents(self, store: str) -> None:
+        """Creates the epoch table as logged, because altering it would start a hold-off of LONG_TERM_S."""
+        script = subprocess.check_output([self.build / "electctl", "store", "schema", "app"], text=True, timeout=TIMEOUT_S)
+        self.primary.sql(script.replace("UNLOGGED ", ""), user="app")
+        super().start_agents(store)
+
+
 @functools.cache
 def etcd_messages() -> Any:
     with tempfile.TemporaryDirectory() as directory:
