@@ -31,6 +31,12 @@ def replicate_synchronously(server):
     server.sql("CHECKPOINT")  # the checkpointer publishes the setting
 
 
+def has_reconnected(pooler):
+    with contextlib.suppress(AssertionError):
+        return pooler.sql("SELECT 1", user="app")
+    return False
+
+
 def listed(agent):
     status, body = agent.json("GET", "/elections/default")
     return status == 200 and {one["election"]: one["name"] for one in body.get("leaders", [])}
@@ -95,7 +101,7 @@ def test_the_feed_reports_writes_with_reused_transaction_ids(primary, on, prefix
                 polls.append(data)
                 address.target = standby
                 primary.shut_down(signal.SIGQUIT)
-                pooler.sql("SELECT 1", user="app")  # it has replaced its connections
+                wait_for(lambda: has_reconnected(pooler), "PgBouncer")
 
         link.hold = switch_between_polls
         wait_for(lambda: listed(observer) == {"job": "a"}, "the new primary's election")
@@ -122,10 +128,13 @@ def test_a_standby_behind_a_pooler_serves_no_reads(primary, on, prefix):  # noqa
         link = Endpoint(pooler.start())
         agent = on(url_of(link)).start()
         log_epoch(primary, prefix)
+        standby.start()
         link.flowing.clear()
-        primary.restart_as_standby_of(standby.start())
+        primary.restart_as_standby_of(standby)
+        wait_for(lambda: has_reconnected(pooler), "PgBouncer")
         link.flowing.set()
-        wait_for(lambda: agent.json("GET", "/election/default/job")[0] == 412 and "read-only" in agent.output, "the agent to reject the standby")
+        assert agent.json("GET", "/election/default/job")[0] == 412
+        wait_for(lambda: "read-only" in agent.output, "the agent to reject the standby")
         link.stop()
 
 
