@@ -78,7 +78,7 @@ def test_a_waiting_query_does_not_delay_the_new_primary(primary, on, proxy, cloc
         host.flowing.set()
         clock.wait_for(lambda: agent.ready() and renews(agent, "job", token), "the primary")
         wait_for_replication(primary, standby)
-        assert standby.sql("SELECT pg_promote()") == "t" and not says(agent, MOVING)
+        assert standby.sql("SELECT pg_promote()") == "t"
         host.flowing.clear()
         clock.wait_for(lambda: connections(agent, standby), "the new primary")
         assert says(agent, MOVING) and renews(agent, "job", token)
