@@ -52,6 +52,8 @@ names 'int n_lanes;' && fail "a retired word in a name was accepted"
 grep -q 'src/base/x.c:1: retired word "lanes" in n_lanes; write worker' "$tmp/out" || fail "the retired word is not reported"
 names '/* Ends the tenure. */' && fail "a retired word in a comment was accepted"
 names $'struct a {\n};\nstruct a {\n};' && fail "a duplicate struct name was accepted"
+names 'void f(void) { fputs("x", stderr); }' && fail "stderr was accepted in a module of libelection"
+grep -q 'src/base/x.c:1: stderr is null in libelection.so' "$tmp/out" || fail "the stand-in is not reported"
 rm "$tmp/src/base/x.c"
 
 rm -r "$tmp/src/net"

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Checks that the C source uses the manual's vocabulary, and that no struct name is defined twice.
+"""Checks that the C source uses the manual's vocabulary, that no struct name is defined twice, and that libelection avoids its stand-ins.
 
 Usage: check_names.py [ROOT]. Prints each violation as file:line, and exits with status 1 if there is one or if no source was found.
 Strings are not checked, and neither is text in `backticks` in a comment, because stored and public names cannot change.
@@ -60,6 +60,10 @@ RETIRED_IN_NAMES = {
 # Public names, and names that protobuf-c derives from them (which also contain two underscores).
 PUBLIC = re.compile(r"min_tenure\w*|store_why|ELECTION_WORDS_BYTES|\w*__\w*|beat_(request|response)|METHOD_BEAT|BEAT")
 
+# libelection.so replaces these variables of the C library with null stand-ins (src/client/environ.c).
+STAND_INS = {"environ", "in6addr_any", "stdin", "stdout", "stderr"}
+LIBRARY = re.compile(r"src/(agent_client|base|client|core|http|net|store)/(?!embedded/|kubernetes/)")
+
 TOKEN = re.compile(r"""(?P<comment>/\*.*?\*/|//[^\n]*)|#\s*include[^\n]*|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|(?P<name>\w+)""", re.DOTALL)
 COMMENT_WORD = re.compile(r"`[^`\n]*`|[\w-]+\.lua|(?P<name>\w+)")
 STRUCT = re.compile(r"^\s*(?:static |const )*struct (\w+) \{", re.MULTILINE)
@@ -99,6 +103,9 @@ def check(root: pathlib.Path) -> list[str]:
         path, text = file.relative_to(root), file.read_text()
         problems += [f"{path}:1: {problem}" for problem in check_name(file.stem, IN_NAMES)]
         problems += [f"{path}:{line_of(text, offset)}: {problem}" for offset, problem in check_text(text)]
+        if LIBRARY.match(path.as_posix()):
+            problems += [f"{path}:{line_of(text, token.start())}: {token['name']} is null in libelection.so; see src/client/environ.c"
+                         for token in TOKEN.finditer(text) if token["name"] in STAND_INS]
         for match in STRUCT.finditer(text):
             structs[match[1]].append(f"{path}:{line_of(text, match.start(1))}")
     for name, places in structs.items():

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/fatal.h"
+
 #define US_PER_S  INT64_C(1000000)
 #define NS_PER_US 1000
 #define S_PER_DAY INT64_C(86400)
@@ -16,8 +18,7 @@ static int64_t read_us(clockid_t id)
     struct timespec t;
     if (clock_gettime(id, &t) != 0) {
         /* Leases are unsafe without a clock: continuing with a made-up time could elect two leaders. */
-        fputs("cannot read the system clock\n", stderr);
-        abort();
+        fatal_error("cannot read the system clock");
     }
     return (int64_t)t.tv_sec * US_PER_S + t.tv_nsec / NS_PER_US;
 }

@@ -3,8 +3,8 @@
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
+#include "base/fatal.h"
 #include "base/pool.h"
 
 /*
@@ -20,16 +20,13 @@ struct mem_source *mem_use(struct mem_source *new_source)
     return previous;
 }
 
-/* Calls the memory source's callback, if any, or aborts. It avoids stdio, which might allocate. */
+/* Calls the memory source's callback, if any, or aborts. */
 static _Noreturn void out_of_memory(void)
 {
-    static const char message[] = "out of memory\n";
     if (source != NULL && source->exhausted != NULL) {
         source->exhausted(source);
     }
-    ssize_t ignored = write(STDERR_FILENO, message, sizeof message - 1);
-    (void)ignored;
-    abort();
+    fatal_error("out of memory");
 }
 
 /* malloc(0) may return NULL, which would look like failure. */

@@ -5,6 +5,7 @@ base_lib = static_library(
     'buf.c',
     'clock.c',
     'error.c',
+    'fatal.c',
     'fd.c',
     'file.c',
     'flight.c',

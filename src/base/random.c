@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "base/fatal.h"
+
 static uint64_t rotate_left(uint64_t x, int k)
 {
     return x << k | x >> (64 - k);
@@ -38,8 +40,7 @@ void rng_seed_system(struct rng *rng)
         n = getrandom(&seed, sizeof seed, 0); /* a read this small is never partial */
     } while (n < 0 && errno == EINTR);
     if (n != (ssize_t)sizeof seed) {
-        fputs("cannot get random bytes from the kernel\n", stderr);
-        abort();
+        fatal_error("cannot get random bytes from the kernel");
     }
     rng_seed(rng, seed);
 }

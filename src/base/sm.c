@@ -1,8 +1,8 @@
 #include "base/sm.h"
 
 #include <assert.h>
-#include <stdio.h>
-#include <stdlib.h>
+
+#include "base/fatal.h"
 
 void sm_init(struct sm *sm, const struct sm_state *table, unsigned states, unsigned first)
 {
@@ -18,8 +18,7 @@ static const char *name_of(const struct sm *sm, unsigned state)
 void sm_move(struct sm *sm, unsigned to)
 {
     if (to >= sm->states || (sm->table[sm->now].next & SM_TO(to)) == 0) {
-        fprintf(stderr, "invalid state transition from %s to %s\n", name_of(sm, sm->now), name_of(sm, to));
-        abort();
+        fatal_error("invalid state transition from %s to %s", name_of(sm, sm->now), name_of(sm, to));
     }
     sm->now = to;
 }

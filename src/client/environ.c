@@ -4,6 +4,9 @@
  * The static libuv and jansson of some distributions refer to these variables directly, which the linker
  * rejects in a shared library. The references are in functions that libelection never calls (starting
  * programs, printing handles, reading files), so hidden definitions are enough.
+ *
+ * The stand-ins would also capture any use in our own code, so tools/check_names.py rejects these names in the
+ * library's modules. Use fatal_error() or the log instead of stderr.
  */
 #include <stddef.h>
 

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/fatal.h"
 #include "store/redis/quorum/internal.h"
 
 #define UNDOS_DEFAULT 65536
@@ -21,8 +22,8 @@ void quorum_fail(const struct quorum *q, const char *message)
         }
         return;
     }
-    (void)fprintf(stderr, "quorum invariant violated: %s\n", message);
-    abort(); /* stopping is safe, because the leases expire; continuing could elect two leaders */
+    /* stopping is safe, because the leases expire; continuing could elect two leaders */
+    fatal_error("quorum invariant violated: %s", message);
 }
 
 bool quorum_observe(struct quorum *q, uint64_t value)
