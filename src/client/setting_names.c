@@ -51,6 +51,23 @@ static const struct name_replacement *find_replacement(const char *at, const str
     return NULL;
 }
 
+/*
+ * Returns true if the word around `at` is a path, a URL or a host with a port. Such a word comes from the user,
+ * even if a part of it resembles a setting's name.
+ */
+static bool is_in_address(const char *message, const char *at)
+{
+    while (at > message && at[-1] != ' ') {
+        at--;
+    }
+    for (; *at != '\0' && *at != ' '; at++) {
+        if (at[0] == '/' || (at[0] == ':' && at[1] >= '0' && at[1] <= '9')) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void setting_names_translate(char *out, size_t bytes, const char *from)
 {
     setting_names_replace(out, bytes, from, library_names);
@@ -60,11 +77,14 @@ void setting_names_replace(char *out, size_t bytes, const char *from, const stru
 {
     size_t n = 0;
     char before = ' ';
+    const char *message = from;
+    bool quoted = false;
     while (*from != '\0' && n + 1 < bytes) {
         const struct name_replacement *pair =
-            is_name_char(before) || before == '.' ? NULL : find_replacement(from, pairs);
+            quoted || is_name_char(before) || before == '.' ? NULL : find_replacement(from, pairs);
         before = *from;
-        if (pair == NULL) {
+        quoted = quoted != (*from == '"');
+        if (pair == NULL || is_in_address(message, from)) {
             out[n++] = *from++;
             continue;
         }

@@ -7,8 +7,8 @@
 #include <stddef.h>
 
 /*
- * Copies the message `from` to `out`, replacing the agent's setting names with libelection's. Truncates the
- * result to `bytes`, including the terminator.
+ * Copies the message `from` to `out`, replacing the agent's setting names with libelection's. Quoted text,
+ * paths and addresses are copied unchanged. Truncates the result to `bytes`, including the terminator.
  */
 void setting_names_translate(char *out, size_t bytes, const char *from);
 

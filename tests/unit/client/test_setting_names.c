@@ -35,6 +35,17 @@ static void what_only_looks_like_one_stays(void **state)
     expect("", "");
 }
 
+static void quoted_text_paths_and_addresses_are_unchanged(void **state)
+{
+    expect("redis.tls: cannot load CA file \"redis.tls.ca\"; set redis.tls.ca",
+           "redis_tls: cannot load CA file \"redis.tls.ca\"; set redis_tls_ca");
+    expect("/run/old-redis.urls-2/s: no such file; check redis.urls",
+           "/run/old-redis.urls-2/s: no such file; check redis_urls");
+    expect("key_prefix/redis.sock down", "key_prefix/redis.sock down");
+    expect("redis.tls:6379 down", "redis.tls:6379 down");
+    expect("file \"a key_prefix", "file \"a key_prefix"); /* the message was truncated */
+}
+
 /* Every setting of the agent that the store could name. */
 static void every_setting_of_redis_is_known(void **state)
 {
@@ -71,6 +82,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(names_of_settings_become_those_of_options),
         cmocka_unit_test(what_only_looks_like_one_stays),
+        cmocka_unit_test(quoted_text_paths_and_addresses_are_unchanged),
         cmocka_unit_test(every_setting_of_redis_is_known),
         cmocka_unit_test(what_is_too_long_is_cut),
     };
