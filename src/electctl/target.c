@@ -148,11 +148,9 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
      * These setting names are also ordinary English words, so they are replaced only at the start of the
      * message.
      */
-    const struct name_replacement subjects[] = {{"store:", url},
-                                                {"project:", "election"},
-                                                {"kind:", "--kind"},
-                                                {"metadata:", "--metadata"},
-                                                {NULL, NULL}};
+    const struct name_replacement subjects[] = {
+        {"store:", url},     {"redis_tls:", "TLS"},       {"agent_tls:", "TLS"}, {"project:", "election"},
+        {"kind:", "--kind"}, {"metadata:", "--metadata"}, {NULL, NULL}};
     char text[ELECTION_TEXT_BYTES];
     const char *rest = text;
     size_t n = 0;
