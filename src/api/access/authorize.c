@@ -319,14 +319,25 @@ bool authorize_call(struct api_call *call)
     return true;
 }
 
-bool authorize_exchange_view(const struct api_worker *worker, const struct exchange *ex, struct str kind,
-                             struct str election)
+static bool has_role(const struct api_worker *worker, const struct exchange *ex, enum auth_role required,
+                     struct str kind, struct str election)
 {
     enum auth_role role;
     struct auth_caller caller = caller_of(ex);
-    const struct auth_action permission = {.role = AUTH_OBSERVER, .kind = kind, .election = election};
+    const struct auth_action permission = {.role = required, .kind = kind, .election = election};
     return worker->auth == NULL ||
            auth_authorize(worker->auth, &caller, &permission, false, &role) == AUTH_ALLOWED;
+}
+
+bool authorize_exchange_view(const struct api_worker *worker, const struct exchange *ex, struct str kind,
+                             struct str election)
+{
+    return has_role(worker, ex, AUTH_OBSERVER, kind, election);
+}
+
+bool authorize_campaign(const struct api_call *call, struct str kind, struct str election)
+{
+    return has_role(call->worker, call->ex, AUTH_CANDIDATE, kind, election);
 }
 
 bool authorize_view(const struct api_call *call, struct str kind, struct str election)

@@ -31,6 +31,9 @@ bool authorize_call(struct api_call *call);
 /* Returns whether the caller may observe this election. "*" stands for all kinds or elections. */
 bool authorize_view(const struct api_call *call, struct str kind, struct str election);
 
+/* Returns whether the caller may campaign in this election under some candidate name. */
+bool authorize_campaign(const struct api_call *call, struct str kind, struct str election);
+
 /* Like authorize_view(), for an HTTP request that is not a call, such as the metrics page. */
 bool authorize_exchange_view(const struct api_worker *worker, const struct exchange *ex, struct str kind,
                              struct str election);

@@ -8,9 +8,13 @@
  * candidate holds the alias's lease, the agent releases the new lease before responding. Every campaign
  * writes its own lease before it reads the alias, so at least one of two concurrent campaigns detects the
  * conflict.
+ *
+ * The check applies only to a caller that may campaign under both names. Otherwise the two elections belong to
+ * different teams, and one team could block the other's election or learn its leader.
  */
 #include "api/service/election.h"
 
+#include "api/access/authorize.h"
 #include "base/mem.h"
 
 struct alias_check {
@@ -99,7 +103,8 @@ bool path_alias_check(struct election_call *state, void (*done)(struct election_
     struct str kind;
     struct str election;
     if (!state->call->is_rest || request->renewed ||
-        !alias_name(request, state->call->arena, &kind, &election)) {
+        !alias_name(request, state->call->arena, &kind, &election) ||
+        !authorize_campaign(state->call, kind, election)) {
         return false;
     }
     struct alias_check *check = arena_zalloc(state->call->arena, sizeof *check);
