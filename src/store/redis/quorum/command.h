@@ -369,6 +369,7 @@ struct quorum_election {
  */
 struct quorum_reply {
     enum quorum_result result;
+    const char *error_code; /* for FAILED, a static string such as "OOM", or NULL if the code is unknown */
     bool committed;
     struct str name;
     uint64_t token;

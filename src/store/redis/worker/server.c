@@ -220,6 +220,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
         free_entry(entry);
         return EA_OK;
     } else if (remaining == 0) {
+        reply.error_code = failure != NULL ? failure->code.p : NULL;
         handle_failure(server, verb, failure);
         report_operation(entry, verb, reply.result != QUORUM_FAILED);
     }
@@ -265,6 +266,7 @@ static enum err on_batch_reply(struct redis_conn *conn, struct redis_call *call,
         }
         if (failure != NULL) {
             batch_failure = failure;
+            reply.error_code = failure->code.p;
         }
         if (verb == QUORUM_CLAIM && reply.result == QUORUM_OK) {
             pass_on_options(entry, item->command, &value->items[item->index]);
