@@ -80,6 +80,7 @@ store_redis_lib = static_library(
     'worker/broadcast.c',
     'worker/counts.c',
     'worker/deployment.c',
+    'worker/failure_report.c',
     'worker/group.c',
     'worker/health.c',
     'worker/redirect.c',

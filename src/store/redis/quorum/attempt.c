@@ -334,6 +334,7 @@ void attempt_reply(struct quorum *q, struct attempt *a, struct attempt_slot *s,
     if (reply->result == QUORUM_RECOVERING && !s->was_recovering) {
         node_suspect(q, node);
     }
+    attempt_remember_reply(a, s, reply);
     if (s->cmd.verb == QUORUM_TERM) {
         holdoff_record_term(q, a, reply);
     } else {
@@ -462,8 +463,15 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
 {
     struct election_request *request = a->request;
     HOLDS(q, I25, request != NULL);
+    struct quorum_node_report nodes[QUORUM_NODES_MAX];
+    bool reports_nodes = false;
     if (err == EA_UNAVAILABLE && reason != NULL) {
-        reason = root_cause(q, reason);
+        const char *cause = root_cause(q, reason);
+        /* The explanation for a missing quorum is complete if there is no other node or no command was sent. */
+        bool is_explained = cause != reason && (q->n == 1 || a->round == 0);
+        reports_nodes = q->hooks.failed != NULL && !is_explained && !q->stopped && a->ops != &restore_ops;
+        attempt_describe_nodes(q, a, nodes);
+        reason = cause;
     }
     coalesce_close(q, a);
     share_result(request);
@@ -476,6 +484,9 @@ void attempt_complete(struct quorum *q, struct attempt *a, enum err err, const c
         struct election_request *next = request->next;
         request->err = err;
         request->reason = str_of(reason);
+        if (reports_nodes) {
+            q->hooks.failed(q->hooks.arg, request, nodes);
+        }
         /*
          * If a read fails during a hold-off, report the hold-off in its result. Clients read before their
          * first campaign, and must be able to distinguish a hold-off from an outage.

@@ -89,6 +89,9 @@ struct attempt_slot {
     struct mono tracked_expires;
     struct mono tracked_at; /* when the lease was last seen */
     bool was_extended;
+    /* The node's last reply in any round, or NULL. replies.c maintains these fields for error messages. */
+    const char *reply_text;
+    const char *error_code;
 };
 
 /* The phases of an attempt. attempt.c describes them. */
@@ -332,6 +335,10 @@ unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a
 
 /* Waits a few milliseconds for a concurrent campaign to finish, and then calls ops->start again. */
 void attempt_retry_soon(struct quorum *q, struct attempt *a);
+
+/* These two functions are in replies.c. `out` has one element per node. */
+void attempt_remember_reply(struct attempt *a, struct attempt_slot *s, const struct quorum_reply *reply);
+void attempt_describe_nodes(const struct quorum *q, const struct attempt *a, struct quorum_node_report *out);
 
 /* Returns true if this attempt generated `token` for one of its own claims. */
 static inline bool attempt_tried(const struct attempt *a, uint64_t token)

@@ -19,6 +19,7 @@ quorum_lib = static_library(
     'recovery.c',
     'renew.c',
     'renew_round.c',
+    'replies.c',
     'resign.c',
     'restore.c',
     'resync.c',

@@ -91,6 +91,15 @@ const char *quorum_hello_unfit(const struct quorum_hello *hello, bool allow_evic
  */
 int64_t quorum_holdoff_left_ms(const struct quorum_holdoff *holdoff, int64_t term_ms, int64_t node_ms);
 
+/* One node's part in an operation that failed. */
+struct quorum_node_report {
+    const char *reply;      /* a static description of the node's last reply, or NULL if there was none */
+    const char *error_code; /* the code of an error reply, or NULL */
+    enum quorum_node_state state;
+    bool is_pending; /* a command is still waiting for its reply */
+    char holder;     /* in a read, a letter that stands for the lease's holder, and otherwise 0 */
+};
+
 struct quorum_hooks {
     void (*send)(void *arg, struct quorum_command *command);
     /*
@@ -110,6 +119,11 @@ struct quorum_hooks {
      * the default.
      */
     const char *(*explain)(void *arg);
+    /*
+     * Optional. Reports a request that fails because the nodes reached no decision. `nodes` has one element per
+     * node. The hook may replace request->reason with a text that lives as long as the request.
+     */
+    void (*failed)(void *arg, struct election_request *request, const struct quorum_node_report *nodes);
     void *arg;
 };
 

@@ -4,6 +4,7 @@
 
 #include "store/redis/worker/group.h"
 #include "base/mem.h"
+#include "store/redis/worker/failure_report.h"
 #include "store/redis/worker/health.h"
 
 /*
@@ -431,6 +432,7 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
                   .lost = worker->candidate_throttle != NULL ? lost : NULL,
                   .node = node,
                   .explain = explain,
+                  .failed = failure_report,
                   .arg = group},
     };
     group->quorum = quorum_new(&options, redis_now(worker));

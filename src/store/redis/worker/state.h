@@ -169,6 +169,10 @@ struct redis_store {
     atomic_uint_least64_t undos;
     atomic_uint_least64_t under_replicated;
 
+    /* The rate limit for warnings about failed requests (failure_report.c). */
+    atomic_int_least64_t next_failure_warning_us;
+    atomic_uint_least64_t unlogged_failures;
+
     /*
      * Two messages that any thread can post to worker 0. Each `_posted` flag is set while its message is in
      * flight.
