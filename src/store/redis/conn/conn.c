@@ -173,6 +173,9 @@ static const char *handshake_timeout_text(const struct redis_conn *conn)
     if (is_sentinel(conn)) {
         return conn->options.tls != NULL ? "handshake timed out; " SENTINEL_PLAIN_HINT : SENTINEL_SILENT;
     }
+    if (conn->last_run_id[0] != '\0') { /* an earlier connection worked, so the port is correct */
+        return "handshake timed out; the server is stalled or the network drops packets";
+    }
     return conn->options.tls != NULL ? "handshake timed out; check that this is a Redis port with TLS enabled"
                                      : "handshake timed out; check that this is a Redis port";
 }
