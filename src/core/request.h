@@ -116,6 +116,7 @@ struct election_info {
     size_t n_candidates;
     struct election_event *events; /* oldest first, at most ELECTION_EVENTS_KEPT */
     size_t n_events;
+    bool is_partial; /* on Redis, true if fewer than a majority of the nodes returned their events */
     struct election_options options;
     struct str checkpoint; /* set only by OP_GET_CHECKPOINT */
 };

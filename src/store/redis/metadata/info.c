@@ -14,6 +14,7 @@ struct history_call {
     struct redis_call call;
     struct history_read *read;
     unsigned node;
+    bool failed;
 };
 
 struct history_read {
@@ -21,6 +22,7 @@ struct history_read {
     struct redis_group *group;
     struct loop_timer timer;
     unsigned pending; /* the number of calls in flight; the last one frees this struct */
+    unsigned n_read;  /* the number of nodes that have returned the history without an error */
     bool finished;    /* true once the request has completed; its arena must then no longer be used */
     struct redis_history history;
     struct history_call calls[];
@@ -88,6 +90,7 @@ static void fill_result(struct history_read *read)
         redis_history_fill(&read->history, redis_now(worker), request);
         request->info.n_events = 0;
     }
+    request->info.is_partial = read->n_read < read->history.quorum;
     if (request->lease.leader.n > 0) {
         return;
     }
@@ -141,9 +144,12 @@ static enum err add_reply(const struct history_call *call, const struct resp_val
 
 static enum err on_reply(struct redis_conn *conn, struct redis_call *call, const struct resp_value *value)
 {
-    const struct history_call *self = CONTAINER_OF(call, struct history_call, call);
+    struct history_call *self = CONTAINER_OF(call, struct history_call, call);
     enum err err = self->read->finished ? EA_OK : add_reply(self, value);
+    bool is_candidate_list = call->replies == 1;
+    self->failed = self->failed || err != EA_OK || (value->type == RESP_ERROR && !is_candidate_list);
     if (call->replies == 0) {
+        self->read->n_read += self->failed ? 0 : 1;
         end_call(self->read);
     }
     return err;
@@ -160,7 +166,8 @@ static void read_node(struct history_read *read, unsigned node, struct redis_ser
     struct str kind = read->request->kind;
     struct str election = read->request->election;
     char key[REDIS_KEY_BYTES_MAX];
-    read->calls[node] = (struct history_call){{.replies = 3, .reply = on_reply, .lost = on_lost}, read, node};
+    read->calls[node] =
+        (struct history_call){{.replies = 3, .reply = on_reply, .lost = on_lost}, read, node, false};
     read->pending++;
     struct buf *out = server_call(server, &read->calls[node].call);
     resp_command(out, RESP_ARGV(STR("HGETALL"), redis_key_str(keys, REDIS_KEY_META, kind, election, key)));
