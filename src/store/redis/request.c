@@ -32,6 +32,7 @@ struct redis_request {
         options; /* the election's stored options if they are known, and otherwise those in the campaign */
     struct election_request *subrequest; /* a history read or a resignation; NULL until one is needed */
     struct mono locked_until;
+    struct str unchecked_reason; /* why the delay could not be checked, or empty */
 };
 
 enum step_result {
@@ -225,6 +226,9 @@ static enum step_result track_leader(struct redis_request *self)
  * options, and because a lease may have expired since the first check. If the new lease was granted during
  * the delay, the store resigns it and reports the candidate as not elected.
  *
+ * A delay that cannot be checked is not skipped. If a majority of the nodes does not return the history, the
+ * campaign fails with EA_UNAVAILABLE, and a new lease is resigned.
+ *
  * A campaign by the successor that a handover named is exempt (E10).
  */
 
@@ -235,6 +239,11 @@ static enum step_result submit_subrequest(struct redis_request *self, enum elect
     if (self->subrequest == NULL) {
         self->subrequest = arena_alloc(campaign->arena, sizeof *self->subrequest);
     }
+    /* A read gets half of the remaining time, so that the campaign or resignation can follow if it times out. */
+    struct mono deadline = campaign->deadline;
+    if (op == OP_INFO && deadline.us != MONO_NEVER.us) {
+        deadline.us -= mono_sub(deadline, mono_min(deadline, loop_now(self->worker->loop))) / 2;
+    }
     *self->subrequest = (struct election_request){
         .op = op,
         .kind = campaign->kind,
@@ -243,7 +252,7 @@ static enum step_result submit_subrequest(struct redis_request *self, enum elect
         .token = op == OP_RESIGN ? campaign->lease.token : 0,
         .version = op == OP_RESIGN ? campaign->lease.version : (struct lease_version){0},
         .start = campaign->start,
-        .deadline = campaign->deadline,
+        .deadline = deadline,
         .arena = campaign->arena,
         .done = resume,
         .user = self,
@@ -273,9 +282,22 @@ static bool is_locked(struct redis_request *self)
     return self->locked_until.us != 0;
 }
 
-/* Completes a campaign without a winner, and reports when the lock delay ends. */
+/* Returns the error message for a subrequest that did not read the whole history. */
+static struct str explain_unchecked_delay(const struct redis_request *self)
+{
+    const struct election_request *read = self->subrequest;
+    struct str cause = read->reason.n > 0
+                           ? read->reason
+                           : STR("a majority of Redis nodes did not return the election's history");
+    return arena_format(read->arena, "cannot check the lock delay: %.*s", STR_ARG(cause));
+}
+
+/* Completes a campaign without a winner, and reports when the lock delay ends or why that is unknown. */
 static enum step_result report_lock_delay(struct redis_request *self)
 {
+    if (self->unchecked_reason.n > 0) {
+        return fail(self, EA_UNAVAILABLE, self->unchecked_reason);
+    }
     election_request_clear(&self->copy, EA_OK, STR(""));
     self->copy.lease = (struct election_lease){.expires = self->locked_until, .options = self->options};
     election_request_block(&self->copy, BLOCK_LOCK_DELAY, self->locked_until);
@@ -296,7 +318,18 @@ static enum step_result read_history_before_campaign(struct redis_request *self)
 
 static enum step_result reject_early_campaign(struct redis_request *self)
 {
-    if (self->subrequest == NULL || self->subrequest->err != EA_OK) {
+    const struct election_request *read = self->subrequest;
+    /*
+     * If the lease could not be read, the campaign reports the cause itself, such as a hold-off. Should it win,
+     * the check after the grant still applies.
+     */
+    if (read == NULL || (read->err != EA_OK && read->err != EA_NOT_FOUND)) {
+        return STEP_NEXT;
+    }
+    if (read->info.is_partial && read->lease.leader.n == 0) {
+        return fail(self, EA_UNAVAILABLE, explain_unchecked_delay(self));
+    }
+    if (read->err != EA_OK) {
         return STEP_NEXT;
     }
     /*
@@ -305,7 +338,7 @@ static enum step_result reject_early_campaign(struct redis_request *self)
      */
     self->options = self->copy.options;
     bool locked = is_locked(self);
-    return locked && self->subrequest->lease.leader.n == 0 ? report_lock_delay(self) : STEP_NEXT;
+    return locked && read->lease.leader.n == 0 ? report_lock_delay(self) : STEP_NEXT;
 }
 
 static enum step_result read_history_after_grant(struct redis_request *self)
@@ -328,7 +361,9 @@ static enum step_result read_history_after_grant(struct redis_request *self)
 
 static enum step_result resign_early_grant(struct redis_request *self)
 {
-    if (self->subrequest->err != EA_OK || !is_locked(self)) {
+    if (self->subrequest->err != EA_OK || self->subrequest->info.is_partial) {
+        self->unchecked_reason = explain_unchecked_delay(self);
+    } else if (!is_locked(self)) {
         return STEP_FINISH;
     }
     return submit_subrequest(self, OP_RESIGN);
@@ -423,6 +458,7 @@ void redis_request_submit(struct redis_worker *worker, struct election_request *
     self->worker = worker;
     self->next_step = 0;
     self->subrequest = NULL;
+    self->unchecked_reason = STR("");
     run_steps(self);
 }
 
