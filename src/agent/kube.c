@@ -16,6 +16,7 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
                                  .loop = agent->loops[0],
                                  .from = config->kube_in_cluster ? KUBE_FROM_POD : KUBE_FROM_FILE,
                                  .kubeconfig = config->kube_config,
+                                 .shares_backoff = true,
                              },
                              &reason);
     if (err == EA_NOT_ENABLED && config->kube_config != NULL) {

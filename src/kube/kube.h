@@ -55,6 +55,11 @@ struct kube_options {
      */
     const char *kubeconfig;
     const char *user_agent; /* Defaults to "election-agent". */
+    /*
+     * If true, a 429 or repeated failures also delay the client's other requests (client/backoff.c). The
+     * sidecar does not need this, because its state machine sends one request at a time.
+     */
+    bool shares_backoff;
 };
 
 /*
@@ -81,6 +86,16 @@ const char *kube_server(const struct kube *kube);
 
 struct loop *kube_loop(const struct kube *kube);
 
+/* Returns true if the latest reads or the latest writes have all failed. Requires shares_backoff. */
+bool kube_is_failing(const struct kube *kube);
+
+/* How a request is treated while the client backs off. */
+enum kube_priority {
+    KUBE_NORMAL,
+    KUBE_URGENT,    /* is sent even before the Retry-After of another request has passed */
+    KUBE_IMMEDIATE, /* like KUBE_URGENT, and its first attempt is never delayed */
+};
+
 /* The body of KUBE_PATCH is a JSON merge patch (RFC 7386). */
 enum kube_method { KUBE_GET, KUBE_POST, KUBE_PUT, KUBE_PATCH };
 
@@ -100,6 +115,9 @@ struct kube_request {
     size_t response_bytes_max; /* 0 selects KUBE_BODY_BYTES. */
     struct mono deadline;      /* The deadline for all attempts together. May be MONO_NEVER. */
     bool no_retry;
+    enum kube_priority priority;
+    bool no_wait;    /* Fail instead of waiting while the client backs off. */
+    bool is_dry_run; /* The path asks the API server to store nothing. */
     /*
      * Optional. Receives the body of a 2xx response in pieces as it arrives. If on_body is set, `response`
      * stays empty. The first call passes no bytes and signals that the headers have arrived.
@@ -120,7 +138,7 @@ struct kube_request {
      *   EA_NOT_FOUND        404
      *   EA_HELD             409; `reason` is AlreadyExists or Conflict
      *   EA_INVALID          400, 405, 415 or 422
-     *   EA_EXHAUSTED        429 on the last attempt
+     *   EA_EXHAUSTED        429 on the last attempt, or not sent because the client backs off
      *   EA_UNAVAILABLE      5xx on the last attempt, 410 (list again), or any other status
      *   EA_TIMEOUT          the deadline passed
      *   EA_IO               the connection failed
@@ -149,6 +167,9 @@ struct kube_request {
  * GET is also retried if the connection breaks.
  */
 void kube_send(struct kube *kube, struct kube_request *request);
+
+/* Sets `no_wait` on a request in progress. If that fails the request, `done` is called later. */
+void kube_stop_waiting(struct kube_request *request);
 
 /*
  * Cancels the request without calling `done`. A write may already have been applied. Does nothing if the

@@ -381,6 +381,9 @@ static void send_request(struct kube *kube, struct kube_lease_call *call, enum k
         .body = body,
         .deadline = call->deadline,
         .no_retry = call->no_retry,
+        .priority = call->priority,
+        .no_wait = call->no_wait,
+        .is_dry_run = call->dry_run,
         .done = on_response,
     };
     kube_send(kube, &call->request);

@@ -68,6 +68,8 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out);
 struct kube_lease_call {
     struct mono deadline;
     bool no_retry;
+    enum kube_priority priority;
+    bool no_wait;
     bool dry_run; /* The API server validates the write and responds as usual, but stores nothing. */
     void (*done)(struct kube_lease_call *call);
     void *user;

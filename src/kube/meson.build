@@ -8,6 +8,7 @@ kube_lib = static_library(
     'auth/exec.c',
     'auth/kubeconfig.c',
     'auth/yaml_value.c',
+    'client/backoff.c',
     'client/client.c',
     'client/easy.c',
     'client/proxy.c',

@@ -384,7 +384,8 @@ static void start_stream(struct kube_watch *w)
         .what = w->options.what,
         .path = buf_str(&path),
         .deadline = mono_add_ms(loop_now(loop), (seconds + STREAM_GRACE_S) * 1000),
-        .no_retry = true, /* The watch does its own retries. */
+        .no_retry = true,           /* The watch does its own retries. */
+        .priority = KUBE_IMMEDIATE, /* A delayed stream would leave the cache stale without any report. */
         .on_body = on_bytes,
         .done = on_stream_done,
     };

@@ -23,8 +23,7 @@ def test_a_failed_checkpoint_or_handover_changes_nothing_and_can_be_repeated(age
     token = campaign(agent, "job", "a", LONG)[1]["token"]
     requests = [(CHECKPOINT, {"leader": "a", "token": token, "value": "new"}), ("/election/job", {"leader": "b", "term": LONG, "from": "a"})]
     assert agent.json("PUT", CHECKPOINT, {"leader": "a", "value": "old"})[0] == 200
-    # The store retries a 500 until the request's deadline, so its message depends on the step that the deadline interrupts.
-    for failure, cause in (403, "forbidden"), (500, "store unavailable"):
+    for failure, cause in (403, "forbidden"), (500, "etcdserver"):
         kube.heal()
         fault = fail_writes(kube, "job", failure)
         for path, body in requests:

@@ -190,6 +190,7 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
     struct kube *kube = mem_zalloc(sizeof *kube);
     *out = NULL;
     kube->loop = options->loop;
+    kube->backoff.enabled = options->shares_backoff;
     kube->user_agent = mem_text(str_of(options->user_agent != NULL ? options->user_agent : "election-agent"));
     enum err err = kube_access_load(&kube->access, options, error);
     if (err == EA_OK) {
@@ -246,6 +247,7 @@ void kube_close(struct kube *kube)
 {
     assert(kube->transfers == NULL);
     kube->closing = true;
+    loop_timer_stop(kube->loop, &kube->backoff.timer);
     kube->close_task.run = run_close;
     loop_at_end(kube->loop, LOOP_STAGE_FREE, &kube->close_task);
 }

@@ -42,6 +42,25 @@ struct kube_resolver {
     uv_poll_t poll;            /* Waits for `lookup` to complete. */
 };
 
+enum kube_direction { KUBE_READS, KUBE_WRITES, KUBE_DIRECTIONS };
+
+/* The backoff that all requests of a client share. See backoff.c. */
+struct kube_backoff {
+    bool enabled;
+    struct mono paused_until; /* When the Retry-After of every 429 has passed. */
+    struct mono pause_limit;  /* The latest time to which the current pause can be extended. */
+    struct error pause_cause;
+    bool throttling_logged;
+    unsigned failures[KUBE_DIRECTIONS];   /* The number of consecutive failed attempts. */
+    struct error causes[KUBE_DIRECTIONS]; /* The error of the last one. */
+    /* While requests are failing, one attempt is chosen per interval. */
+    int64_t interval_ms;
+    struct mono next_attempt_at;
+    enum kube_direction last_chosen;
+    struct loop_timer timer;
+    struct mono timer_at; /* 0 while the timer is stopped. */
+};
+
 struct kube {
     struct loop *loop;
     struct kube_access access;
@@ -52,6 +71,7 @@ struct kube {
     uv_timer_t timer; /* Drives libcurl's timeouts. It uses real time even if the loop has a virtual clock. */
     struct kube_credential credential;
     struct kube_resolver resolver;
+    struct kube_backoff backoff;
     struct kube_transfer *transfers;
     unsigned handles; /* The number of open libuv handles. The client is freed after the last one closes. */
     bool closing;
@@ -74,6 +94,8 @@ struct kube_transfer {
     struct loop_timer deadline;
     struct loop_task begin; /* Defers the first attempt, so that `done` never runs inside kube_send(). */
     unsigned attempts;
+    struct mono attempt_began;
+    bool is_chosen; /* The backoff has chosen this transfer for its next attempt. */
     unsigned sends; /* The number of times that libcurl has sent the request in the current attempt. */
     /* True if the request was already retried with a new credential after a 401. */
     bool credential_refreshed;
@@ -82,7 +104,7 @@ struct kube_transfer {
 
 /* --- transfer.c --- */
 
-enum { KUBE_WAITING, KUBE_RUNNING, KUBE_PAUSING, KUBE_FINISHED, KUBE_TRANSFER_STATES };
+enum { KUBE_WAITING, KUBE_RUNNING, KUBE_PAUSING, KUBE_HELD, KUBE_FINISHED, KUBE_TRANSFER_STATES };
 extern const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES];
 
 /* Handles a transfer that libcurl has finished, successfully or not. */
@@ -91,6 +113,25 @@ void kube_transfer_complete(struct kube_transfer *transfer, CURLcode code);
 /* These functions resume or fail all transfers that are waiting for a credential or a DNS lookup. */
 void kube_transfers_resume(struct kube *kube);
 void kube_transfers_fail(struct kube *kube, const struct error *error);
+
+/* Makes a transfer in the state KUBE_HELD call kube_backoff_admit() again, in the next loop iteration. */
+void kube_transfer_release(struct kube_transfer *transfer);
+
+/* --- backoff.c --- */
+
+#define KUBE_STATUS_THROTTLED 429
+
+/* Decides about the transfer's next attempt. After KUBE_HOLD, kube_transfer_release() is called later. */
+enum kube_admission { KUBE_SEND, KUBE_HOLD, KUBE_REJECT };
+enum kube_admission kube_backoff_admit(struct kube_transfer *transfer);
+/*
+ * These functions record the result of an attempt. Every response that is not worth retrying, such as 404,
+ * counts as a success. For a failure, the request's `status` and `error` must be set.
+ */
+void kube_backoff_record_success(struct kube_transfer *transfer);
+void kube_backoff_record_failure(struct kube_transfer *transfer);
+/* Returns the error of the earlier attempt that delays requests like this one, or NULL. */
+const char *kube_backoff_cause(const struct kube_transfer *transfer);
 
 /* --- easy.c --- */
 

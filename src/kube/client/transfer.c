@@ -6,6 +6,8 @@
  *  RUNNING   libcurl performs the request. A retryable failure leads to PAUSING. The first 401 response
  *            leads to WAITING, to get a new credential.
  *  PAUSING   The transfer waits for the retry delay, and then moves to WAITING.
+ *  HELD      The backoff of the whole client (backoff.c) delays the attempt. The transfer comes from
+ *            WAITING and returns there.
  *  FINISHED  The request has a final result, has timed out or was canceled. Any state can lead here.
  */
 #include <assert.h>
@@ -14,10 +16,16 @@
 #include "base/mem.h"
 #include "kube/client/internal.h"
 
+/* An attempt that times out sooner than this had too little time to show that the server is failing. */
+#define UNRESPONSIVE_MS 2000
+
 const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES] = {
-    [KUBE_WAITING] = {"waiting", SM_TO(KUBE_RUNNING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_FINISHED), false},
+    [KUBE_WAITING] = {"waiting",
+                      SM_TO(KUBE_RUNNING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_HELD) | SM_TO(KUBE_FINISHED),
+                      false},
     [KUBE_RUNNING] = {"running", SM_TO(KUBE_WAITING) | SM_TO(KUBE_PAUSING) | SM_TO(KUBE_FINISHED), false},
     [KUBE_PAUSING] = {"pausing", SM_TO(KUBE_WAITING) | SM_TO(KUBE_FINISHED), false},
+    [KUBE_HELD] = {"held", SM_TO(KUBE_WAITING) | SM_TO(KUBE_FINISHED), false},
     [KUBE_FINISHED] = {"over", 0, true},
 };
 
@@ -94,11 +102,47 @@ static bool is_write(const struct kube_request *request)
 
 static bool start_when_ready(struct kube_transfer *t);
 
+/* Fails a request that the backoff has held back. Its own last error, if any, is the best explanation. */
+static void finish_held(struct kube_transfer *t)
+{
+    struct kube_request *request = t->request;
+    const char *cause = kube_backoff_cause(t);
+    if (request->error.text[0] != '\0') {
+        finish(t, request->error.code);
+        return;
+    }
+    (void)error_set(&request->error, EA_EXHAUSTED,
+                    "request not sent while backing off from the API server: %s",
+                    cause != NULL ? cause : request->what);
+    finish(t, EA_EXHAUSTED);
+}
+
+static void start_or_hold(struct kube_transfer *t)
+{
+    switch (kube_backoff_admit(t)) {
+    case KUBE_SEND:
+        start_when_ready(t);
+        break;
+    case KUBE_HOLD:
+        sm_move(&t->sm, KUBE_HELD);
+        break;
+    case KUBE_REJECT:
+        finish_held(t);
+        break;
+    }
+}
+
+void kube_transfer_release(struct kube_transfer *t)
+{
+    sm_move(&t->sm, KUBE_WAITING);
+    loop_at_start(t->kube->loop, &t->begin);
+}
+
 static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct kube_transfer *t = CONTAINER_OF(timer, struct kube_transfer, pause);
     sm_move(&t->sm, KUBE_WAITING);
-    start_when_ready(t);
+    start_or_hold(t);
 }
 
 /*
@@ -116,7 +160,10 @@ static void retry_or_finish(struct kube_transfer *t, enum err err, bool is_retry
     }
     release_easy(t);
     sm_move(&t->sm, KUBE_PAUSING);
-    loop_timer_start(loop, &t->pause, at);
+    /* The backoff makes such a request wait for Retry-After, in a state that kube_stop_waiting() can end. */
+    bool will_be_held = t->kube->backoff.enabled && t->request->status == KUBE_STATUS_THROTTLED &&
+                        t->request->priority == KUBE_NORMAL;
+    loop_timer_start(loop, &t->pause, will_be_held ? loop_now(loop) : at);
 }
 
 static void start_attempt(struct kube_transfer *t)
@@ -125,6 +172,7 @@ static void start_attempt(struct kube_transfer *t)
     t->easy = kube->spare != NULL ? kube->spare : curl_easy_init();
     kube->spare = NULL;
     t->attempts++;
+    t->attempt_began = loop_now(kube->loop);
     t->sends = 0;
     t->curl_error[0] = '\0';
     buf_clear(&t->response);
@@ -207,11 +255,17 @@ static void handle_response(struct kube_transfer *t, long status)
     (void)curl_easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &retry_after);
     request->status = (int)status;
     request->retry_after_us = result.is_retryable ? kube_retry_after_us((int64_t)retry_after) : 0;
+    if (!result.is_retryable) {
+        kube_backoff_record_success(t);
+    }
     if (result.err == EA_OK) {
         finish(t, EA_OK);
         return;
     }
     kube_set_status_error(request, result.err, status, buf_str(&t->response));
+    if (result.is_retryable) {
+        kube_backoff_record_failure(t);
+    }
     /*
      * The server may have applied a failed write in two cases. Either the status is 5xx, or libcurl sent the
      * request more than once. libcurl silently resends a request when a reused connection closes.
@@ -239,6 +293,7 @@ static void handle_transport_error(struct kube_transfer *t, CURLcode code)
     (void)error_set(&request->error, EA_IO, "%s: %s: %s", request->what, kube_server(t->kube), reason);
     request->status = 0;
     request->retry_after_us = 0;
+    kube_backoff_record_failure(t);
     if (sent == 0) {
         kube_resolver_invalidate(t->kube);
     }
@@ -276,11 +331,18 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
         (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && sent > 0);
+    if (request->error.text[0] == '\0' && sm_now(&t->sm) == KUBE_HELD) {
+        finish_held(t);
+        return;
+    }
     if (request->error.text[0] != '\0') { /* Keep the previous attempt's error as the cause. */
         (void)error_wrap(&request->error, "request timed out");
     } else {
         (void)error_set(&request->error, EA_TIMEOUT, "%s: %s did not respond in time", request->what,
                         kube_server(t->kube));
+        if (t->easy != NULL && !mono_before(loop_now(loop), mono_add_ms(t->attempt_began, UNRESPONSIVE_MS))) {
+            kube_backoff_record_failure(t);
+        }
     }
     finish(t, EA_TIMEOUT);
 }
@@ -289,7 +351,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
 
 static void run_begin(struct loop *loop, struct loop_task *task)
 {
-    start_when_ready(CONTAINER_OF(task, struct kube_transfer, begin));
+    start_or_hold(CONTAINER_OF(task, struct kube_transfer, begin));
 }
 
 void kube_send(struct kube *kube, struct kube_request *request)
@@ -327,6 +389,14 @@ void kube_send(struct kube *kube, struct kube_request *request)
         loop_timer_start(kube->loop, &t->deadline, request->deadline);
     }
     loop_at_start(kube->loop, &t->begin);
+}
+
+void kube_stop_waiting(struct kube_request *request)
+{
+    request->no_wait = true;
+    if (request->transfer != NULL && sm_now(&request->transfer->sm) == KUBE_HELD) {
+        kube_transfer_release(request->transfer);
+    }
 }
 
 void kube_cancel(struct kube *kube, struct kube_request *request)

@@ -40,6 +40,11 @@ static struct kube_lease_call *new_request(struct cas_call *call)
 {
     struct kube_lease_call *request = mem_zalloc(sizeof *request);
     request->deadline = call->deadline;
+    /* Each leader gets one attempt without delay, because other Leases may have caused the failures. */
+    request->priority = !call->urgent                  ? KUBE_NORMAL
+                        : call->follows_failed_renewal ? KUBE_URGENT
+                                                       : KUBE_IMMEDIATE;
+    request->no_wait = call->delays_renewal;
     request->done = on_response;
     request->user = call;
     call->state = request;
@@ -69,6 +74,12 @@ static void cancel(struct cas_store *cas, struct cas_call *call)
 {
     kube_lease_cancel(call->state);
     mem_free(call->state);
+}
+
+static void stop_waiting(struct cas_store *cas, struct cas_call *call)
+{
+    struct kube_lease_call *request = call->state;
+    kube_stop_waiting(&request->request);
 }
 
 static void write_key(struct str kind, struct str election, struct buf *out)
@@ -109,6 +120,7 @@ const struct cas_backend kubernetes_cas_backend = {
     .read = read_lease,
     .write = write_lease,
     .cancel = cancel,
+    .stop_waiting = stop_waiting,
     .on_failure = on_failure,
     .on_rollback = on_rollback,
     .share_candidate = candidates_share,

@@ -24,7 +24,9 @@ struct kubernetes;
 struct permission_check {
     struct kube_lease_call call;
     struct loop_timer retry_timer;
+    struct mono next_recheck_at; /* Limits the rate of checks while they pass and other requests fail. */
     bool passed;
+    bool was_denied; /* True if the check has failed in a way that needs an operator, and not passed since. */
     bool is_recheck; /* True if the check passed earlier and is being repeated because a request failed. */
     char failure[sizeof((struct error *)0)->text]; /* The last reported error, or empty. */
 };

@@ -47,6 +47,7 @@ static enum err open_kube(struct kubernetes *self, const struct kubernetes_optio
                                  .loop = self->cas.loop,
                                  .from = options->in_cluster ? KUBE_FROM_POD : KUBE_FROM_FILE,
                                  .kubeconfig = options->kubeconfig,
+                                 .shares_backoff = true,
                              },
                              error);
     if (err != EA_OK) {

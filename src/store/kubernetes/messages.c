@@ -63,7 +63,9 @@ static void on_response(struct kube_lease_call *call)
     } else if (call->err == EA_NOT_FOUND) {
         channel->lease.version[0] = '\0';
     }
-    if (channel->tries >= TRIES_MAX) {
+    /* Another try would only add load if the API server has refused the request or the client backs off. */
+    bool refused = call->err == EA_EXHAUSTED || call->err == EA_DENIED || call->err == EA_UNAUTHENTICATED;
+    if (refused || channel->tries >= TRIES_MAX) {
         drop_first(channel);
     }
     send_next(store);

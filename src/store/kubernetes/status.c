@@ -46,6 +46,15 @@ void status_report(struct kubernetes *store)
     cas_set_status(&store->cas, &status);
 }
 
+/*
+ * Returns true if a call was throttled while other requests still succeed. The store then stays ready, because
+ * leaders could not renew through an agent that its load balancer has removed.
+ */
+static bool is_only_throttled(const struct kubernetes *store, const struct kube_lease_call *call)
+{
+    return call->err == EA_EXHAUSTED && !kube_is_failing(store->kube);
+}
+
 /* --- reachability probe: a read that checks whether a watch without events is idle or disconnected --- */
 
 static bool is_silent_for(const struct reachability_probe *probe, int64_t ms)
@@ -74,7 +83,9 @@ static void on_probe_response(struct kube_lease_call *call)
         }
         probe->last_contact = clock_mono(&clock_system);
         probe->error = ERROR_NONE;
-    } else if (is_silent_for(probe, PROBE_AFTER_MS + PROBE_TIMEOUT_MS)) {
+    } else if (is_only_throttled(store, call) && !is_silent_for(probe, PROBE_AFTER_MS)) {
+        probe->error = ERROR_NONE; /* requests succeed and the watch delivers events again */
+    } else if (!is_only_throttled(store, call) && is_silent_for(probe, PROBE_AFTER_MS + PROBE_TIMEOUT_MS)) {
         (void)error_set(&probe->error, call->err, "%s", call->error.text);
     }
     status_report(store);
@@ -119,12 +130,15 @@ static void on_check_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
     struct permission_check *check = &store->check;
-    if (dry_run_passed(call->err)) {
+    if (dry_run_passed(call->err) ||
+        (check->is_recheck && !check->was_denied && is_only_throttled(store, call))) {
         check->passed = true;
         check->is_recheck = false;
+        check->was_denied = false;
         status_report(store);
         return;
     }
+    check->was_denied = check->was_denied || needs_operator(call->err);
     /*
      * Report an error only if it differs from the previous one. During the first check at startup, also skip
      * errors that need no operator action. Those mean that the API server is unreachable, which the watch
@@ -170,7 +184,9 @@ void status_recheck(struct kubernetes *store)
         check->passed = false;
         check->is_recheck = true;
         check->failure[0] = '\0';
-        send_check(store);
+        loop_timer_start(store->cas.loop, &check->retry_timer, check->next_recheck_at);
+        check->next_recheck_at =
+            mono_add_ms(mono_max(check->next_recheck_at, loop_now(store->cas.loop)), CHECK_RETRY_MS);
     }
 }
 

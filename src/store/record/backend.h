@@ -31,6 +31,8 @@ struct cas_call {
     const struct election_id *id;
     struct mono deadline;
     bool urgent; /* true if the call is for a renewal, which the back end should send before other calls */
+    bool follows_failed_renewal; /* a call for a renewal has failed since the record was last written */
+    bool delays_renewal;         /* the call is not urgent, but a renewal is queued behind it */
     bool changes_leader; /* the write starts or ends a lease, so other processes should learn of it quickly */
     void *state;         /* for the back end's own use */
 };
@@ -88,6 +90,11 @@ struct cas_backend {
      * not be sent.
      */
     void (*cancel)(struct cas_store *store, struct cas_call *call);
+    /*
+     * Optional. Called when `delays_renewal` becomes true for a call in progress. The back end should fail such
+     * a call instead of holding it back.
+     */
+    void (*stop_waiting)(struct cas_store *store, struct cas_call *call);
     /* Optional. Called when a read or write has failed. */
     void (*on_failure)(struct cas_store *store);
     /*

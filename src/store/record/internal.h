@@ -20,6 +20,8 @@ struct cas_job {
     struct loop_timer deadline;
     /* Set when a campaign that lost tries to store its election options. It gets only one try. */
     bool tried_side_write;
+    bool is_renewal;
+    struct str cause; /* the last failure of the back end while the request waited; in the request's arena */
     /*
      * A sequence number from store->order, taken when the request arrived. A back-end call with a higher
      * call_order began after the request arrived.
@@ -52,6 +54,8 @@ struct cas_entry {
     bool expiry_pending;  /* the lease has expired, but its `expired` event has not been emitted yet */
     bool needs_undo;      /* a grant was applied after its request had failed, so it must be rolled back */
     bool outcome_unknown; /* the last write may or may not have been applied, so the record must be reread */
+    bool renewal_failed;  /* see cas_call.follows_failed_renewal */
+    unsigned n_renewals;  /* the number of queued renewals */
     struct cas_job *first;
     struct cas_job **end;
 

@@ -59,13 +59,19 @@ static void dequeue(struct cas_job *job)
         entry->end = job->link;
     }
     job->link = NULL;
+    entry->n_renewals -= job->is_renewal ? 1 : 0;
     if (entry->write_waiter == job) {
         entry->write_waiter = NULL;
     }
 }
 
+/* Fails a request. If `reason` is only a symptom, such as a timeout, the message also reports the cause. */
 static void reject(struct cas_job *job, struct str reason)
 {
+    if (job->cause.n > 0 && memmem(reason.p, reason.n, job->cause.p, job->cause.n) == NULL) {
+        reason =
+            arena_format(job->request->arena, "%.*s; last error: %.*s", STR_ARG(reason), STR_ARG(job->cause));
+    }
     dequeue(job);
     cas_reject(job, EA_UNAVAILABLE, reason);
 }
@@ -96,6 +102,24 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     entry_process(entry);
 }
 
+/* A campaign by the current leader renews its lease too. */
+static bool is_renewal(const struct cas_entry *entry, const struct election_request *request)
+{
+    return request->op == OP_RENEW ||
+           (request->op == OP_CAMPAIGN && view_has_active_lease(&entry->view, now_of(entry)) &&
+            str_eq(view_leader(&entry->view), request->candidate));
+}
+
+/* Keeps a call that the back end holds back from delaying the renewal that was just queued. */
+static void make_way_for_renewal(struct cas_entry *entry)
+{
+    const struct cas_backend *backend = entry->store->backend;
+    if (entry->call != CALL_NONE && !entry->io.urgent && backend->stop_waiting != NULL) {
+        entry->io.delays_renewal = true;
+        backend->stop_waiting(entry->store, &entry->io);
+    }
+}
+
 void entry_enqueue(struct cas_entry *entry, struct cas_job *job)
 {
     struct loop *loop = entry->store->loop;
@@ -105,6 +129,11 @@ void entry_enqueue(struct cas_entry *entry, struct cas_job *job)
     job->link = entry->end;
     *entry->end = job;
     entry->end = &job->next;
+    job->is_renewal = is_renewal(entry, job->request);
+    if (job->is_renewal) {
+        entry->n_renewals++;
+        make_way_for_renewal(entry);
+    }
     job->deadline.fire = on_deadline;
     if (job->request->deadline.us != MONO_NEVER.us) {
         loop_timer_start(loop, &job->deadline, job->request->deadline);
@@ -118,6 +147,7 @@ static void begin_call(struct cas_entry *entry, enum entry_call type, const char
                        struct mono deadline)
 {
     assert(entry->call == CALL_NONE);
+    bool urgent = entry->first != NULL && entry->first->is_renewal;
     entry->call = type;
     entry->call_order = ++entry->store->order;
     entry->sent_at = now_of(entry);
@@ -126,7 +156,9 @@ static void begin_call(struct cas_entry *entry, enum entry_call type, const char
         .key = entry->key,
         .id = &entry->view.id,
         .deadline = deadline,
-        .urgent = entry->first != NULL && entry->first->request->op == OP_RENEW,
+        .urgent = urgent,
+        .follows_failed_renewal = entry->renewal_failed,
+        .delays_renewal = !urgent && entry->n_renewals > 0,
     };
 }
 
@@ -220,6 +252,21 @@ static void report_failure(struct cas_entry *entry, const char *reason)
     }
 }
 
+/*
+ * Saves the error of a failed call in the waiting requests. A call that ran into its deadline does not replace
+ * an earlier error, which is more specific.
+ */
+static void remember_failure(struct cas_entry *entry, const char *reason)
+{
+    bool timed_out = !mono_before(now_of(entry), entry->io.deadline);
+    entry->renewal_failed = entry->renewal_failed || entry->io.urgent;
+    for (struct cas_job *job = entry->first; job != NULL; job = job->next) {
+        if (job->cause.n == 0 || (!timed_out && !str_eq(job->cause, str_of(reason)))) {
+            job->cause = arena_str(job->request->arena, str_of(reason));
+        }
+    }
+}
+
 static void apply_response(struct cas_entry *entry, const struct cas_record *record)
 {
     entry->refreshed_order = entry->call_order;
@@ -296,6 +343,7 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
         apply_response(entry, result->record);
         entry->needs_undo = false;
         entry->conflicts = 0;
+        entry->renewal_failed = false;
         complete_write(entry);
     } else if (result->outcome == CAS_UNKNOWN) {
         entry->outcome_unknown = true;
@@ -346,6 +394,9 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
      * requests queued until the result has been applied.
      */
     entry->is_processing = true;
+    if (result->outcome == CAS_FAILED || result->outcome == CAS_UNKNOWN) {
+        remember_failure(entry, result->reason);
+    }
     if (type == CALL_READ) {
         on_read_done(entry, result);
     } else if (type == CALL_WRITE) {
