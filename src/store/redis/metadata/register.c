@@ -203,6 +203,7 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
         .election = request->election,
         .start = request->start,
         .deadline = request->deadline,
+        .arena = request->arena,
         .done = on_lease_read,
         .user = op,
         .worker = request->worker,
