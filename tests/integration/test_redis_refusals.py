@@ -1,8 +1,11 @@
 """A request that Redis cannot decide reports each server's reply, and a lock delay that cannot be checked is not skipped."""
+import threading
+
 import pytest
 
 from harness.agent import wait_for
-from harness.redis_setup import all_count, lead_everywhere, on, servers  # noqa: F401
+from harness.redis_setup import all_count, lead_everywhere, managed, on, servers  # noqa: F401
+from harness.replicated import Endpoint
 from harness.rest_calls import campaign, extend, leader_of, resign, says
 
 TERM = 60000
@@ -11,6 +14,11 @@ WARNING = "request failed without a quorum decision"
 
 def warnings(agent):
     return [event for event in agent.events() if event["message"] == WARNING]
+
+
+def lease_key(node):
+    [key] = [key for key in node.call("KEYS", "*job") if node.call("TYPE", key) == "string" and node.call("GET", key) == "alice"]
+    return key
 
 
 def replies(nodes, *texts):
@@ -24,8 +32,7 @@ def test_an_error_and_a_rate_limited_warning_report_each_reply(agents, servers, 
     assert campaign(agent, "job", "bob")[1]["leader"] == "alice" and extend(agent, "job", "bob")[0] == 409
     nodes[2].kill()
     wait_for(lambda: says(agent, "excluded from the quorum", f":{nodes[2].port}"), "the outage")
-    [key] = [key for key in nodes[1].call("KEYS", "*job") if nodes[1].call("TYPE", key) == "string" and nodes[1].call("GET", key) == "alice"]
-    nodes[1].call("SET", key, "mallory", "PX", 10 * TERM)
+    nodes[1].call("SET", lease_key(nodes[1]), "mallory", "PX", 10 * TERM)
     assert warnings(agent) == []
 
     split = replies(nodes, "has this lease", "has another lease", "down")
@@ -76,14 +83,16 @@ def test_a_stalled_server_is_not_reported_as_a_wrong_port(agents, servers, clock
     assert says(agent, "the server is stalled") and not says(agent, "Redis port")
 
 
-def test_a_rejected_command_is_reported_with_its_code(agents, servers):  # noqa: F811
+def test_a_rejected_command_is_reported_with_its_code(agents, servers, clock):  # noqa: F811
     nodes = servers(3)
     agent = agents(**on(nodes)).start()
     lead_everywhere(agent, nodes, "job", "alice", TERM)
     for node in nodes[1:]:
         node.call("ACL", "SETUSER", "default", "-evalsha")
-    status, error = extend(agent, "job", "alice", TERM)
-    assert status == 412 and all(f":{node.port}: returned an error NOPERM" in error["message"] for node in nodes[1:]), error
+    for _ in range(2):  # before and after the agent's own probes have met the error
+        status, error = clock.call(extend, agent, "job", "alice", TERM)
+        assert status == 412 and all(f":{node.port}: returned an error NOPERM" in error["message"] for node in nodes[1:]), error
+        clock.advance(12, step=1)
 
 
 @pytest.mark.parametrize("knows_the_delay", [True, False], ids=["before the campaign", "after the grant"])
@@ -108,3 +117,20 @@ def test_a_lock_delay_that_cannot_be_checked_is_not_skipped(agents, servers, clo
     assert campaign(agent, "job", "bob", TERM)[1]["blocked"] == "lock_delay"
     clock.advance(TERM / 1000, step=1)
     assert campaign(agent, "job", "bob", TERM)[1]["elected"]
+
+
+def test_a_grant_is_resigned_if_the_history_arrives_too_late(agents, servers, managed, clock):  # noqa: F811
+    [node] = servers()
+    assert campaign(agents("first", **on([node])).start(), "job", "alice", 5000, lock_delay=TERM)[1]["elected"]
+    clock.advance(7, step=1)
+    endpoint = managed(Endpoint(node))
+    agent = agents("second", **on([endpoint], REDIS_OPERATION_TIMEOUT="30s")).start()
+    reading, released = threading.Event(), threading.Event()
+    endpoint.hold = lambda data: b"ZREVRANGE" in data and (reading.set(), released.wait(60))
+    call = clock.background(campaign, agent, "job", "bob", TERM)
+    wait_for(reading.is_set, "the history read")
+    clock.advance(1.5)
+    released.set()
+    status, error = call.result()
+    assert status == 412 and "cannot check the lock delay" in error["message"], error
+    assert leader_of(agent, "job") is None

@@ -184,9 +184,13 @@ void status_recheck(struct kubernetes *store)
         check->passed = false;
         check->is_recheck = true;
         check->failure[0] = '\0';
-        loop_timer_start(store->cas.loop, &check->retry_timer, check->next_recheck_at);
-        check->next_recheck_at =
-            mono_add_ms(mono_max(check->next_recheck_at, loop_now(store->cas.loop)), CHECK_RETRY_MS);
+        struct mono now = loop_now(store->cas.loop);
+        if (mono_before(now, check->next_recheck_at)) {
+            loop_timer_start(store->cas.loop, &check->retry_timer, check->next_recheck_at);
+        } else {
+            send_check(store);
+        }
+        check->next_recheck_at = mono_add_ms(mono_max(check->next_recheck_at, now), CHECK_RETRY_MS);
     }
 }
 

@@ -38,6 +38,16 @@ void kube_cancel(struct kube *kube, struct kube_request *request)
     }
 }
 
+void kube_stop_waiting(struct kube_request *request)
+{
+    request->no_wait = true;
+}
+
+bool kube_is_failing(const struct kube *kube)
+{
+    return false;
+}
+
 struct loop *kube_loop(const struct kube *kube)
 {
     return played.loop;
