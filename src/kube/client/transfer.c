@@ -342,6 +342,10 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
                         kube_server(t->kube));
         if (t->easy != NULL && !mono_before(loop_now(loop), mono_add_ms(t->attempt_began, UNRESPONSIVE_MS))) {
             kube_backoff_record_failure(t);
+        } else if (kube_backoff_cause(t) !=
+                   NULL) { /* The backoff may have left this attempt too little time. */
+            (void)error_set(&request->error, EA_TIMEOUT, "%s: request timed out; last error: %s",
+                            request->what, kube_backoff_cause(t));
         }
     }
     finish(t, EA_TIMEOUT);
