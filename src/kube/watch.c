@@ -308,8 +308,10 @@ static enum err deliver_stream(struct kube_watch *w, struct error *error)
 static bool on_bytes(struct kube_request *request, struct str bytes)
 {
     struct kube_watch *w = CONTAINER_OF(request, struct kube_watch, request);
+    /* A lease is counted from the time at which its renewal was seen, so that time must not be early. */
+    struct mono now = loop_refresh(kube_loop(w->kube));
     if (w->opened.us == 0) {
-        w->opened = loop_now(kube_loop(w->kube));
+        w->opened = now;
         w->open_pending = true;
     }
     /*

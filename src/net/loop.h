@@ -81,7 +81,8 @@ void loop_enter(struct loop *loop);
 
 /*
  * Reads the clock again, and updates and returns the cached time. Use it where a stale time is unsafe, such
- * as when computing a lease deadline.
+ * as when computing a lease deadline. The cached time can be earlier than the data that was just read, so
+ * every client connection calls this before it delivers a response or an event.
  */
 struct mono loop_refresh(struct loop *loop);
 const struct clock *loop_clock(const struct loop *loop);

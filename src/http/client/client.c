@@ -209,6 +209,7 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
 {
     struct http_transfer *t = stream->user;
     struct str data = str_from(bytes, n);
+    (void)loop_refresh(stream->loop);
     if (!list_is_empty(&t->idle_link)) {
         close_idle(t); /* Data on an idle connection is a protocol error. */
         return;
