@@ -295,7 +295,8 @@ static void on_data(struct stream *stream, const uint8_t *bytes, size_t n)
     struct redis_conn *conn = stream->user;
     struct error error = ERROR_NONE;
     const struct resp_value *value = NULL;
-    conn->last_received = loop_now(conn->options.loop);
+    /* Callbacks use the loop's time as an upper bound for when the server executed a command. */
+    conn->last_received = loop_refresh(conn->options.loop);
     enum err err = resp_reader_feed(&conn->reader, bytes, n, &error);
     while (err == EA_OK && is_open(conn)) {
         err = resp_reader_next(&conn->reader, &value, &error);

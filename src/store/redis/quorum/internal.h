@@ -109,6 +109,8 @@ struct node {
     int64_t synced_ms;
     struct quorum_holdoff holdoff;
     bool evicted; /* an eviction caused the current recovery */
+    /* why this agent suspects data loss, or NULL if it only found another agent's recovery marker */
+    const char *loss_reason;
 
     /*
      * The progress of the current recovery. The node rejoins when it has copied the ready nodes' upper bounds

@@ -169,7 +169,10 @@ bool quorum_idle(const struct quorum *quorum);
  */
 void quorum_submit(struct quorum *quorum, struct quorum_now now, struct election_request *request);
 
-/* Delivers the reply to a command. The caller must not use the command afterward. */
+/*
+ * Delivers the reply to a command. The caller must not use the command afterward. `now` must have been read
+ * after the reply was received, because it is the upper bound for when the node executed the command.
+ */
 void quorum_reply(struct quorum *quorum, struct quorum_now now, struct quorum_command *command,
                   const struct quorum_reply *reply);
 

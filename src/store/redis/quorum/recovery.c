@@ -107,6 +107,7 @@ static void start_recovery(struct quorum *q, struct node *node, const char *reas
         node_set_state(q, node, QUORUM_NODE_CHECKING, reason);
     }
     bounds_reset_node(node);
+    node->loss_reason = reason;
     node->own_nonce = nonce != 0 ? nonce : 1;
     write_marker(q, node, make_marker(node, node->own_nonce, blank), 0, 0, 0);
 }
@@ -143,7 +144,6 @@ static bool clock_stepped(struct quorum *q, struct node *node, int64_t node_us)
 const char quorum_reason_recovering[] =
     "may have lost data; excluded from the quorum until active leases are restored";
 
-static const char reason_holdoff[] = "may have lost data; no lease is granted until the hold-off ends";
 static const char reason_evicted[] = "evicted keys and may have lost leases; raise maxmemory";
 
 /*
@@ -205,9 +205,13 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
     if (node_state(node) == QUORUM_NODE_READY) {
         node_set_state(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
     }
+    char holdoff[160];
+    (void)snprintf(holdoff, sizeof holdoff,
+                   "may have lost data (%s); no lease is granted until the hold-off ends",
+                   node->loss_reason != NULL ? node->loss_reason : "detected by another thread or process");
     node_set_state(q, node, QUORUM_NODE_RECOVERING,
                    node->evicted ? reason_evicted
-                   : q->n == 1   ? reason_holdoff
+                   : q->n == 1   ? holdoff
                                  : quorum_reason_recovering);
 }
 
@@ -256,11 +260,12 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
                        reply->marker.exists ? "server restarted or failed over"
                                             : "server has no election data");
     } else if (stepped && (final || same_marker)) {
-        start_recovery(q, node, "server clock jumped; leases may have expired early");
+        start_recovery(q, node, "server clock jumped, so leases may have expired early");
     } else if (reply->evicted) {
         start_recovery(q, node, reason_evicted);
     } else if (final) {
         q->recent_term_ms = reply->recent_term_ms;
+        node->loss_reason = NULL;
         node_set_state(
             q, node, QUORUM_NODE_READY,
             q->memory_was_lost

@@ -97,15 +97,16 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
     /*
      * In cluster mode, each slot gets a new group on first use, and every new group starts by checking its
      * nodes. These initial states do not indicate a change on the server. Report them only for slot 0, whose
-     * group always exists.
+     * group always exists. A hold-off is always reported.
      */
-    bool joining = state == QUORUM_NODE_CHECKING || (state == QUORUM_NODE_RECOVERING && group_is_new(group));
+    struct quorum_status status;
+    quorum_status(group->quorum, &status);
+    bool joining = state == QUORUM_NODE_CHECKING ||
+                   (state == QUORUM_NODE_RECOVERING && group_is_new(group) && !status.holding_off);
     if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
         return;
     }
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
-    struct quorum_status status;
-    quorum_status(group->quorum, &status);
     report_state(store, health_of(store, node, position), &server->conn, state, reason,
                  status.holding_off ? status.wait_ms : 0);
 }
