@@ -58,6 +58,7 @@ static bool count_replicated(const void *user)
     const struct qsim *sim = user;
     bool all = true;
     COUNTER(promotions)
+    COUNTER(blank_promotions)
     COUNTER(stale_commands)
     COUNTER(evictions)
     COUNTER(grants)

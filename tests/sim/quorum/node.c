@@ -521,6 +521,10 @@ static void reply_node(struct call *call)
     call->r->ceiling = memory->ceiling;
     call->r->max_term_ms = memory->max_term_ms;
     call->r->node_us = ticker_read(&call->self->clock, call->sim->now);
+    if (call->sim->cluster && call->self->promoted && call->self->loss_ms == 0) {
+        call->self->loss_ms = call->now_ms + 1;
+    }
+    call->r->server_loss_ms = call->self->loss_ms;
 }
 
 static void raise_numbers(struct call *call)

@@ -124,6 +124,7 @@ struct node_model {
     bool replica;
     bool evicts;
     bool promoted;
+    int64_t loss_ms; /* in a cluster: when an agent first saw this server after its promotion, or 0 */
     int64_t stopped_until; /* SIGSTOP: nothing runs, connections stay */
     int64_t failing_until; /* OOM, LOADING and the like */
     int64_t slow_us;       /* added to every delay */
@@ -362,6 +363,7 @@ struct qsim_counters {
     QSIM_COUNTERS(COUNTER)
     QSIM_WEEK_COUNTERS(COUNTER)
     COUNTER(promotions)
+    COUNTER(blank_promotions)
     COUNTER(stale_commands)
 #undef COUNTER
 };
@@ -416,6 +418,7 @@ struct qsim {
     int64_t calm_since; /* when everything that was broken must work again */
     bool silent;        /* clients ask nothing any more */
     bool replicated;    /* one node with asynchronous replication: see replication.c */
+    bool cluster;       /* that node is one slot of a Redis Cluster */
     bool directed;      /* a scenario: 1 ms each way, nothing at random */
     unsigned n_nodes;
     unsigned majority;

@@ -22,6 +22,8 @@ void replication_promote(struct qsim *sim, int64_t linger_us)
     primary->run = ++sim->runs;
     primary->replication = primary->run;
     primary->promoted = true;
+    primary->loss_ms = 0;
+    sim->counters->blank_promotions += primary->memory.marker.exists ? 0 : 1;
     for (struct conn *conn = sim->conns; conn != NULL; conn = conn->all) {
         if (conn->stale) {
             conn->killed = true;
@@ -52,9 +54,13 @@ static int64_t longest_linger_us(struct qsim *sim)
 void replication_fault(struct qsim *sim)
 {
     uint64_t dice = rng_below(&sim->rng, 100);
-    bool initialized =
-        sim->nodes[0].last_moments.ceiling != 0; /* an empty replica looks like a new deployment */
-    if (dice < 75 || !initialized || sim->now < sim->stale_until) {
+    bool is_blank = sim->nodes[0].last_moments.ceiling == 0;
+    if (is_blank && sim->cluster && sim->now >= sim->stale_until) {
+        dice = dice < 80 ? 75 : 0; /* prefer to lose the slot's first use */
+    } else if (is_blank) {
+        dice = 0; /* outside a cluster, an empty replica looks like a new deployment */
+    }
+    if (dice < 75 || sim->now < sim->stale_until) {
         replication_sync(sim);
     } else if (dice < 92) {
         replication_promote(sim, qsim_chance(sim, 30) ? 0 : longest_linger_us(sim));

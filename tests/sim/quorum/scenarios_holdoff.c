@@ -140,6 +140,39 @@ void s24_second_loss(struct stage *stage)
     EXPECT(stage, wins(stage, 0, B, LONG_MS));
 }
 
+/* The node is a cluster slot, and the replica has received nothing since before the slot's first use. */
+static void promote_blank_replica(struct stage *stage)
+{
+    stage->sim->cluster = true;
+    stage->sim->nodes[0].last_moments = stage->sim->nodes[0].snapshot;
+    replication_promote(stage->sim, 0);
+}
+
+void s24_first_grant_of_a_slot_is_lost(struct stage *stage)
+{
+    (void)stage_crown(stage, 0, L, LONG_MS);
+    promote_blank_replica(stage);
+    restart_agents(stage);
+    EXPECT(stage, !wins(stage, 0, B, LONG_MS));
+    stage_run(stage, 2 * LONG_MS - 500);
+    restart_agents(stage);
+    EXPECT(stage, !wins(stage, 0, B, LONG_MS));
+    stage_run(stage, 500);
+    EXPECT(stage, wins(stage, 0, B, LONG_MS));
+}
+
+void s24_slot_is_first_used_much_later(struct stage *stage)
+{
+    promote_blank_replica(stage);
+    stage->sim->nodes[0].loss_ms = node_ms(stage->sim, 0); /* an agent that uses other slots saw the failover */
+    for (unsigned agent = 0; agent < stage->sim->n_agents; agent++) {
+        agent_crash(stage->sim, agent);
+    }
+    stage_run(stage, 2 * LONG_MS + 100);
+    restart_agents(stage);
+    EXPECT(stage, wins(stage, 0, B, LONG_MS));
+}
+
 void s24_eviction(struct stage *stage)
 {
     uint64_t token = stage_crown(stage, 0, L, LONG_MS);

@@ -68,6 +68,8 @@ enum quorum_node_state stage_state(struct stage *stage, unsigned agent, unsigned
     SCENARIO(s24_agents_restart)                \
     SCENARIO(s24_second_loss)                   \
     SCENARIO(s24_unnoticed_holdoff)             \
+    SCENARIO(s24_first_grant_of_a_slot_is_lost) \
+    SCENARIO(s24_slot_is_first_used_much_later) \
     SCENARIO(s24_eviction)
 #define DECLARE(name) void name(struct stage *stage);
 HOLDOFF_SCENARIOS(DECLARE)

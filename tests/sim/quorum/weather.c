@@ -37,6 +37,7 @@ void weather_pick(struct qsim *sim)
     weather->memory = (weather->memory && !weather->foreign) || weather->majority_loss;
     weather->no_kill = qsim_chance(sim, 50);
     if (sim->replicated) { /* no lost lease may be longer than the hold-off assumes */
+        sim->cluster = qsim_chance(sim, 50);
         sim->n_nodes = 1;
         sim->majority = 1;
         sim->term_least_ms *= 2; /* beyond the shortest hold-off */

@@ -30,6 +30,7 @@
     SCRIPT(NODE, true)            \
     SCRIPT(PROBE, false)          \
     SCRIPT(LAYOUT, true)          \
+    SCRIPT(PRIMARY, true)         \
     SCRIPT(CHECKPOINT, true)      \
     SCRIPT(METADATA, true)        \
     SCRIPT(VERSIONED_FIELD, true) \

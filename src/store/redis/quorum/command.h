@@ -266,7 +266,9 @@ const char *quorum_verb_name(enum quorum_verb verb); /* returns the metric label
  *
  * NODE_READ: Reads the node's recovery state. Missing values are 0. A single node also returns holdoff,
  * synced_ms (the time of the last NODE_RAISE) and recent_term_ms (an upper bound on the terms that were
- * active then or were written since).
+ * active then or were written since). A slot of a single cluster also returns server_loss_ms: a time, on the
+ * node's clock, after its primary last may have lost data. It is 0 if no such loss is known, and INT64_MAX if
+ * the time is unknown.
  *   -> OK marker, floor, ceiling, max_term_ms, node_us (the server's TIME), evicted
  *
  * NODE_MARK (marker_old, marker, floor, ceiling, max_term_ms, holdoff): Compare-and-set on the marker. If it
@@ -392,6 +394,7 @@ struct quorum_reply {
     int64_t recent_term_ms;
     int64_t synced_ms;
     struct quorum_holdoff holdoff;
+    int64_t server_loss_ms;
     uint64_t cursor;
     const struct quorum_election *elections;
     size_t n_elections;

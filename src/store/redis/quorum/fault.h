@@ -39,6 +39,8 @@ struct quorum;
     FAULT(holdoff_stale_terms) /* bug: the terms of long-expired leases lengthen the hold-off */     \
     FAULT(holdoff_restarts)    /* bug: each agent starts the hold-off again */                       \
     FAULT(holdoff_not_carried) /* bug: a second loss discards the running hold-off */                \
+    FAULT(blank_slot_is_new)   /* bug: a blank slot has no hold-off after a failover */              \
+    FAULT(blank_slot_waits)    /* bug: a blank slot's hold-off starts at its first use */            \
     FAULT(count_recovering)    /* bug: recovering nodes count like ready ones */
 
 struct quorum_faults {

@@ -58,6 +58,16 @@ static int64_t shared_term_ms(const struct quorum *q, int64_t term_ms)
     return max_i64(term_ms, q->faults.holdoff_no_setting ? 0 : q->options.holdoff_ms);
 }
 
+/*
+ * The wait has a minimum length, for two reasons. An operation can use a reply from before the data loss for
+ * up to one operation timeout. Also, new tokens are timestamps and must exceed the lost tokens, which can be
+ * up to QUORUM_AHEAD_US ahead of the clock (I23).
+ */
+static int64_t shortest_wait_ms(const struct quorum *q)
+{
+    return max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
+}
+
 static struct quorum_holdoff new_holdoff(const struct quorum *q)
 {
     const struct node *node = &q->nodes[0];
@@ -80,13 +90,7 @@ static struct quorum_holdoff new_holdoff(const struct quorum *q)
             next.term_ms = max_i64(next.term_ms, previous->term_ms);
         }
     }
-    /*
-     * The wait has a minimum length, for two reasons. An operation can use a reply from before the data loss
-     * for up to one operation timeout. Also, new tokens are timestamps and must exceed the lost tokens, which
-     * can be up to QUORUM_AHEAD_US ahead of the clock (I23).
-     */
-    int64_t shortest_ms = max_i64(q->options.operation_timeout_ms, QUORUM_AHEAD_US / 1000);
-    next.term_ms = max_i64(next.term_ms, shortest_ms / next.factor);
+    next.term_ms = max_i64(next.term_ms, shortest_wait_ms(q) / next.factor);
     return next;
 }
 
@@ -133,15 +137,43 @@ const struct quorum_holdoff *holdoff_update(struct quorum *q)
     return q->holdoff.nonce != stored->nonce || q->holdoff.term_ms > stored->term_ms ? &q->holdoff : NULL;
 }
 
+/*
+ * The slot becomes ready immediately, and each campaign compares its own term with this record. A slot that is
+ * first used long after the loss therefore does not wait. The factor is always 2, because a server that has
+ * restarted no longer shows whether it was promoted just before.
+ */
+const struct quorum_holdoff *holdoff_for_blank_slot(struct quorum *q, uint64_t nonce)
+{
+    const struct node *node = &q->nodes[0];
+    int64_t now_ms = node->read_clock_us / 1000 + 1;
+    if (q->n > 1 || node->server_loss_ms == 0 || q->faults.blank_slot_is_new) {
+        return NULL;
+    }
+    q->holdoff = (struct quorum_holdoff){
+        .nonce = nonce,
+        .start_ms = node->server_loss_ms < now_ms && !q->faults.blank_slot_waits ? node->server_loss_ms : now_ms,
+        .term_ms = max_i64(shared_term_ms(q, 0), shortest_wait_ms(q) / 2),
+        .factor = 2,
+    };
+    return &q->holdoff;
+}
+
 /* --- Campaigns and handovers --- */
 
 static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
 {
     struct election_request *request = a->request;
+    struct quorum_holdoff holdoff = current_holdoff(q);
     const char *cause = q->nodes[0].evicted
                             ? "Redis evicted keys (each eviction restarts the wait; raise maxmemory)"
-                        : current_holdoff(q).factor > 1 ? "Redis may have lost leases in a failover"
-                                                        : "Redis may have lost leases";
+                        : holdoff.start_ms == q->nodes[0].server_loss_ms
+                            ? "Redis may have lost this slot's first lease in a failover, restart or flush"
+                        : holdoff.factor > 1 ? "Redis may have lost leases in a failover"
+                                             : "Redis may have lost leases";
+    if (q->reported_holdoff != holdoff.nonce && wait_ms > 0 && q->hooks.holdoff != NULL) {
+        q->reported_holdoff = holdoff.nonce;
+        q->hooks.holdoff(q->hooks.arg, holdoff.start_ms, wait_ms, cause);
+    }
     q->holdoff_until = mono_max(q->holdoff_until, mono_add_ms(q->now.mono, wait_ms));
     attempt_fail(q, a, EA_UNAVAILABLE, NULL);
     election_request_block(request, BLOCK_HOLD_OFF, mono_add_ms(q->now.mono, wait_ms));

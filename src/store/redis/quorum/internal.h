@@ -108,6 +108,7 @@ struct node {
     int64_t read_clock_us; /* the time on the node's clock at the last read */
     int64_t synced_ms;
     struct quorum_holdoff holdoff;
+    int64_t server_loss_ms;
     bool evicted; /* an eviction caused the current recovery */
     /* why this agent suspects data loss, or NULL if it only found another agent's recovery marker */
     const char *loss_reason;
@@ -246,6 +247,7 @@ struct quorum {
     struct quorum_holdoff holdoff; /* storage for the hold-off record of the NODE_MARK command in flight */
     /* the longest term that was recently in use; it sets the length of a single node's hold-off */
     int64_t recent_term_ms;
+    uint64_t reported_holdoff; /* the nonce of the last hold-off that was passed to a hook */
     struct mono holdoff_until; /* the latest retry time that a request received when a hold-off rejected it */
     /*
      * The upper bounds for tokens (the ceiling) and for terms. A new bound passes through three stages
@@ -549,6 +551,11 @@ int64_t holdoff_left_ms(const struct quorum *q);
 bool holdoff_covers(const struct quorum *q, int64_t term_ms);
 /* Returns the hold-off record that the recovering node must store, or NULL if its record is up to date. */
 const struct quorum_holdoff *holdoff_update(struct quorum *q);
+/*
+ * Returns the hold-off record to store with the first markers of a blank cluster slot, or NULL if its primary
+ * is not known to have lost data (I28). `nonce` identifies the slot's initial recovery.
+ */
+const struct quorum_holdoff *holdoff_for_blank_slot(struct quorum *q, uint64_t nonce);
 /*
  * Returns true if no hold-off prevents a campaign or handover from starting. Otherwise blocks or fails the
  * attempt, and returns false.

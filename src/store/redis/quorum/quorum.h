@@ -115,6 +115,11 @@ struct quorum_hooks {
     /* Optional. Reports a change of a node's state. `reason` is printable, and valid only during the call. */
     void (*node)(void *arg, unsigned node, enum quorum_node_state state, const char *reason);
     /*
+     * Optional. Reports, once, a hold-off that rejects a request although this quorum has not reported the
+     * node as recovering. `start_ms` identifies the data loss, and `reason` is static.
+     */
+    void (*holdoff)(void *arg, int64_t start_ms, int64_t wait_ms, const char *reason);
+    /*
      * Optional. Returns the error message for requests that fail while there is no quorum, or NULL to keep
      * the default.
      */

@@ -79,7 +79,14 @@ static void write_marker(struct quorum *q, struct node *node, struct quorum_mark
     node->cmd.floor = floor;
     node->cmd.ceiling = ceiling;
     node->cmd.max_term_ms = max_term_ms;
-    node->cmd.holdoff = holdoff_is_active(q) && next.nonce == node->marker.nonce ? holdoff_update(q) : NULL;
+    if (holdoff_is_active(q)) {
+        node->cmd.holdoff = next.nonce == node->marker.nonce ? holdoff_update(q) : NULL;
+    } else if (next.blank || (node->marker.blank && next.nonce == 0)) {
+        /* Both markers carry the record, because an older agent may write the other one. */
+        node->cmd.holdoff = holdoff_for_blank_slot(q, next.blank ? next.nonce : node->marker.nonce);
+    } else {
+        node->cmd.holdoff = NULL;
+    }
     node_send(q, node, QUORUM_NODE_MARK);
 }
 
@@ -205,6 +212,7 @@ static void note_recovering(struct quorum *q, struct node *node, bool same_nonce
     if (node_state(node) == QUORUM_NODE_READY) {
         node_set_state(q, node, QUORUM_NODE_CHECKING, "another agent detected possible data loss");
     }
+    q->reported_holdoff = node->marker.blank ? 0 : node->marker.nonce;
     char holdoff[160];
     (void)snprintf(holdoff, sizeof holdoff,
                    "may have lost data (%s); no lease is granted until the hold-off ends",
@@ -243,6 +251,7 @@ void recovery_handle_read(struct quorum *q, struct node *node, const struct quor
     node->recent_term_ms = reply->recent_term_ms;
     node->synced_ms = reply->synced_ms;
     node->holdoff = reply->holdoff;
+    node->server_loss_ms = reply->server_loss_ms;
     bool has_longer_term = reply->max_term_ms > node->max_term_ms;
     node->max_term_ms = reply->max_term_ms;
     q->seen_term_ms = max_i64(q->seen_term_ms, reply->max_term_ms);

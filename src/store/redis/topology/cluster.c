@@ -95,6 +95,22 @@ static bool apply_range(struct redis_cluster *cluster, const struct resp_value *
     return true;
 }
 
+static void update_primaries(struct redis_cluster *cluster)
+{
+    for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
+        server->owns_slots = false;
+    }
+    for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
+        if (cluster->owners[slot] != NULL) {
+            cluster->owners[slot]->owns_slots = true;
+            cluster->owners[slot]->last_slot = slot;
+        }
+    }
+    for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
+        primary_record_read(server);
+    }
+}
+
 static void assign_members(struct redis_cluster *cluster)
 {
     struct redis_worker *worker = cluster->worker;
@@ -107,16 +123,6 @@ static void assign_members(struct redis_cluster *cluster)
 
 /* --- Servers that have left the cluster --- */
 
-static bool owns_a_slot(const struct redis_cluster *cluster, const struct redis_server *server)
-{
-    for (unsigned slot = 0; slot < REDIS_SLOTS; slot++) {
-        if (cluster->owners[slot] == server) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /*
  * Closes the servers that own no slot and have not appeared in a slot map or a redirect for UNUSED_SERVER_TIMEOUT_MS.
  * Otherwise the worker would keep reconnecting to servers that have left the cluster. The configured seeds
@@ -127,7 +133,7 @@ static void close_unused_servers(struct redis_cluster *cluster)
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
         int64_t unused_us = mono_sub(loop_now(cluster->worker->loop), server->named_at);
         if (server->owns_address && !server->leaving && server->members == NULL &&
-            unused_us >= UNUSED_SERVER_TIMEOUT_MS * 1000 && !owns_a_slot(cluster, server)) {
+            unused_us >= UNUSED_SERVER_TIMEOUT_MS * 1000 && !server->owns_slots) {
             server->leaving = true;
             server_close(server);
         }
@@ -199,6 +205,7 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
     mem_free(cluster->owners);
     cluster->owners = owners;
     cluster->has_map = true;
+    update_primaries(cluster);
     assign_members(cluster);
     close_unused_servers(cluster);
     return EA_OK;
@@ -300,6 +307,8 @@ static void set_owner(struct redis_server *owner, unsigned slot)
     struct redis_cluster *cluster = &owner->worker->clusters[owner->node];
     if (cluster->owners != NULL) {
         cluster->owners[slot] = owner;
+        owner->last_slot = owner->owns_slots ? owner->last_slot : slot;
+        owner->owns_slots = true;
     }
 }
 
@@ -310,6 +319,7 @@ static void on_up(struct redis_server *server)
     if (!cluster->has_map) {
         request_slot_map(cluster);
     }
+    primary_record_read(server);
     if (server->members == NULL && first != NULL && first->members[server->node].state == QUORUM_NODE_READY) {
         /*
          * A server's state is normally reported by the quorum groups that use it. This server has none, so
@@ -323,7 +333,7 @@ static void on_up(struct redis_server *server)
 static bool is_needed(const struct redis_server *server)
 {
     const struct redis_cluster *cluster = &server->worker->clusters[server->node];
-    return !cluster->has_map || server->members != NULL || owns_a_slot(cluster, server);
+    return !cluster->has_map || server->members != NULL || server->owns_slots;
 }
 
 static struct redis_server *server_for(const struct redis_worker *worker, unsigned node, unsigned group)
@@ -418,6 +428,7 @@ const struct redis_topology_ops redis_topology_cluster = {
     .is_needed = is_needed,
     .on_up = on_up,
     .on_error = on_error,
+    .on_use = primary_record_read,
     .find_server = cluster_server,
     .set_owner = set_owner,
 };

@@ -57,7 +57,7 @@ static bool is_needed(const struct redis_server *server)
     return true;
 }
 
-static void on_up(struct redis_server *server) {}
+static void ignore(struct redis_server *server) {}
 
 static void on_error(struct redis_server *server, const struct redis_error *error) {}
 
@@ -68,6 +68,7 @@ const struct redis_topology_ops redis_topology_static = {
     .next_server = next_server,
     .is_up = is_up,
     .is_needed = is_needed,
-    .on_up = on_up,
+    .on_up = ignore,
     .on_error = on_error,
+    .on_use = ignore,
 };

@@ -17,6 +17,12 @@ extern const struct redis_topology_ops redis_topology_cluster;
 /* Finds or connects to another server in the cluster of `server`. Returns NULL if the address is invalid. */
 struct redis_server *cluster_server(struct redis_server *server, struct str host, uint64_t port);
 
+/*
+ * Updates server->record, and creates the record on the server if necessary. The reply arrives before that of
+ * any quorum command that is queued afterward. Does nothing in a quorum of several clusters.
+ */
+void primary_record_read(struct redis_server *server);
+
 /* One item of a CLUSTER SLOTS reply: a range of slots and the primary that owns it. */
 struct slot_range {
     unsigned first;

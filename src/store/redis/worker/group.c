@@ -65,6 +65,11 @@ static void node(void *arg, unsigned index, enum quorum_node_state state, const 
     health_report_member(group, index, state, reason);
 }
 
+static void holdoff(void *arg, int64_t start_ms, int64_t wait_ms, const char *reason)
+{
+    health_report_holdoff(arg, start_ms, wait_ms, reason);
+}
+
 static const char *explain(void *arg)
 {
     const struct redis_group *group = arg;
@@ -331,6 +336,7 @@ void member_up(struct redis_member *member)
     const struct redis_conn *conn = &member->server->conn;
     wire_node_init(&member->wire, conn->edition, &conn->hello,
                    deployment_slot_tag(&store->deployment, group->index));
+    store->topology->on_use(member->server);
     bool usable = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
     if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
         member_down(member);
@@ -431,6 +437,7 @@ struct redis_group *group_new(struct redis_worker *worker, unsigned index)
                   .event = event,
                   .lost = worker->candidate_throttle != NULL ? lost : NULL,
                   .node = node,
+                  .holdoff = holdoff,
                   .explain = explain,
                   .failed = failure_report,
                   .arg = group},

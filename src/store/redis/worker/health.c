@@ -25,6 +25,13 @@ static bool set_state(struct redis_health *health, enum quorum_node_state state,
     return changed;
 }
 
+static void log_holdoff(const char *name, enum quorum_node_state state, int64_t wait_ms, const char *reason)
+{
+    log_warning("redis", "hold-off in effect; leases can be renewed but not granted", LOG_TEXT("node", name),
+                LOG_TEXT("state", quorum_node_state_name(state)), LOG_UINT("remaining_ms", (uint64_t)wait_ms),
+                LOG_TEXT("why", reason));
+}
+
 static void report_state(struct redis_store *store, struct redis_health *health,
                          const struct redis_conn *conn, enum quorum_node_state state, const char *reason,
                          int64_t holdoff_ms)
@@ -61,9 +68,7 @@ static void report_state(struct redis_store *store, struct redis_health *health,
     } else if (state == QUORUM_NODE_CHECKING) {
         log_debug("redis", "checking node", LOG_TEXT("node", name), LOG_TEXT("why", reason));
     } else if (holdoff_ms > 0) {
-        log_warning("redis", "hold-off in effect; leases can be renewed but not granted",
-                    LOG_TEXT("node", name), LOG_TEXT("state", state_name),
-                    LOG_UINT("remaining_ms", (uint64_t)holdoff_ms), LOG_TEXT("why", reason));
+        log_holdoff(name, state, holdoff_ms, reason);
     } else if (state == QUORUM_NODE_RECOVERING && starting) {
         /* Every node of a new deployment briefly recovers at startup, so this is not a warning. */
         log_info("redis", "node is joining the quorum", LOG_TEXT("node", name), LOG_TEXT("state", state_name),
@@ -109,6 +114,23 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
     report_state(store, health_of(store, node, position), &server->conn, state, reason,
                  status.holding_off ? status.wait_ms : 0);
+}
+
+void health_report_holdoff(struct redis_group *group, int64_t start_ms, int64_t wait_ms, const char *reason)
+{
+    struct redis_store *store = group->worker->store;
+    const struct redis_member *member = &group->members[0];
+    if (member->server == NULL) {
+        return;
+    }
+    struct redis_health *health = health_of(store, 0, member->server->position);
+    uv_mutex_lock(&store->lock);
+    bool is_new = health->holdoff_start_ms != start_ms;
+    health->holdoff_start_ms = start_ms;
+    uv_mutex_unlock(&store->lock);
+    if (is_new) {
+        log_holdoff(server_name(member->server), member->state, wait_ms, reason);
+    }
 }
 
 /*

@@ -19,6 +19,9 @@ void health_report_server(struct redis_server *server, enum quorum_node_state st
 void health_report_member(struct redis_group *group, unsigned node, enum quorum_node_state state,
                           const char *reason);
 
+/* Logs a hold-off on a node that is ready. Groups that report the same `start_ms` share one message. */
+void health_report_holdoff(struct redis_group *group, int64_t start_ms, int64_t wait_ms, const char *reason);
+
 /*
  * Records that a server rejects a command, or that it accepts the command again if `failure` is NULL.
  * `message` is the server's error text, and may be empty.

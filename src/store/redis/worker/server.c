@@ -229,6 +229,7 @@ static enum err on_single_reply(struct redis_conn *conn, struct redis_call *call
         if (reply.result == QUORUM_OK) {
             pass_on_options(entry, entry->one.command, verb == QUORUM_CLAIM ? &value->items[0] : value);
         }
+        reply.server_loss_ms = server->record.loss_ms;
         complete_item(entry, &entry->one, &reply);
         free_entry(entry);
     }

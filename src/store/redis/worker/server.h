@@ -44,6 +44,15 @@ struct redis_feed {
     bool ping_again; /* true if another PING was requested while one was pending */
 };
 
+/* The last known state of a cluster primary's record (topology/primary_record.c). */
+struct redis_primary_record {
+    int64_t loss_ms;           /* see server_loss_ms in quorum/command.h */
+    struct quorum_hello hello; /* the server from which the record was read; zero before the first read */
+    unsigned slot;             /* the slot from which it was read */
+    unsigned pending_slot;
+    bool pending;
+};
+
 struct redis_server {
     struct redis_worker *worker;
     unsigned node;     /* the index of the server's URL in redis.urls */
@@ -75,6 +84,9 @@ struct redis_server {
     /* true if the server was discovered rather than configured, so `address` must be freed */
     bool owns_address;
     bool leaving; /* true if the server has left the cluster; it is freed once its connections have closed */
+    bool owns_slots;
+    unsigned last_slot; /* valid if `owns_slots` is set */
+    struct redis_primary_record record;
     struct mono named_at; /* when the server last appeared in a slot map or a redirect */
 };
 

@@ -48,6 +48,8 @@ struct redis_topology_ops {
     bool (*is_needed)(const struct redis_server *server);
     void (*on_up)(struct redis_server *server);
     void (*on_error)(struct redis_server *server, const struct redis_error *error);
+    /* Called before a group starts to use the server, and so before the group's first command. */
+    void (*on_use)(struct redis_server *server);
     /* Cluster only. Finds or connects to another server of the same cluster. Returns NULL for an invalid address. */
     struct redis_server *(*find_server)(struct redis_server *server, struct str host, uint64_t port);
     /* Cluster only. Records that a slot has moved to `owner`. */
@@ -131,6 +133,7 @@ struct redis_health {
     char rejection[sizeof((struct error *)0)->text]; /* the message and advice for `failure` */
     bool rejects_writes;                             /* true if the server failed its latest write test */
     bool permanent;                                  /* true if retrying cannot make the server usable */
+    int64_t holdoff_start_ms; /* identifies the last hold-off that health_report_holdoff() logged */
     struct redis_lineage lineage;
 };
 
