@@ -160,6 +160,7 @@ static void subscribe_message(struct loop *loop, struct loop_message *message)
     bool is_open = self->workers[0].open; /* if worker 0 is not open yet, start_worker() subscribes later */
     if (!self->closing && is_open && self->pubsub == NULL) {
         self->pubsub = pubsub_new(self);
+        pubsub_follow_cluster(&self->workers[0]);
     }
     atomic_store_explicit(&self->subscribe_posted, false, memory_order_release);
 }
@@ -371,6 +372,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     struct redis_store *self = mem_zalloc(sizeof *self + options->n_workers * sizeof self->workers[0]);
     self->store.ops = &store_redis_ops;
     self->hooks = (struct redis_hooks){
+        .cluster_changed = pubsub_follow_cluster,
         .campaign_lost = redis_candidates_add,
         .group_updated = redis_candidates_flush,
         .before_grant = layout_guard_write,

@@ -14,7 +14,8 @@ struct node_subscription {
     struct redis_pubsub *pubsub;
     struct redis_conn conn;
     unsigned node;
-    size_t seed_index; /* in cluster mode, the index of the seed in use */
+    bool is_open; /* false, and `conn` is unused, until a primary of the cluster is known */
+    struct redis_address *primary; /* in cluster mode, a copy of the address that `conn` uses */
     bool loss_logged;  /* the loss of this subscription has been logged */
 };
 
@@ -150,6 +151,11 @@ static struct mono lease_valid_until(void *arg, struct str kind, struct str elec
 
 /* --- Subscriptions --- */
 
+static bool is_subscribed(const struct node_subscription *subscription)
+{
+    return subscription->is_open && conn_is_ready(&subscription->conn);
+}
+
 static void on_message(struct redis_conn *conn, struct str text)
 {
     struct node_subscription *subscription = conn->options.user;
@@ -176,7 +182,7 @@ static void update_subscribed_flag(struct redis_pubsub *pubsub)
     size_t missing = 0;
     size_t untried = 0;
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
-        bool ready = conn_is_ready(&pubsub->subscriptions[i].conn);
+        bool ready = is_subscribed(&pubsub->subscriptions[i]);
         missing += !ready;
         untried += !ready && !pubsub->subscriptions[i].loss_logged;
     }
@@ -195,7 +201,7 @@ static bool ends_gap(const struct node_subscription *subscription)
     size_t missing = 1;
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
         missing +=
-            &pubsub->subscriptions[i] != subscription && !conn_is_ready(&pubsub->subscriptions[i].conn);
+            &pubsub->subscriptions[i] != subscription && !is_subscribed(&pubsub->subscriptions[i]);
     }
     return atomic_load(&pubsub->store->subscribed) && missing > pubsub->store->deployment.n_nodes / 2;
 }
@@ -220,6 +226,34 @@ static void on_up(struct redis_conn *conn)
     schedule_update(subscription->pubsub);
 }
 
+static bool is_primary_of(const struct node_subscription *subscription, const struct redis_server *server)
+{
+    return server->node == subscription->node && server->owns_slots;
+}
+
+/*
+ * Selects a connected primary of the cluster. It takes the one after the current address, so that repeated
+ * failures try each in turn. Keeps the current address if no primary is connected.
+ */
+static void choose_primary(struct node_subscription *subscription)
+{
+    const struct redis_worker *worker = subscription->pubsub->worker;
+    const struct redis_server *chosen = NULL;
+    bool follows_current = false;
+    for (const struct redis_server *server = worker_next_server(worker, NULL); server != NULL;
+         server = worker_next_server(worker, server)) {
+        if (is_primary_of(subscription, server) && conn_is_ready(&server->conn)) {
+            chosen = chosen == NULL || follows_current ? server : chosen;
+            follows_current = redis_address_eq(server->address, subscription->primary);
+        }
+    }
+    if (chosen != NULL) {
+        redis_address_free(subscription->primary);
+        subscription->primary = redis_address_new(str_of(chosen->address->host), chosen->address->port);
+        subscription->conn.options.address = subscription->primary;
+    }
+}
+
 static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct node_subscription *subscription = conn->options.user;
@@ -231,30 +265,50 @@ static void on_down(struct redis_conn *conn, const char *reason)
                  LOG_TEXT("why", reason));
     }
     update_subscribed_flag(subscription->pubsub);
-    /*
-     * In a Redis Cluster, reconnect to the next configured address. Any server of the cluster receives all
-     * messages.
-     */
     if (store->redis.mode == REDIS_CLUSTER) {
-        const struct redis_url *url = &store->deployment.urls[subscription->node];
-        subscription->seed_index = (subscription->seed_index + 1) % url->n_servers;
-        conn->options.address = &url->servers[subscription->seed_index];
+        choose_primary(subscription);
     }
 }
 
-static void open_subscription(struct redis_pubsub *pubsub, size_t index, unsigned node, unsigned position)
+static void open_subscription(struct node_subscription *subscription, const struct redis_address *address)
 {
-    struct redis_store *store = pubsub->store;
-    struct node_subscription *subscription = &pubsub->subscriptions[index];
-    *subscription = (struct node_subscription){.pubsub = pubsub, .node = node};
-    struct redis_conn_options options =
-        redis_conn_options(pubsub->worker, node, &store->deployment.urls[node].servers[position]);
+    const struct redis_worker *worker = subscription->pubsub->worker;
+    const struct redis_store *store = worker->store;
+    struct redis_conn_options options = redis_conn_options(worker, subscription->node, address);
+    subscription->is_open = true;
     options.channel = str_of(store->deployment.channel);
     options.message = on_message;
     options.up = on_up;
     options.down = on_down;
     options.user = subscription;
     conn_init(&subscription->conn, &options);
+}
+
+static bool is_at_primary(const struct node_subscription *subscription)
+{
+    const struct redis_worker *worker = subscription->pubsub->worker;
+    const struct redis_server *server = worker_next_server(worker, NULL);
+    while (server != NULL &&
+           !(is_primary_of(subscription, server) && redis_address_eq(server->address, subscription->primary))) {
+        server = worker_next_server(worker, server);
+    }
+    return server != NULL;
+}
+
+void pubsub_follow_cluster(struct redis_worker *worker)
+{
+    struct redis_pubsub *pubsub = worker->index == 0 && worker->clusters != NULL ? worker->store->pubsub : NULL;
+    for (size_t i = 0; pubsub != NULL && !worker->store->closing && i < pubsub->n_subscriptions; i++) {
+        struct node_subscription *subscription = &pubsub->subscriptions[i];
+        if (!subscription->is_open) {
+            choose_primary(subscription);
+            if (subscription->primary != NULL) {
+                open_subscription(subscription, subscription->primary);
+            }
+        } else if (!is_at_primary(subscription)) {
+            conn_abort(&subscription->conn, "server no longer owns a slot; subscribing at another primary");
+        }
+    }
 }
 
 /* --- Opening and closing --- */
@@ -278,7 +332,12 @@ struct redis_pubsub *pubsub_new(struct redis_store *store)
     merge_init(&pubsub->merge, (unsigned)store->deployment.n_nodes, rng_next(loop_rng(worker->loop)), &hooks,
                loop_now(worker->loop));
     for (unsigned i = 0; i < n; i++) {
-        open_subscription(pubsub, i, i / store->deployment.shards, i % store->deployment.shards);
+        unsigned node = i / store->deployment.shards;
+        pubsub->subscriptions[i] = (struct node_subscription){.pubsub = pubsub, .node = node};
+        if (store->redis.mode != REDIS_CLUSTER) {
+            open_subscription(&pubsub->subscriptions[i],
+                              &store->deployment.urls[node].servers[i % store->deployment.shards]);
+        }
     }
     return pubsub;
 }
@@ -337,14 +396,16 @@ void pubsub_track_leader(struct redis_store *store, const struct election_reques
 void pubsub_close(struct redis_pubsub *pubsub)
 {
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
-        conn_close(&pubsub->subscriptions[i].conn);
+        if (pubsub->subscriptions[i].is_open) {
+            conn_close(&pubsub->subscriptions[i].conn);
+        }
     }
 }
 
 bool pubsub_is_closed(const struct redis_pubsub *pubsub)
 {
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
-        if (!conn_is_closed(&pubsub->subscriptions[i].conn)) {
+        if (pubsub->subscriptions[i].is_open && !conn_is_closed(&pubsub->subscriptions[i].conn)) {
             return false;
         }
     }
@@ -355,7 +416,10 @@ void pubsub_free(struct redis_pubsub *pubsub)
 {
     loop_timer_stop(pubsub->worker->loop, &pubsub->timer);
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
-        conn_fini(&pubsub->subscriptions[i].conn);
+        if (pubsub->subscriptions[i].is_open) {
+            conn_fini(&pubsub->subscriptions[i].conn);
+        }
+        redis_address_free(pubsub->subscriptions[i].primary);
     }
     merge_fini(&pubsub->merge);
     slab_fini(&pubsub->reads);

@@ -1,6 +1,6 @@
 /*
  * Uses Redis pub/sub for leader changes and for messages between agents. Worker 0 subscribes on a separate
- * connection to each server. In a Redis Cluster one server is enough, because the cluster forwards all
+ * connection to each server. In a Redis Cluster any one primary is enough, because the cluster forwards all
  * messages.
  *
  * The store owns the redis_pubsub, which runs on worker 0. Any worker may call pubsub_track_leader() and
@@ -16,6 +16,12 @@ struct redis_pubsub *pubsub_new(struct redis_store *store);
 void pubsub_close(struct redis_pubsub *pubsub);
 bool pubsub_is_closed(const struct redis_pubsub *pubsub);
 void pubsub_free(struct redis_pubsub *pubsub);
+
+/*
+ * Opens or moves each cluster's subscription, so that it is at a server that owns a slot. A server that has left
+ * its cluster accepts subscriptions but receives no messages. Does nothing on workers other than 0.
+ */
+void pubsub_follow_cluster(struct redis_worker *worker);
 
 /* Starts tracking the leader that a completed read returned, so that the expiry of its lease is reported. */
 void pubsub_track_leader(struct redis_store *store, const struct election_request *request);

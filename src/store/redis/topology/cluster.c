@@ -1,6 +1,6 @@
 /*
  * The Redis Cluster topology. Each URL lists the seeds of one cluster. The slot map is read from any
- * reachable server, and refreshed periodically and after a redirect.
+ * reachable server, and refreshed periodically, after a redirect, and when a primary's connection closes.
  */
 #include <assert.h>
 #include <stdio.h>
@@ -17,6 +17,7 @@
  */
 #define REFRESH_MS               INT64_C(10000)
 #define REFRESH_MIN_MS           INT64_C(100)
+#define RETRY_MS INT64_C(500) /* the interval while a slot has no usable owner */
 #define UNUSED_SERVER_TIMEOUT_MS INT64_C(15000)
 
 struct redis_cluster {
@@ -33,6 +34,27 @@ struct redis_cluster {
 };
 
 /* --- The slot map --- */
+
+/* Schedules a refresh of the slot map, unless an earlier one is scheduled. */
+static void refresh_within(struct redis_cluster *cluster, int64_t ms)
+{
+    struct loop *loop = cluster->worker->loop;
+    struct mono at = mono_add_ms(loop_now(loop), ms);
+    if (!wheel_started(&cluster->refresh.entry) || mono_before(at, cluster->refresh.entry.at)) {
+        loop_timer_start(loop, &cluster->refresh, at);
+    }
+}
+
+/* Returns true if every slot has an owner that is connected and is a primary. */
+static bool is_complete(const struct redis_cluster *cluster)
+{
+    bool complete = cluster->has_map;
+    for (unsigned slot = 0; complete && slot < REDIS_SLOTS; slot++) {
+        const struct redis_server *owner = cluster->owners[slot];
+        complete = owner != NULL && conn_is_ready(&owner->conn) && owner->conn.hello.master;
+    }
+    return complete;
+}
 
 static struct redis_server *find_server(struct redis_cluster *cluster, struct str host, uint64_t port)
 {
@@ -107,6 +129,9 @@ static void update_primaries(struct redis_cluster *cluster)
         }
     }
     for (struct redis_server *server = cluster->servers; server != NULL; server = server->next) {
+        if (server->owns_slots && !server->conn.hello.master) {
+            conn_recheck(&server->conn); /* it has been promoted since the handshake */
+        }
         primary_record_read(server);
     }
 }
@@ -165,6 +190,7 @@ static void free_closed_servers(struct redis_cluster *cluster)
 static void handle_empty_map(struct redis_cluster *cluster)
 {
     cluster->source_suspect = true;
+    refresh_within(cluster, RETRY_MS);
     if (!cluster->has_map) {
         health_report_server(
             cluster->source, QUORUM_NODE_DOWN,
@@ -208,6 +234,10 @@ static enum err on_slots_reply(void *user, const struct resp_value *value)
     update_primaries(cluster);
     assign_members(cluster);
     close_unused_servers(cluster);
+    if (!is_complete(cluster)) {
+        refresh_within(cluster, RETRY_MS);
+    }
+    cluster->worker->store->hooks.cluster_changed(cluster->worker);
     return EA_OK;
 }
 
@@ -245,20 +275,11 @@ static void request_slot_map(struct redis_cluster *cluster)
     cluster_request_slots(&server->conn, on_slots_reply, cluster);
 }
 
-static void schedule_refresh(struct redis_cluster *cluster, int64_t ms)
-{
-    struct loop *loop = cluster->worker->loop;
-    loop_timer_start(loop, &cluster->refresh, mono_add_ms(loop_now(loop), ms));
-}
-
 static void refresh(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_cluster *cluster = CONTAINER_OF(timer, struct redis_cluster, refresh);
-    bool complete = cluster->has_map;
+    bool complete = is_complete(cluster);
     free_closed_servers(cluster);
-    for (unsigned slot = 0; complete && slot < REDIS_SLOTS; slot++) {
-        complete = cluster->owners[slot] != NULL && conn_is_ready(&cluster->owners[slot]->conn);
-    }
     cluster->source_suspect = cluster->source_suspect || !complete;
     request_slot_map(cluster);
     /*
@@ -266,7 +287,7 @@ static void refresh(struct loop *loop, struct loop_timer *timer)
      * worker's status.
      */
     health_update_worker(cluster->worker);
-    schedule_refresh(cluster, complete ? REFRESH_MS : 5 * REFRESH_MIN_MS);
+    refresh_within(cluster, complete ? REFRESH_MS : RETRY_MS);
 }
 
 static void on_error(struct redis_server *server, const struct redis_error *error)
@@ -279,9 +300,14 @@ static void on_error(struct redis_server *server, const struct redis_error *erro
     }
     cluster->source_suspect = cluster->source_suspect || (down && cluster->source == server);
     conn_recheck(&server->conn); /* the server may have become a replica */
-    struct mono soon = mono_add_ms(loop_now(worker->loop), REFRESH_MIN_MS);
-    if (!wheel_started(&cluster->refresh.entry) || mono_before(soon, cluster->refresh.entry.at)) {
-        schedule_refresh(cluster, REFRESH_MIN_MS);
+    refresh_within(cluster, REFRESH_MIN_MS);
+}
+
+/* A primary that exits or is found to be a replica sends no redirect. */
+static void on_down(struct redis_server *server)
+{
+    if (server->owns_slots && !server->worker->store->closing) {
+        refresh_within(&server->worker->clusters[server->node], REFRESH_MIN_MS);
     }
 }
 
@@ -328,6 +354,7 @@ static void on_up(struct redis_server *server)
         health_report_server(server, QUORUM_NODE_READY, "connected");
     }
     health_update_worker(server->worker);
+    server->worker->store->hooks.cluster_changed(server->worker);
 }
 
 static bool is_needed(const struct redis_server *server)
@@ -391,7 +418,7 @@ static void open_worker(struct redis_worker *worker)
             *end = server_new(worker, i, 0, &store->deployment.urls[i].servers[j]);
             end = &(*end)->next;
         }
-        schedule_refresh(cluster, 5 * REFRESH_MIN_MS);
+        refresh_within(cluster, RETRY_MS);
     }
     /*
      * Keep the quorum group of slot 0 open permanently. is_up() uses it to determine whether the store is
@@ -427,6 +454,7 @@ const struct redis_topology_ops redis_topology_cluster = {
     .is_up = is_up,
     .is_needed = is_needed,
     .on_up = on_up,
+    .on_down = on_down,
     .on_error = on_error,
     .on_use = primary_record_read,
     .find_server = cluster_server,

@@ -69,6 +69,7 @@ const struct redis_topology_ops redis_topology_static = {
     .is_up = is_up,
     .is_needed = is_needed,
     .on_up = ignore,
+    .on_down = ignore,
     .on_error = on_error,
     .on_use = ignore,
 };

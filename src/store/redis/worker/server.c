@@ -653,6 +653,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
     for (struct redis_member *member = server->members; member != NULL; member = member->next) {
         member_down(member);
     }
+    server->worker->store->topology->on_down(server);
 }
 
 /*

@@ -47,6 +47,8 @@ struct redis_topology_ops {
     /* Returns true if elections depend on this server, so that its failure should be reported. */
     bool (*is_needed)(const struct redis_server *server);
     void (*on_up)(struct redis_server *server);
+    /* Called when a connection has closed or a connection attempt has failed. */
+    void (*on_down)(struct redis_server *server);
     void (*on_error)(struct redis_server *server, const struct redis_error *error);
     /* Called before a group starts to use the server, and so before the group's first command. */
     void (*on_use)(struct redis_server *server);
@@ -61,6 +63,8 @@ struct redis_topology_ops {
  * hooks. They run on the worker's thread.
  */
 struct redis_hooks {
+    /* Called when the worker has a new slot map, or a new connection to a server of a Redis Cluster. */
+    void (*cluster_changed)(struct redis_worker *worker);
     /* Called when a candidate loses a campaign. */
     void (*campaign_lost)(struct redis_group *group, const struct quorum_names *names, int32_t priority);
     /* Called at the end of each loop iteration in which the group was used. */
