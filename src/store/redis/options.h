@@ -62,11 +62,14 @@ struct redis_options {
     const char *tls_key;
     const char *tls_server_name; /* if NULL, the host of the URL is used */
     /*
-     * Optional. Detects processes that use different key prefixes by mistake. The store logs a warning if the
-     * election named by `kind` and `election` also has a leader under `other_prefix`. The strings must
-     * outlive the store.
+     * Optional. The election of a process that uses only one. In a Redis Cluster, the store's status then
+     * depends only on that election's slot. The strings must outlive the store.
      */
-    const char *other_prefix;
     const char *kind;
     const char *election;
+    /*
+     * Optional. Detects processes that use different key prefixes by mistake. The store logs a warning if that
+     * election also has a leader under `other_prefix`. The string must outlive the store.
+     */
+    const char *other_prefix;
 };

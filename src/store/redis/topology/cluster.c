@@ -338,10 +338,16 @@ static void set_owner(struct redis_server *owner, unsigned slot)
     }
 }
 
+/* Returns the group that must have a quorum for the store to be available. */
+static const struct redis_group *main_group(const struct redis_worker *worker)
+{
+    return worker->own_group != NULL ? worker->own_group : worker->groups[0];
+}
+
 static void on_up(struct redis_server *server)
 {
     struct redis_cluster *cluster = &server->worker->clusters[server->node];
-    const struct redis_group *first = server->worker->groups[0];
+    const struct redis_group *first = main_group(server->worker);
     if (!cluster->has_map) {
         request_slot_map(cluster);
     }
@@ -360,6 +366,10 @@ static void on_up(struct redis_server *server)
 static bool is_needed(const struct redis_server *server)
 {
     const struct redis_cluster *cluster = &server->worker->clusters[server->node];
+    const struct redis_group *own = server->worker->own_group;
+    if (cluster->has_map && own != NULL) {
+        return own->members[server->node].server == server;
+    }
     return !cluster->has_map || server->members != NULL || server->owns_slots;
 }
 
@@ -392,13 +402,14 @@ static bool has_connecting_majority(const struct redis_worker *worker)
 }
 
 /*
- * Returns true if the worker can serve requests, which requires a quorum for slot 0. At startup, the worker
- * also waits for pending connections to the owners of the other slots, because the first request may be for
- * any slot.
+ * Returns true if the worker can serve requests. An agent needs a quorum for slot 0 and for every slot in use,
+ * and a process with one election only for that slot. At startup, the worker also waits for pending
+ * connections to the owners of the other slots, because the first request may be a list or be for any slot.
  */
 static bool is_up(const struct redis_worker *worker)
 {
-    return worker->groups[0] != NULL && worker->groups[0]->is_up &&
+    const struct redis_group *group = main_group(worker);
+    return group != NULL && group->is_up && (worker->own_group != NULL || worker->groups_down == 0) &&
            (worker->was_up || !has_connecting_majority(worker));
 }
 
@@ -420,11 +431,10 @@ static void open_worker(struct redis_worker *worker)
         }
         refresh_within(cluster, RETRY_MS);
     }
-    /*
-     * Keep the quorum group of slot 0 open permanently. is_up() uses it to determine whether the store is
-     * available.
-     */
     worker->groups[0] = group_new(worker, 0);
+    if (store->redis.election != NULL) {
+        worker->own_group = group_of(worker, str_of(store->redis.kind), str_of(store->redis.election));
+    }
 }
 
 static void close_worker(struct redis_worker *worker)

@@ -3,7 +3,8 @@
  *
  * Each node stores the layout on its first shard, or in slot 0 of a Redis Cluster. This file reads it from
  * the nodes, and schema/layout.c evaluates the replies. If no node has a layout yet, all servers are scanned
- * for keys written by other implementations of the election agent. The probe runs on worker 0, with temporary
+ * for keys written by other implementations of the election agent. While the owner of slot 0 does not respond,
+ * the copy in another primary's record is used (primary_record.c). The probe runs on worker 0, with temporary
  * connections.
  */
 #include <string.h>
@@ -35,6 +36,8 @@ struct probed_server {
     bool failed;  /* true if the server's last reply was an error */
     bool paused;  /* if true, nothing is sent to the server until the retry timer fires */
     bool scanned;
+    bool has_copy; /* the server is a primary of a cluster, and `copy_slot` is its last slot */
+    unsigned copy_slot;
     struct redis_conn conn;
     struct redis_scan scan;
 };
@@ -297,6 +300,52 @@ static void start_scan(struct probed_server *server)
     }
 }
 
+/* --- Reading a copy of the layout --- */
+
+static enum err on_copy_reply(void *user, const struct resp_value *value)
+{
+    struct probed_server *server = user;
+    if (value != NULL && value->type == RESP_STRING && server->probe->values[server->node] == LAYOUT_UNKNOWN) {
+        return on_layout_reply(server, value);
+    }
+    server->pending = false;
+    schedule_evaluation(server->probe);
+    return EA_OK;
+}
+
+static enum err on_copy_slots_reply(void *user, const struct resp_value *value)
+{
+    struct probed_server *server = user;
+    server->pending = false;
+    for (size_t i = 0; value != NULL && value->type == RESP_ARRAY && i < value->n; i++) {
+        struct slot_range range;
+        struct probed_server *owner =
+            cluster_read_range(&value->items[i], &range) ? find_or_add_server(server, range.host, range.port) : NULL;
+        if (owner != NULL && (!owner->has_copy || range.last > owner->copy_slot)) {
+            owner->has_copy = true;
+            owner->copy_slot = range.last;
+        }
+    }
+    schedule_evaluation(server->probe);
+    return EA_OK;
+}
+
+/* Reads the server's copy if it is known to be a primary, and otherwise finds the primaries. */
+static void read_copy(struct probed_server *server)
+{
+    const struct redis_deployment *deployment = &server->probe->store->deployment;
+    server->pending = true;
+    if (!server->has_copy) {
+        cluster_request_slots(&server->conn, on_copy_slots_reply, server);
+        return;
+    }
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->copy_slot), key);
+    server->has_copy = false; /* if there is no copy, the next attempt starts with a new slot map */
+    redis_command(&server->conn, RESP_ARGV(STR("HGET"), str_from(key, n), STR("layout_copy")), on_copy_reply, server);
+    conn_flush(&server->conn);
+}
+
 /* --- Deciding on the layout --- */
 
 static void scan_all_shards(struct redis_layout_probe *probe)
@@ -414,6 +463,10 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     probe->timed_out = true;
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         server->paused = false;
+        if (is_cluster(probe) && probe->values[server->node] == LAYOUT_UNKNOWN && !server->pending &&
+            conn_is_ready(&server->conn)) {
+            read_copy(server);
+        }
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RETRY_MS));
     schedule_evaluation(probe);

@@ -96,14 +96,15 @@ static void mark_used(struct redis_group *group, int64_t term_ms)
     }
 }
 
-/*
- * Returns true if this is the group of a cluster slot that has not been used recently. Slot 0 is exempt,
- * because its group is kept to monitor whether the store has a quorum.
- */
+bool group_is_permanent(const struct redis_group *group)
+{
+    return group->worker->clusters == NULL || group->index == 0 || group == group->worker->own_group;
+}
+
+/* Returns true if this is the group of a cluster slot that has not been used recently. */
 static bool is_unused(const struct redis_group *group)
 {
-    return group->worker->clusters != NULL && group->index != 0 &&
-           mono_before(group->used_until, loop_now(group->worker->loop));
+    return !group_is_permanent(group) && mono_before(group->used_until, loop_now(group->worker->loop));
 }
 
 void group_submit(struct redis_group *group, struct election_request *request)
@@ -146,7 +147,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     group->timer_at = MONO_NEVER;
     group->fired_at = loop_now(loop);
     quorum_timer(group->quorum, redis_now(group->worker));
-    if (group->worker->clusters != NULL && group->index != 0 && !group->was_up && !group_is_new(group)) {
+    if (!group_is_permanent(group) && !group->was_up && !group_is_new(group)) {
         report_slow_start(group);
     }
     redis_counts_sweep(&group->worker->counts, loop_now(loop));

@@ -64,6 +64,12 @@ struct redis_group {
 struct redis_group *group_new(struct redis_worker *worker, unsigned index);
 void group_free(struct redis_group *group);
 
+/*
+ * Returns true if the group exists as long as its worker. In a cluster, these are the group of slot 0, which holds
+ * the deployment's own state, and redis_worker.own_group.
+ */
+bool group_is_permanent(const struct redis_group *group);
+
 /* Returns true if the group has never had a quorum and is younger than redis.operation_timeout. */
 bool group_is_new(const struct redis_group *group);
 

@@ -99,16 +99,20 @@ void health_report_member(struct redis_group *group, unsigned node, enum quorum_
     if (state == QUORUM_NODE_DOWN || server == NULL) {
         return; /* server.c reports a lost connection itself, because it knows the reason */
     }
+    const struct redis_group *own = group->worker->own_group;
+    if (own != NULL && group != own) {
+        return;
+    }
     /*
      * In cluster mode, each slot gets a new group on first use, and every new group starts by checking its
-     * nodes. These initial states do not indicate a change on the server. Report them only for slot 0, whose
-     * group always exists. A hold-off is always reported.
+     * nodes. These initial states do not indicate a change on the server. Report them only for a group that
+     * always exists. A hold-off is always reported.
      */
     struct quorum_status status;
     quorum_status(group->quorum, &status);
     bool joining = state == QUORUM_NODE_CHECKING ||
                    (state == QUORUM_NODE_RECOVERING && group_is_new(group) && !status.holding_off);
-    if (joining && group->index != 0 && store->redis.mode == REDIS_CLUSTER) {
+    if (joining && !group_is_permanent(group)) {
         return;
     }
     unsigned position = store->redis.mode == REDIS_CLUSTER ? 0 : server->position;
@@ -203,7 +207,7 @@ void health_on_status_message(struct loop *loop, struct loop_message *message)
 void health_update_worker(struct redis_worker *worker)
 {
     struct redis_store *store = worker->store;
-    bool up = worker->groups_down == 0 && store->topology->is_up(worker);
+    bool up = store->topology->is_up(worker);
     if (up == worker->is_up) {
         return;
     }

@@ -42,7 +42,7 @@ struct redis_topology_ops {
      * must have been called first.
      */
     struct redis_server *(*next_server)(const struct redis_worker *worker, const struct redis_server *server);
-    /* Returns true if the groups that `open` created have a quorum. */
+    /* Returns true if the groups that determine the store's status have a quorum. */
     bool (*is_up)(const struct redis_worker *worker);
     /* Returns true if elections depend on this server, so that its failure should be reported. */
     bool (*is_needed)(const struct redis_server *server);
@@ -94,6 +94,8 @@ struct redis_worker {
     struct redis_cluster *clusters; /* one per node in cluster mode; NULL in the other modes */
     /* the quorum instances, indexed by shard or slot; NULL for a slot that is not in use */
     struct redis_group **groups;
+    /* In a cluster, the group of the process's only election (redis_options.election), and otherwise NULL. */
+    struct redis_group *own_group;
     /* Connections that check whether one address reaches several Redis servers. Only worker 0 has them. */
     struct identity_probe *identity_probes;
     size_t n_identity_probes;
