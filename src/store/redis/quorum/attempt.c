@@ -454,7 +454,8 @@ static void share_result(struct election_request *first)
  */
 static const char *root_cause(const struct quorum *q, const char *reason)
 {
-    bool no_quorum = q->rejecting || node_count(q, QUORUM_NODE_READY) < q->majority;
+    bool no_quorum = q->rejecting || node_count(q, QUORUM_NODE_READY) < q->majority ||
+                     mono_before(q->now.mono, q->migrating_until);
     const char *cause = no_quorum && q->hooks.explain != NULL ? q->hooks.explain(q->hooks.arg) : NULL;
     return cause != NULL ? cause : reason;
 }

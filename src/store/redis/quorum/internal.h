@@ -243,6 +243,7 @@ struct quorum {
     /* true while the nodes are read again to verify the token and term bounds (bounds.c) */
     bool is_verifying;
     bool rejecting;                /* true while a majority of nodes rejects writes */
+    struct mono migrating_until;   /* see quorum_note_migration() */
     int64_t seen_term_ms;          /* the longest term that any node has ever reported */
     struct quorum_holdoff holdoff; /* storage for the hold-off record of the NODE_MARK command in flight */
     /* the longest term that was recently in use; it sets the length of a single node's hold-off */

@@ -296,6 +296,11 @@ void quorum_set_rejecting(struct quorum *q, bool rejecting)
     q->rejecting = rejecting;
 }
 
+void quorum_note_migration(struct quorum *q, struct mono now)
+{
+    q->migrating_until = mono_add_ms(now, q->options.operation_timeout_ms);
+}
+
 void quorum_timer(struct quorum *q, struct quorum_now now)
 {
     enter_call(q, now);

@@ -215,6 +215,12 @@ void quorum_node_down(struct quorum *quorum, struct quorum_now now, unsigned ind
 void quorum_set_rejecting(struct quorum *quorum, bool rejecting);
 
 /*
+ * Tells the quorum that a majority of nodes has just redirected commands because the slot is being migrated.
+ * For one operation timeout, hooks.explain supplies the error message of requests that fail.
+ */
+void quorum_note_migration(struct quorum *quorum, struct mono now);
+
+/*
  * Returns the deadline of the lease with this token, as last granted or renewed through this quorum. Returns
  * 0 if the lease is unknown or has expired. This does not contact Redis.
  */

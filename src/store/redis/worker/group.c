@@ -73,7 +73,7 @@ static void holdoff(void *arg, int64_t start_ms, int64_t wait_ms, const char *re
 static const char *explain(void *arg)
 {
     const struct redis_group *group = arg;
-    return health_explain(group->worker);
+    return health_explain_group(group);
 }
 
 /* --- Calls into the quorum --- */

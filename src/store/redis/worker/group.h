@@ -25,6 +25,7 @@ struct redis_member {
     bool moving;                   /* true if `server` has changed and the quorum has not been notified yet */
     struct redis_queue redirected; /* commands that wait to be sent again after a redirect */
     struct loop_timer retry;
+    struct mono migrating_until; /* one operation timeout after the last ASK or TRYAGAIN */
 };
 
 struct redis_group {
@@ -98,6 +99,9 @@ void member_move(struct redis_member *member, struct redis_server *server);
 void member_up(struct redis_member *member);
 void member_replication_changed(struct redis_member *member);
 void member_down(struct redis_member *member);
+
+/* Returns true if the member's slot has recently been found in the middle of a migration. */
+bool redirect_is_migrating(const struct redis_member *member);
 
 void redirect_init(struct redis_member *member);
 

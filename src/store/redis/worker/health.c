@@ -269,6 +269,48 @@ const char *health_explain(struct redis_worker *worker)
     return worker->explanation[0] != '\0' ? worker->explanation : NULL;
 }
 
+/* Describes a failure that is specific to a cluster slot's primary. Returns false if none is known. */
+static bool explain_member(const struct redis_member *member, struct error *out)
+{
+    const struct redis_server *server = member->server;
+    if (server == NULL) {
+        return false;
+    }
+    const char *cause = NULL;
+    if (member->state == QUORUM_NODE_UNFIT) {
+        cause = server->conn.hello.master ? quorum_hello_unfit(&server->conn.hello, false)
+                                          : "server is a replica; waiting for the new primary";
+    } else if (member->state == QUORUM_NODE_DOWN && server->down_reason[0] != '\0') {
+        (void)error_set(out, EA_UNAVAILABLE, "%s", server->down_reason); /* it already names the server */
+        return true;
+    } else if (redirect_is_migrating(member)) {
+        cause = "slot migration in progress; if it was interrupted, run redis-cli --cluster fix";
+    }
+    if (cause != NULL) {
+        (void)error_set(out, EA_UNAVAILABLE, "%s", cause);
+        conn_name_peer(&server->conn, out);
+    }
+    return cause != NULL;
+}
+
+/* A cluster has a single redis_health, which shows only the latest change of any of its primaries. */
+const char *health_explain_group(const struct redis_group *group)
+{
+    struct redis_worker *worker = group->worker;
+    char *text = worker->slot_explanation;
+    size_t cap = sizeof worker->slot_explanation;
+    size_t at = 0;
+    for (size_t i = 0; worker->clusters != NULL && i < worker->store->deployment.n_nodes && at < cap; i++) {
+        struct error cause = ERROR_NONE;
+        if (!explain_member(&group->members[i], &cause)) {
+            continue;
+        }
+        at += (size_t)(at == 0 ? snprintf(text, cap, "Redis Cluster slot %u is unavailable: %s", group->index, cause.text)
+                               : snprintf(text + at, cap - at, "; %s", cause.text));
+    }
+    return at > 0 ? text : health_explain(worker);
+}
+
 /*
  * Sets out->permanent if most nodes of a shard fail in a way that retrying cannot fix, and out->readmitting
  * if a node is waiting to rejoin the quorum. The caller holds the store's lock.

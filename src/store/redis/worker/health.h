@@ -41,6 +41,9 @@ void health_update_worker(struct redis_worker *worker);
 /* Describes the nodes that are not ready, or returns NULL if all are. The text is valid for this loop iteration. */
 const char *health_explain(struct redis_worker *worker);
 
+/* Like health_explain(), for one group. The text is valid until the next call or the end of the loop iteration. */
+const char *health_explain_group(const struct redis_group *group);
+
 /* Returns the status of the whole store. Any thread may call it. */
 void health_status(struct redis_store *store, struct store_status *out);
 

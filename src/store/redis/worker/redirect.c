@@ -119,6 +119,26 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 
 /* --- Following redirects --- */
 
+bool redirect_is_migrating(const struct redis_member *member)
+{
+    return mono_before(loop_now(member->group->worker->loop), member->migrating_until);
+}
+
+static void note_migration(struct redis_member *member)
+{
+    const struct redis_group *group = member->group;
+    const struct redis_store *store = group->worker->store;
+    struct mono now = loop_now(group->worker->loop);
+    size_t n_migrating = 0;
+    member->migrating_until = mono_add_ms(now, store->redis.operation_timeout_ms);
+    for (size_t i = 0; i < store->deployment.n_nodes; i++) {
+        n_migrating += redirect_is_migrating(&group->members[i]);
+    }
+    if (n_migrating > store->deployment.n_nodes / 2) {
+        quorum_note_migration(group->quorum, now);
+    }
+}
+
 bool redirect(struct redis_server *server, struct quorum_command *command, const struct redis_error *failure,
               struct redis_server *target)
 {
@@ -128,6 +148,9 @@ bool redirect(struct redis_server *server, struct quorum_command *command, const
     if (server->worker->clusters == NULL || server->worker->store->closing ||
         !(moved || migrating || redis_error_is(failure, "TRYAGAIN"))) {
         return false;
+    }
+    if (!moved) {
+        note_migration(member);
     }
     if (moved && target != NULL && target != server && member->server == server) {
         server->worker->store->topology->set_owner(target, member->group->index);

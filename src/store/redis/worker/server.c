@@ -8,6 +8,7 @@
  * commands of one election therefore never change their order.
  */
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -643,6 +644,7 @@ static void on_replication_changed(struct redis_conn *conn)
 static void on_down(struct redis_conn *conn, const char *reason)
 {
     struct redis_server *server = conn->options.user;
+    (void)snprintf(server->down_reason, sizeof server->down_reason, "%s", reason);
     write_probe_stop(server);
     while (server->queue.head != NULL) {
         drop_queued(server, true); /* completing a command can make the quorum queue more */

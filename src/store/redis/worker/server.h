@@ -84,6 +84,7 @@ struct redis_server {
     /* true if the server was discovered rather than configured, so `address` must be freed */
     bool owns_address;
     bool leaving; /* true if the server has left the cluster; it is freed once its connections have closed */
+    char down_reason[sizeof((struct error *)0)->text]; /* why the last connection ended or failed */
     bool owns_slots;
     unsigned last_slot; /* valid if `owns_slots` is set */
     struct redis_primary_record record;

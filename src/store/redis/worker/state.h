@@ -111,6 +111,7 @@ struct redis_worker {
     const struct redis_group *slowest_group; /* the group that set recovery_ends_us */
     char explanation[STORE_REASON_BYTES];    /* the cached result of health_explain() */
     struct mono explained_at;
+    char slot_explanation[STORE_REASON_BYTES]; /* the last result of health_explain_group() */
     struct redis_counts counts;
 
     struct slab requests;
