@@ -52,6 +52,7 @@ store_redis_lib = static_library(
     'conn/url.c',
     'doctor/examine.c',
     'doctor/findings.c',
+    'doctor/seeds.c',
     'doctor/sentinels.c',
     'events/merge.c',
     'events/pubsub.c',

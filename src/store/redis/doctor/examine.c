@@ -5,6 +5,8 @@
  *  2. Several trial connections perform the same handshake as an agent. They check that the server is the
  *     expected shard, and that its address always leads to the same server. The clock is read again to
  *     measure its drift.
+ *
+ * The servers of a Redis Cluster are its primaries, which seeds.c finds beforehand.
  */
 #include "store/redis/doctor/examine.h"
 
@@ -13,12 +15,13 @@
 
 #include "base/mem.h"
 #include "store/redis/doctor/findings.h"
+#include "store/redis/doctor/seeds.h"
 #include "store/redis/doctor/sentinels.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/worker/deployment.h"
 
 #define TICK_MS    INT64_C(50)
-#define TIMEOUT_MS INT64_C(5000) /* the time limit for each of the two phases described above */
+#define TIMEOUT_MS INT64_C(5000) /* the time limit for each phase, and for finding a cluster's primaries */
 /*
  * The time between the two readings of a server's clock. A drift of 1% is detectable only if this interval is
  * over 100 times the round-trip time.
@@ -43,6 +46,7 @@ struct examined_server {
     struct sentinel_facts *sentinels;
     char primary[sizeof((struct error *)0)->text]; /* the address of the primary that the Sentinels report */
     struct redis_conn conn;
+    unsigned slot; /* in a cluster, the server's first slot */
     unsigned step;
     bool failed; /* a connection attempt has failed */
     int64_t sent_us;
@@ -56,6 +60,8 @@ struct redis_examination {
     struct loop_timer timer;
     struct mono began;
     struct mono trials_began; /* 0 until the second phase begins */
+    struct cluster_seeds *seeds[REDIS_NODES_MAX]; /* only in cluster mode */
+    bool is_finding_primaries;
     bool closing;
     size_t n;
     struct server_facts *facts; /* one for each entry of `servers` */
@@ -107,11 +113,11 @@ static void read_time(struct examined_server *server, struct clock_sample *best,
     }
 }
 
-/* Records an error reply, unless it is transient. */
+/* Records an error reply, unless it is transient. A cluster can stay down indefinitely. */
 static void record_rejection(struct server_facts *facts, const char *command, struct str error)
 {
     const struct redis_error *failure = redis_error_of(error);
-    if (!failure->is_transient) {
+    if (!failure->is_transient || redis_error_is(failure, "CLUSTERDOWN")) {
         char message[REDIS_MESSAGE_BYTES];
         redis_error_message(error, message);
         (void)snprintf(facts->rejection, sizeof facts->rejection, "%s: %s (%s)", command, message,
@@ -196,6 +202,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
 static void send_step(struct examined_server *server)
 {
     const struct redis_deployment *deployment = &server->examination->deployment;
+    if (server->step == STEP_LAYOUT && server->slot != 0) { /* both steps read slot 0 */
+        server->step = STEP_MIN_REPLICAS;
+    }
     if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
         server->step++;
     }
@@ -206,7 +215,7 @@ static void send_step(struct examined_server *server)
     if (server->step == STEP_INFO) {
         resp_command(out, RESP_ARGV(STR("INFO")));
     } else if (server->step == STEP_PROBE) {
-        deployment_write_probe(deployment, &server->conn, 0, out);
+        deployment_write_probe(deployment, &server->conn, server->slot, out);
     } else if (server->step == STEP_LAYOUT) {
         deployment_write_layout(deployment, LAYOUT_NONE, out);
     } else if (server->step == STEP_MIN_REPLICAS) {
@@ -386,6 +395,9 @@ static bool close_all(struct redis_examination *exam)
 
 static void report(const struct redis_examination *exam)
 {
+    for (size_t i = 0; i < exam->deployment.n_nodes && exam->seeds[i] != NULL; i++) {
+        seeds_report(exam->seeds[i], &exam->options);
+    }
     for (size_t i = 0; i < exam->n; i++) {
         const struct examined_server *server = &exam->servers[i];
         if (server->resolver != NULL) {
@@ -396,11 +408,28 @@ static void report(const struct redis_examination *exam)
     findings_report(exam->facts, exam->n, exam->deployment.shards, &exam->options);
 }
 
+static void connect_servers(struct redis_examination *exam);
+
+/* Returns true once the seeds of all clusters have replied or timed out, and their connections have closed. */
+static bool poll_seeds(const struct redis_examination *exam, struct mono now)
+{
+    bool timed_out = mono_sub(now, exam->began) >= TIMEOUT_MS * 1000;
+    bool closed = true;
+    for (size_t i = 0; i < exam->deployment.n_nodes; i++) {
+        closed = (timed_out || seeds_are_done(exam->seeds[i])) && seeds_close(exam->seeds[i]) && closed;
+    }
+    return closed;
+}
+
 static void tick(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_examination *exam = CONTAINER_OF(timer, struct redis_examination, timer);
     struct mono now = loop_now(loop);
-    if (!exam->closing && exam->trials_began.us == 0 && is_first_phase_done(exam, now)) {
+    if (exam->is_finding_primaries) {
+        if (poll_seeds(exam, now)) {
+            connect_servers(exam);
+        }
+    } else if (!exam->closing && exam->trials_began.us == 0 && is_first_phase_done(exam, now)) {
         begin_second_phase(exam, now);
     } else if (!exam->closing && exam->trials_began.us != 0 && poll_second_phase(exam, now)) {
         report(exam);
@@ -415,30 +444,68 @@ static void tick(struct loop *loop, struct loop_timer *timer)
 
 /* --- Starting and freeing --- */
 
+static void connect_server(struct redis_examination *exam, size_t node, size_t position,
+                           const struct redis_address *address, unsigned slot)
+{
+    const struct redis_url *url = &exam->deployment.urls[node];
+    struct examined_server *server = &exam->servers[exam->n];
+    *server = (struct examined_server){
+        .examination = exam, .address = address, .slot = slot, .facts = &exam->facts[exam->n]};
+    exam->n++;
+    server->resolver = resolver_new(exam->options.loop, url, exam->deployment.tls,
+                                    str_of(exam->options.redis.tls_server_name));
+    if (server->resolver != NULL) {
+        resolver_disable_logging(server->resolver);
+        server->sentinels = mem_zalloc(url->n_servers * sizeof *server->sentinels);
+    }
+    server->facts->node = node;
+    server->facts->position = position;
+    server->facts->name = redis_url_name(url, address);
+    server->facts->sentinel = url->master_name != NULL;
+    server->facts->skip_verify = url->skip_verify;
+    struct redis_conn_options options = options_of(server);
+    options.up = on_up;
+    options.down = on_down;
+    options.user = server;
+    conn_init(&server->conn, &options);
+}
+
 static void connect_servers(struct redis_examination *exam)
 {
-    for (size_t i = 0; i < exam->n; i++) {
-        struct examined_server *server = &exam->servers[i];
-        server->examination = exam;
-        server->facts = &exam->facts[i];
-        server->facts->node = i / exam->deployment.shards;
-        server->facts->position = i % exam->deployment.shards;
-        const struct redis_url *url = &exam->deployment.urls[server->facts->node];
-        server->address = &url->servers[server->facts->position];
-        server->resolver = resolver_new(exam->options.loop, url, exam->deployment.tls,
-                                        str_of(exam->options.redis.tls_server_name));
-        if (server->resolver != NULL) {
-            resolver_disable_logging(server->resolver);
-            server->sentinels = mem_zalloc(url->n_servers * sizeof *server->sentinels);
+    const struct redis_deployment *deployment = &exam->deployment;
+    const struct cluster_primary *primaries[REDIS_NODES_MAX] = {NULL};
+    size_t counts[REDIS_NODES_MAX] = {0};
+    size_t total = 0;
+    for (size_t i = 0; i < deployment->n_nodes; i++) {
+        counts[i] = deployment->shards;
+        if (exam->seeds[i] != NULL) {
+            primaries[i] = seeds_primaries(exam->seeds[i], &counts[i]);
         }
-        server->facts->name = redis_url_name(url, server->address);
-        server->facts->sentinel = url->master_name != NULL;
-        server->facts->skip_verify = url->skip_verify;
-        struct redis_conn_options options = options_of(server);
-        options.up = on_up;
-        options.down = on_down;
-        options.user = server;
-        conn_init(&server->conn, &options);
+        total += counts[i];
+    }
+    exam->servers = mem_zalloc((total + 1) * sizeof *exam->servers); /* `total` can be 0 */
+    exam->facts = mem_zalloc((total + 1) * sizeof *exam->facts);
+    exam->is_finding_primaries = false;
+    exam->began = loop_now(exam->options.loop);
+    for (size_t i = 0; i < deployment->n_nodes; i++) {
+        for (size_t j = 0; j < counts[i]; j++) {
+            if (primaries[i] != NULL) {
+                connect_server(exam, i, j, primaries[i][j].address, primaries[i][j].first_slot);
+            } else {
+                connect_server(exam, i, j, &deployment->urls[i].servers[j], 0);
+            }
+        }
+    }
+}
+
+static void find_primaries(struct redis_examination *exam)
+{
+    exam->is_finding_primaries = true;
+    for (unsigned i = 0; i < exam->deployment.n_nodes; i++) {
+        struct redis_conn_options options =
+            deployment_conn_options(&exam->deployment, &exam->options.redis, i, NULL);
+        options.loop = exam->options.loop;
+        exam->seeds[i] = seeds_new(&options);
     }
 }
 
@@ -452,13 +519,13 @@ enum err redis_examine(struct redis_examination **out, const struct redis_examin
         return err;
     }
     exam->options = *options;
-    exam->n = exam->deployment.n_nodes *
-              exam->deployment.shards; /* in cluster mode, only the first seed of each URL is examined */
-    exam->servers = mem_zalloc(exam->n * sizeof *exam->servers);
-    exam->facts = mem_zalloc(exam->n * sizeof *exam->facts);
     exam->began = loop_now(options->loop);
     exam->timer.fire = tick;
-    connect_servers(exam);
+    if (options->redis.mode == REDIS_CLUSTER) {
+        find_primaries(exam);
+    } else {
+        connect_servers(exam);
+    }
     loop_timer_start(options->loop, &exam->timer, mono_add_ms(exam->began, TICK_MS));
     *out = exam;
     return EA_OK;
@@ -473,6 +540,9 @@ void redis_examination_free(struct redis_examination *exam)
         for (size_t j = 0; j < EXAMINE_HANDSHAKES && exam->servers[i].trials[j].begun; j++) {
             conn_fini(&exam->servers[i].trials[j].conn);
         }
+    }
+    for (size_t i = 0; i < REDIS_NODES_MAX; i++) {
+        seeds_free(exam->seeds[i]);
     }
     deployment_fini(&exam->deployment);
     mem_free(exam->servers);

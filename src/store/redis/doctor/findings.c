@@ -202,9 +202,8 @@ static bool check_server(struct finding_context *context, const struct server_fa
              facts->reason[0] != '\0' ? facts->reason : "no response from the server");
         return false;
     }
-    /* A cluster seed may be a replica, because it is used only to find the other servers. */
     const char *unfit = options->redis.mode == REDIS_CLUSTER && !facts->hello.master
-                            ? NULL
+                            ? "server is a replica, although the slot map lists it as a primary; check CLUSTER NODES"
                             : quorum_hello_unfit(&facts->hello, options->redis.allow_eviction);
     if (unfit != NULL) {
         emit(context, REDIS_WRONG, "%s", unfit);
@@ -226,7 +225,9 @@ static bool check_server(struct finding_context *context, const struct server_fa
         emit(context, REDIS_NOTE, REDIS_SKIP_VERIFY_WARNING);
     }
     if (!context->has_problem && !facts->recovering) {
-        emit(context, REDIS_GOOD, "%s, %s, latency %.1f ms", facts->version, layouts[facts->layout],
+        bool stores_layout = options->redis.mode != REDIS_CLUSTER || facts->position == 0;
+        emit(context, REDIS_GOOD, "%s, %s, latency %.1f ms", facts->version,
+             stores_layout ? layouts[facts->layout] : "cluster primary",
              (double)facts->first.took_us / 1000);
     }
     return !context->has_problem;
@@ -309,13 +310,21 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
                      const struct redis_examine_options *options)
 {
     struct finding_context context = {.options = options};
-    size_t nodes = n / shards;
+    bool cluster = options->redis.mode == REDIS_CLUSTER;
+    size_t nodes = cluster ? options->redis.n_urls : n / shards;
+    bool is_node_usable = true;
     bool has_old_redis = false;
     bool lacks_quorum = false;
     size_t usable[REDIS_SERVERS_MAX] = {0};
     for (size_t i = 0; i < n; i++) {
         context.facts = &facts[i];
-        usable[facts[i].position] += check_server(&context, facts);
+        bool is_usable = check_server(&context, facts);
+        if (cluster) { /* a cluster counts only if all of its primaries are usable */
+            is_node_usable = is_usable && (is_node_usable || facts[i].position == 0);
+            usable[0] += is_node_usable && (i + 1 == n || facts[i + 1].position == 0);
+        } else {
+            usable[facts[i].position] += is_usable;
+        }
         has_old_redis |= facts[i].responds && facts[i].major < 7;
     }
     for (size_t i = 0; i < shards; i++) {
@@ -324,7 +333,8 @@ void findings_report(const struct server_facts *facts, size_t n, size_t shards,
     context.facts = NULL;
     check_layouts(&context, facts, n);
     if (lacks_quorum) {
-        emit(&context, REDIS_WRONG, "no quorum: %zu of %zu nodes must be usable", nodes / 2 + 1, nodes);
+        emit(&context, REDIS_WRONG, "no quorum: %zu of %zu %s must be usable", nodes / 2 + 1, nodes,
+             cluster ? "clusters, each with all of its primaries," : "nodes");
     } else {
         describe_setup(&context, facts, nodes);
     }

@@ -22,7 +22,7 @@ struct clock_sample {
 
 struct server_facts {
     size_t node;
-    size_t position; /* the index of the server's shard in sharding mode, otherwise 0 */
+    size_t position; /* the index of the server's shard in sharding and cluster mode, otherwise 0 */
     const char *name;
     bool responds;
     struct quorum_hello hello;
@@ -68,7 +68,7 @@ enum layout_value findings_layout(const struct server_facts *facts, size_t n);
 
 /*
  * Reports the findings for each of the n servers, and then for the whole deployment. The servers are ordered
- * by node, with `shards` of them per node.
+ * by node, with `shards` of them per node. A cluster has any number instead, and none if no seed replied.
  */
 void findings_report(const struct server_facts *facts, size_t n, size_t shards,
                      const struct redis_examine_options *options);
