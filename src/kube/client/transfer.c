@@ -309,7 +309,7 @@ void kube_transfer_complete(struct kube_transfer *t, CURLcode code)
 {
     long status = 0;
     (void)loop_refresh(t->kube->loop); /* A lease is counted from the time at which its renewal was seen. */
-    if (t->request->err != EA_OK) { /* The body was too large, or on_body rejected it. */
+    if (t->request->err != EA_OK) {    /* The body was too large, or on_body rejected it. */
         (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
         t->request->status = (int)status;
         finish(t, t->request->err);

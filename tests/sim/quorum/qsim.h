@@ -124,7 +124,7 @@ struct node_model {
     bool replica;
     bool evicts;
     bool promoted;
-    int64_t loss_ms; /* in a cluster: when an agent first saw this server after its promotion, or 0 */
+    int64_t loss_ms;       /* in a cluster: when an agent first saw this server after its promotion, or 0 */
     int64_t stopped_until; /* SIGSTOP: nothing runs, connections stay */
     int64_t failing_until; /* OOM, LOADING and the like */
     int64_t slow_us;       /* added to every delay */

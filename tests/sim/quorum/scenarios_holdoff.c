@@ -164,7 +164,8 @@ void s24_first_grant_of_a_slot_is_lost(struct stage *stage)
 void s24_slot_is_first_used_much_later(struct stage *stage)
 {
     promote_blank_replica(stage);
-    stage->sim->nodes[0].loss_ms = node_ms(stage->sim, 0); /* an agent that uses other slots saw the failover */
+    stage->sim->nodes[0].loss_ms =
+        node_ms(stage->sim, 0); /* an agent that uses other slots saw the failover */
     for (unsigned agent = 0; agent < stage->sim->n_agents; agent++) {
         agent_crash(stage->sim, agent);
     }

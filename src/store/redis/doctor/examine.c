@@ -59,7 +59,7 @@ struct redis_examination {
     struct redis_deployment deployment;
     struct loop_timer timer;
     struct mono began;
-    struct mono trials_began; /* 0 until the second phase begins */
+    struct mono trials_began;                     /* 0 until the second phase begins */
     struct cluster_seeds *seeds[REDIS_NODES_MAX]; /* only in cluster mode */
     bool is_finding_primaries;
     bool closing;

@@ -202,9 +202,10 @@ static bool check_server(struct finding_context *context, const struct server_fa
              facts->reason[0] != '\0' ? facts->reason : "no response from the server");
         return false;
     }
-    const char *unfit = options->redis.mode == REDIS_CLUSTER && !facts->hello.master
-                            ? "server is a replica, although the slot map lists it as a primary; check CLUSTER NODES"
-                            : quorum_hello_unfit(&facts->hello, options->redis.allow_eviction);
+    const char *unfit =
+        options->redis.mode == REDIS_CLUSTER && !facts->hello.master
+            ? "server is a replica, although the slot map lists it as a primary; check CLUSTER NODES"
+            : quorum_hello_unfit(&facts->hello, options->redis.allow_eviction);
     if (unfit != NULL) {
         emit(context, REDIS_WRONG, "%s", unfit);
     }
@@ -227,8 +228,7 @@ static bool check_server(struct finding_context *context, const struct server_fa
     if (!context->has_problem && !facts->recovering) {
         bool stores_layout = options->redis.mode != REDIS_CLUSTER || facts->position == 0;
         emit(context, REDIS_GOOD, "%s, %s, latency %.1f ms", facts->version,
-             stores_layout ? layouts[facts->layout] : "cluster primary",
-             (double)facts->first.took_us / 1000);
+             stores_layout ? layouts[facts->layout] : "cluster primary", (double)facts->first.took_us / 1000);
     }
     return !context->has_problem;
 }

@@ -29,7 +29,8 @@ static void finish(struct cluster_seed *seed, const char *failure)
     }
 }
 
-static void add_range(struct cluster_seeds *seeds, struct redis_address *address, const struct slot_range *range)
+static void add_range(struct cluster_seeds *seeds, struct redis_address *address,
+                      const struct slot_range *range)
 {
     struct cluster_primary *primaries = seeds->primaries;
     size_t i = 0;
@@ -41,7 +42,8 @@ static void add_range(struct cluster_seeds *seeds, struct redis_address *address
         primaries[seeds->n_primaries++] = (struct cluster_primary){address, range->first};
     } else {
         redis_address_free(address);
-        primaries[i].first_slot = range->first < primaries[i].first_slot ? range->first : primaries[i].first_slot;
+        primaries[i].first_slot =
+            range->first < primaries[i].first_slot ? range->first : primaries[i].first_slot;
     }
     for (; i > 0 && primaries[i].first_slot < primaries[i - 1].first_slot; i--) {
         struct cluster_primary earlier = primaries[i];

@@ -14,9 +14,9 @@ struct node_subscription {
     struct redis_pubsub *pubsub;
     struct redis_conn conn;
     unsigned node;
-    bool is_open; /* false, and `conn` is unused, until a primary of the cluster is known */
+    bool is_open;                  /* false, and `conn` is unused, until a primary of the cluster is known */
     struct redis_address *primary; /* in cluster mode, a copy of the address that `conn` uses */
-    bool loss_logged;  /* the loss of this subscription has been logged */
+    bool loss_logged;              /* the loss of this subscription has been logged */
 };
 
 struct lease_read {
@@ -200,8 +200,7 @@ static bool ends_gap(const struct node_subscription *subscription)
     const struct redis_pubsub *pubsub = subscription->pubsub;
     size_t missing = 1;
     for (size_t i = 0; i < pubsub->n_subscriptions; i++) {
-        missing +=
-            &pubsub->subscriptions[i] != subscription && !is_subscribed(&pubsub->subscriptions[i]);
+        missing += &pubsub->subscriptions[i] != subscription && !is_subscribed(&pubsub->subscriptions[i]);
     }
     return atomic_load(&pubsub->store->subscribed) && missing > pubsub->store->deployment.n_nodes / 2;
 }
@@ -288,8 +287,8 @@ static bool is_at_primary(const struct node_subscription *subscription)
 {
     const struct redis_worker *worker = subscription->pubsub->worker;
     const struct redis_server *server = worker_next_server(worker, NULL);
-    while (server != NULL &&
-           !(is_primary_of(subscription, server) && redis_address_eq(server->address, subscription->primary))) {
+    while (server != NULL && !(is_primary_of(subscription, server) &&
+                               redis_address_eq(server->address, subscription->primary))) {
         server = worker_next_server(worker, server);
     }
     return server != NULL;
@@ -297,7 +296,8 @@ static bool is_at_primary(const struct node_subscription *subscription)
 
 void pubsub_follow_cluster(struct redis_worker *worker)
 {
-    struct redis_pubsub *pubsub = worker->index == 0 && worker->clusters != NULL ? worker->store->pubsub : NULL;
+    struct redis_pubsub *pubsub =
+        worker->index == 0 && worker->clusters != NULL ? worker->store->pubsub : NULL;
     for (size_t i = 0; pubsub != NULL && !worker->store->closing && i < pubsub->n_subscriptions; i++) {
         struct node_subscription *subscription = &pubsub->subscriptions[i];
         if (!subscription->is_open) {

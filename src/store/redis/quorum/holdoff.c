@@ -151,7 +151,8 @@ const struct quorum_holdoff *holdoff_for_blank_slot(struct quorum *q, uint64_t n
     }
     q->holdoff = (struct quorum_holdoff){
         .nonce = nonce,
-        .start_ms = node->server_loss_ms < now_ms && !q->faults.blank_slot_waits ? node->server_loss_ms : now_ms,
+        .start_ms =
+            node->server_loss_ms < now_ms && !q->faults.blank_slot_waits ? node->server_loss_ms : now_ms,
         .term_ms = max_i64(shared_term_ms(q, 0), shortest_wait_ms(q) / 2),
         .factor = 2,
     };

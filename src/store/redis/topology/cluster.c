@@ -17,7 +17,7 @@
  */
 #define REFRESH_MS               INT64_C(10000)
 #define REFRESH_MIN_MS           INT64_C(100)
-#define RETRY_MS INT64_C(500) /* the interval while a slot has no usable owner */
+#define RETRY_MS                 INT64_C(500) /* the interval while a slot has no usable owner */
 #define UNUSED_SERVER_TIMEOUT_MS INT64_C(15000)
 
 struct redis_cluster {

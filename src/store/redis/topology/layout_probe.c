@@ -38,6 +38,8 @@ struct probed_server {
     bool scanned;
     bool has_copy; /* the server is a primary of a cluster, and `copy_slot` is its last slot */
     unsigned copy_slot;
+    bool map_requested; /* limits read_copy() to one slot map per retry interval */
+    size_t n_failures;  /* failed connections; for a seed, each is to the next address */
     struct redis_conn conn;
     struct redis_scan scan;
 };
@@ -54,6 +56,7 @@ struct redis_layout_probe {
     bool rejected;
     bool found_foreign_key;
     bool timed_out;
+    bool reads_copies; /* the owner of slot 0 has failed or is slow */
     bool finished;
     struct loop_timer timer;
     struct loop_task evaluate;
@@ -116,6 +119,8 @@ static void on_down(struct redis_conn *conn, const char *reason)
     if (!server->probe->finished) {
         report_state(server, QUORUM_NODE_DOWN, reason);
         if (is_cluster(server->probe) && server->stores_layout) {
+            server->probe->reads_copies = true;
+            server->n_failures++;
             try_next_seed(server);
         }
         schedule_evaluation(server->probe);
@@ -305,7 +310,8 @@ static void start_scan(struct probed_server *server)
 static enum err on_copy_reply(void *user, const struct resp_value *value)
 {
     struct probed_server *server = user;
-    if (value != NULL && value->type == RESP_STRING && server->probe->values[server->node] == LAYOUT_UNKNOWN) {
+    if (value != NULL && value->type == RESP_STRING &&
+        server->probe->values[server->node] == LAYOUT_UNKNOWN) {
         return on_layout_reply(server, value);
     }
     server->pending = false;
@@ -319,8 +325,9 @@ static enum err on_copy_slots_reply(void *user, const struct resp_value *value)
     server->pending = false;
     for (size_t i = 0; value != NULL && value->type == RESP_ARRAY && i < value->n; i++) {
         struct slot_range range;
-        struct probed_server *owner =
-            cluster_read_range(&value->items[i], &range) ? find_or_add_server(server, range.host, range.port) : NULL;
+        struct probed_server *owner = cluster_read_range(&value->items[i], &range)
+                                          ? find_or_add_server(server, range.host, range.port)
+                                          : NULL;
         if (owner != NULL && (!owner->has_copy || range.last > owner->copy_slot)) {
             owner->has_copy = true;
             owner->copy_slot = range.last;
@@ -336,13 +343,16 @@ static void read_copy(struct probed_server *server)
     const struct redis_deployment *deployment = &server->probe->store->deployment;
     server->pending = true;
     if (!server->has_copy) {
+        server->map_requested = true;
         cluster_request_slots(&server->conn, on_copy_slots_reply, server);
         return;
     }
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->copy_slot), key);
+    size_t n =
+        redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->copy_slot), key);
     server->has_copy = false; /* if there is no copy, the next attempt starts with a new slot map */
-    redis_command(&server->conn, RESP_ARGV(STR("HGET"), str_from(key, n), STR("layout_copy")), on_copy_reply, server);
+    redis_command(&server->conn, RESP_ARGV(STR("HGET"), str_from(key, n), STR("layout_copy")), on_copy_reply,
+                  server);
     conn_flush(&server->conn);
 }
 
@@ -391,6 +401,11 @@ static enum layout_value layout_for_new_deployment(const struct redis_layout_pro
 static void send_commands(struct redis_layout_probe *probe, const struct layout_decision *decision)
 {
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        bool needs_copy = probe->reads_copies && probe->values[server->node] == LAYOUT_UNKNOWN;
+        if (needs_copy && !server->pending && conn_is_ready(&server->conn) &&
+            (server->has_copy || !server->map_requested)) {
+            read_copy(server);
+        }
         if (server->pending || server->paused || !conn_is_ready(&server->conn)) {
             continue;
         }
@@ -461,12 +476,10 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
 {
     struct redis_layout_probe *probe = CONTAINER_OF(timer, struct redis_layout_probe, timer);
     probe->timed_out = true;
+    probe->reads_copies = is_cluster(probe);
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         server->paused = false;
-        if (is_cluster(probe) && probe->values[server->node] == LAYOUT_UNKNOWN && !server->pending &&
-            conn_is_ready(&server->conn)) {
-            read_copy(server);
-        }
+        server->map_requested = false;
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RETRY_MS));
     schedule_evaluation(probe);
@@ -492,11 +505,25 @@ struct redis_layout_probe *layout_probe_new(struct redis_store *store,
     return probe;
 }
 
+/* Any connected server can lead to a copy of the layout, and so can a seed that has not been tried yet. */
+static bool may_cluster_respond(const struct redis_layout_probe *probe, unsigned node)
+{
+    size_t n_seeds = probe->store->deployment.urls[node].n_servers;
+    for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
+        if (server->node == node &&
+            (conn_is_ready(&server->conn) || (!server->owns_address && server->n_failures < n_seeds))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool layout_probe_can_succeed(const struct redis_layout_probe *probe)
 {
     unsigned reachable = 0;
     for (const struct probed_server *server = probe->servers; server != NULL; server = server->next) {
-        reachable += server->stores_layout && may_respond(server) ? 1 : 0;
+        bool may_reply = is_cluster(probe) ? may_cluster_respond(probe, server->node) : may_respond(server);
+        reachable += server->stores_layout && may_reply ? 1 : 0;
     }
     return probe->finished ? !probe->rejected : reachable > probe->store->deployment.n_nodes / 2;
 }

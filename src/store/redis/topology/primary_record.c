@@ -76,7 +76,8 @@ void primary_record_read(struct redis_server *server)
     bool has_moved = current && record->slot != server->last_slot;
     struct str known = {digits, has_moved ? str_from_u64((uint64_t)record->loss_ms, digits) : 0};
     char key[REDIS_KEY_BYTES_MAX];
-    size_t n = redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->last_slot), key);
+    size_t n =
+        redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->last_slot), key);
     record->pending_slot = server->last_slot;
     record->pending = server_command(
         server,

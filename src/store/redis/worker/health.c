@@ -305,7 +305,8 @@ const char *health_explain_group(const struct redis_group *group)
         if (!explain_member(&group->members[i], &cause)) {
             continue;
         }
-        at += (size_t)(at == 0 ? snprintf(text, cap, "Redis Cluster slot %u is unavailable: %s", group->index, cause.text)
+        at += (size_t)(at == 0 ? snprintf(text, cap, "Redis Cluster slot %u is unavailable: %s", group->index,
+                                          cause.text)
                                : snprintf(text + at, cap - at, "; %s", cause.text));
     }
     return at > 0 ? text : health_explain(worker);
