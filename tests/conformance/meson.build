@@ -7,6 +7,13 @@ server_clock = shared_library(
   name_prefix: '',
   override_options: ['b_sanitize=none', 'b_lundef=true'],
 )
+shared_library(
+  'slow_recv',
+  'slow_recv.c',
+  name_prefix: '',
+  c_args: '-U_FORTIFY_SOURCE',
+  override_options: ['b_sanitize=none', 'b_lundef=true'],
+)
 conformance_exe = executable(
   'conformance',
   'apiserver.c',

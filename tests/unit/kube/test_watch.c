@@ -352,6 +352,19 @@ static void an_event_without_end_is_refused(void **state)
     mem_free(filler);
 }
 
+/* The process stalls between the start of a loop iteration and the read. */
+static void an_event_is_not_dated_before_its_arrival(void **state)
+{
+    struct scene s;
+    start(&s);
+    answer(two);
+    (void)loop_now(fake.loop);
+    clock_fake_advance_us(&fake.clock, 5000000);
+    assert_true(give(stream, strlen(stream)));
+    assert_int_equal(loop_now(fake.loop).us, clock_mono(&fake.clock.clock).us);
+    stop(&s);
+}
+
 static int set_up(void **state)
 {
     log_set_level(LOG_FATAL);
@@ -379,6 +392,7 @@ int main(void)
         cmocka_unit_test(who_is_gone_again_and_again_is_asked_more_slowly),
         cmocka_unit_test(nonsense_in_a_stream_breaks_it_and_it_is_opened_anew),
         cmocka_unit_test(an_event_without_end_is_refused),
+        cmocka_unit_test(an_event_is_not_dated_before_its_arrival),
     };
     return cmocka_run_group_tests(tests, set_up, tear_down);
 }

@@ -230,6 +230,45 @@ static void a_write_resent_on_another_idle_connection_may_have_been_applied(void
     assert_false(rig_ask(rig, KUBE_POST, LEASES, LEASE).maybe_applied);
 }
 
+struct stalled_read {
+    struct kube_request request;
+    struct rig *rig;
+    struct mono received_at;
+    struct mono completed_at;
+    bool done;
+};
+
+static bool stall_while_reading(struct kube_request *request, struct str bytes)
+{
+    struct stalled_read *read = request->user;
+    read->rig->skipped_us += 100000;
+    read->received_at = clock_mono(&read->rig->clock);
+    return true;
+}
+
+static void note_completion(struct kube_request *request)
+{
+    struct stalled_read *read = request->user;
+    read->completed_at = loop_now(read->rig->loop);
+    read->done = true;
+}
+
+static void a_response_is_not_dated_before_its_arrival(void **state)
+{
+    struct stalled_read read = {.rig = *state};
+    read.request = (struct kube_request){.method = KUBE_GET,
+                                         .what = "list things",
+                                         .path = STR(LEASES),
+                                         .deadline = rig_deadline(read.rig),
+                                         .on_body = stall_while_reading,
+                                         .done = note_completion,
+                                         .user = &read};
+    kube_send(read.rig->kube, &read.request);
+    rig_until(read.rig, &read.done);
+    assert_int_equal(read.request.err, EA_OK);
+    assert_true(read.received_at.us != 0 && read.received_at.us <= read.completed_at.us);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -245,6 +284,7 @@ int main(void)
         RIG_SHARED_TEST(a_write_resent_on_another_idle_connection_may_have_been_applied),
         RIG_SHARED_TEST(a_server_that_hangs_is_given_up_at_the_deadline),
         RIG_SHARED_TEST(a_server_that_is_not_there_is_no_connection),
+        RIG_SHARED_TEST(a_response_is_not_dated_before_its_arrival),
         RIG_SHARED_TEST(a_name_is_resolved_without_curl),
         RIG_SHARED_TEST(a_name_that_does_not_exist_is_told),
         RIG_SHARED_TEST(a_cancelled_request_is_never_answered),
