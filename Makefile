@@ -12,7 +12,7 @@
 #   make fuzz       Fuzz each target for FUZZ_SECONDS (60)
 #   make sim        Run the simulations with SIM_SEEDS (100000) seeds; a tenth of that for sessions
 #   make chaos      Inject faults into real agents for CHAOS_SECONDS (1200); replay with CHAOS_SEED. Includes `make failovers`
-#   make failovers  Fail over Patroni, a PostgreSQL standby and Sentinel FAILOVERS (2) times in each of three ways
+#   make failovers  Fail over Patroni, a PostgreSQL standby, Sentinel and Redis Cluster FAILOVERS (2) times in each way
 #   make crowd      The same for 50 libelection processes: CROWD_SECONDS (1200), CROWD_SEED
 #   make install    Install hardened programs, library, unit and docs in DESTDIR/PREFIX (/usr/local)
 #   make uninstall  Undo the last `make install` from this checkout

@@ -23,9 +23,12 @@ from harness.agent import Agent  # noqa: E402
 from harness.program import BUILD, SANITIZER, Program  # noqa: E402
 from harness.run import ABORTED  # noqa: E402
 from harness.stalls import Stalls, Watcher, now  # noqa: E402
+from redis_cluster import RedisCluster  # noqa: E402
 from spread_leaders import SpreadLeaders  # noqa: E402
 
-KINDS = ("planned", "crash", "return", "silent")
+CLUSTERS["cluster"] = RedisCluster
+# The step that starts each kind of failover. A store runs the kinds whose step it has.
+KINDS = {"planned": "switch_over", "crash": "crash", "return": "fail", "removal": "remove", "silent": "go_silent"}
 CLIENTS = ("agents", "electctl", "libelection")
 REPORT_S = 0.2
 # `read` waits without starting a process.
@@ -40,12 +43,14 @@ class Candidate(Program):
         self.name, self.started, self.dismissed = name, now(), False
         route, term = election.route, f"{election.route.term * 1000:.0f}"
         env = {key: value for key, value in os.environ.items() if not key.startswith(("ELECTION_", "ELECTCTL_"))}
+        if route.redis_mode:
+            env.update(ELECTION_REDIS_CLUSTER="1")
         if election.client == "libelection":
             command = [BUILD / "tests/production/library_worker", name, election.name, term]
             env.update(ELECTION_STORE=route.url, ELECTION_PREFIX=route.name)
         else:
             target = ["--host", ",".join(agent.url for agent in route.agents)] if election.client == "agents" else [
-                "--store", route.url, "--redis-prefix", route.name]
+                "--store", route.url, "--redis-prefix", route.name, *(["--redis-mode", route.redis_mode] if route.redis_mode else [])]
             command = [BUILD / "electctl", "run", election.name, "--candidate", name, "--term", f"{term}ms", *target,
                        *(["--restart"] if election.steady else []), "--", "bash", "-c", WORK]
         self.run(*command, env=env, stdout=election.input, stderr=subprocess.PIPE)
@@ -130,11 +135,11 @@ class Election:
 class Route:
     """One way to reach the store, with two agents and its own key prefix, so that no other route starts its hold-off."""
 
-    def __init__(self, directory, stack, name, url, term):
-        self.name, self.url, self.term = name, url, term
+    def __init__(self, directory, stack, name, url, term, redis_mode):
+        self.name, self.url, self.term, self.redis_mode = name, url, term, redis_mode
         self.outages, self.agents, self.elections = [], [], []
         for i in range(2):
-            self.agents.append(Agent(directory / f"{name}-{i}", DRIVER=None, EMBEDDED_PATH=None, STORE=url, KEY_PREFIX=name))
+            self.agents.append(Agent(directory / f"{name}-{i}", DRIVER=None, EMBEDDED_PATH=None, STORE=url, KEY_PREFIX=name, REDIS_MODE=redis_mode))
             stack.callback(self.agents[-1].stop)
             self.agents[-1].start()
         for client in CLIENTS:
@@ -155,7 +160,7 @@ class Scenario:
         assert urls, f"{store} has only the routes {list(self.cluster.routes)}"
         for name in urls:
             poll(lambda: self.cluster.accepts_writes(name), f"the route {name}")
-        self.routes = [Route(directory, stack, name, url, self.cluster.term) for name, url in urls.items()]
+        self.routes = [Route(directory, stack, name, url, self.cluster.term, getattr(self.cluster, "redis_mode", None)) for name, url in urls.items()]
         self.elections = [election for route in self.routes for election in route.elections]
         self.agents = {agent.directory.name: agent for route in self.routes for agent in route.agents}
         self.stalls = Stalls(lambda: {name: program.process.pid for name, program in self.programs().items()})
@@ -220,7 +225,7 @@ class Scenario:
         cluster, began = self.cluster, now()
         leases, logged = self.steady_leases(), {name: len(agent.events()) for name, agent in self.agents.items()}
         assert not INTERRUPTED.is_set(), "interrupted"
-        getattr(cluster, {"planned": "switch_over", "crash": "crash", "return": "fail", "silent": "go_silent"}[kind])()
+        getattr(cluster, KINDS[kind])()
         cluster.wait_for_promotion()
         with concurrent.futures.ThreadPoolExecutor() as pool:
             list(pool.map(lambda route: self.wait_for_writes(route, began), self.routes))
@@ -238,7 +243,7 @@ class Scenario:
             found += self.check_kept(current, "the old primary's return")
         cluster.repair()
         cluster.wait_until_healthy()
-        if kind == "planned":
+        if kind in ("planned", "removal"):
             found += self.check_kept(leases, "the planned failover")
         found += self.violations()
         figures = self.figures(began, leases)
@@ -279,7 +284,7 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--failovers", type=int, default=2, help="of each kind on each store (default: 2)")
     parser.add_argument("--stores", nargs="+", choices=CLUSTERS, default=list(CLUSTERS))
-    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=KINDS)
+    parser.add_argument("--kinds", nargs="+", choices=KINDS, default=list(KINDS))
     parser.add_argument("--routes", nargs="+", help="default: all")
     options = parser.parse_args()
     for number in signal.SIGINT, signal.SIGTERM:
@@ -288,7 +293,7 @@ def main():
     for store in options.stores:
         with concurrent.futures.ThreadPoolExecutor() as pool:  # the scenarios mostly wait
             runs = [pool.submit(run, store, kind, options.failovers, routes=options.routes) for kind in options.kinds
-                    if kind != "silent" or hasattr(CLUSTERS[store], "go_silent")]
+                    if hasattr(CLUSTERS[store], KINDS[kind])]
             while concurrent.futures.wait(runs, timeout=1).not_done:
                 pass  # signal handlers run only when this thread wakes up
             results += [one.result() for one in runs]

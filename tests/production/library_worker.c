@@ -44,6 +44,9 @@ int main(int argc, char **argv)
     config.agent_tls_ca = getenv("ELECTION_TLS_CA");
     config.store = getenv("ELECTION_STORE");
     config.redis_prefix = getenv("ELECTION_PREFIX");
+    if (getenv("ELECTION_REDIS_CLUSTER") != NULL) {
+        config.redis_mode = ELECTION_REDIS_CLUSTER;
+    }
     config.user = argv[1];
     config.on_start = work;
     config.logger = election_log_stderr;
