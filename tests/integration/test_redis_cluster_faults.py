@@ -6,7 +6,7 @@ import pytest
 from harness.electctl import NO, YES, Electctl
 from harness.redis_setup import allow, make_cluster, servers  # noqa: F401
 from harness.rest_calls import campaign, extend, resign, says
-from test_redis_cluster import TERM, Leader, calls_of, is_master, on_clusters, owner_of, slot_of, take_out, urls_of
+from test_redis_cluster import TERM, Leader, calls_of, fail_over, is_master, on_clusters, owner_of, slot_of, urls_of
 
 HOLD_OFF = "hold-off in effect"
 
@@ -30,7 +30,7 @@ def wait_until_rejected(clock, leader):
     """The rival must not be elected, and is eventually rejected because of the hold-off."""
     def is_rejected():
         status, response = clock.call(campaign, leader.agent, leader.election, "y", TERM)
-        assert not response.get("elected"), response
+        assert not response.get("elected"), f"elected with {leader.deadline - clock.monotonic():.1f} s left on the first lease"
         return status == 412 and "this slot's first lease" in response["message"]
 
     clock.wait_for(is_rejected, "the hold-off")
@@ -95,15 +95,23 @@ def subscribers(node):
 
 @pytest.mark.thorough
 def test_the_subscription_leaves_a_server_that_is_removed_from_the_cluster(agents, servers, clock):  # noqa: F811
-    nodes = make_cluster(servers, 3)
-    settings = on_clusters([nodes[:1]], THREADS=1)
+    nodes = make_cluster(servers, 1, spares=1)
+    settings = on_clusters([nodes], THREADS=1)
     first, second = agents("first", **settings).start(), agents("second", **settings).start()
-    for _ in range(2):
-        clock.wait_for(lambda: sum(map(subscribers, nodes)) == 2, "both subscriptions")
-        removed = max(nodes, key=subscribers)
-        take_out(nodes, removed)
-        nodes.remove(removed)
-        clock.wait_for(lambda gone=removed: subscribers(gone) == 0 and sum(map(subscribers, nodes)) == 2, "the subscriptions to move")
+
+    def replace(old, new):
+        clock.wait_for(lambda: subscribers(old) == 2, "both subscriptions")
+        fail_over(clock, nodes, new)
+        new.call("CLUSTER", "FORGET", old.call("CLUSTER", "MYID"))
+        old.call("CLUSTER", "RESET", "HARD")
+        clock.wait_for(lambda: (subscribers(old), subscribers(new)) == (0, 2), "the subscriptions to move")
+
+    replace(*nodes)
+    identity = nodes[1].call("CLUSTER", "MYID")
+    nodes[1].call("CLUSTER", "MEET", "127.0.0.1", nodes[0].port)
+    clock.wait_for(lambda: identity in nodes[0].call("CLUSTER", "NODES"), "the server to rejoin")
+    nodes[0].call("CLUSTER", "REPLICATE", identity)
+    replace(*reversed(nodes))
     won = clock.wait_for(lambda: (response := clock.call(campaign, first, "job", "x", TERM)[1]).get("elected") and response, "a leader")
     waiting = clock.background(campaign, second, "job", "y", TERM, wait=60000)
     assert resign(first, "job", "x", token=won["token"])[0] == 200

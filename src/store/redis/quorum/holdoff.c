@@ -165,12 +165,12 @@ static void reject(struct quorum *q, struct attempt *a, int64_t wait_ms)
 {
     struct election_request *request = a->request;
     struct quorum_holdoff holdoff = current_holdoff(q);
-    const char *cause = q->nodes[0].evicted
-                            ? "Redis evicted keys (each eviction restarts the wait; raise maxmemory)"
-                        : holdoff.start_ms == q->nodes[0].server_loss_ms
-                            ? "Redis may have lost this slot's first lease in a failover, restart or flush"
-                        : holdoff.factor > 1 ? "Redis may have lost leases in a failover"
-                                             : "Redis may have lost leases";
+    bool was_blank = holdoff.synced_ms == 0 && q->nodes[0].server_loss_ms != 0 && !holdoff_is_active(q);
+    const char *cause =
+        q->nodes[0].evicted  ? "Redis evicted keys (each eviction restarts the wait; raise maxmemory)"
+        : was_blank          ? "Redis may have lost this slot's first lease in a failover, restart or flush"
+        : holdoff.factor > 1 ? "Redis may have lost leases in a failover"
+                             : "Redis may have lost leases";
     if (q->reported_holdoff != holdoff.nonce && wait_ms > 0 && q->hooks.holdoff != NULL) {
         q->reported_holdoff = holdoff.nonce;
         q->hooks.holdoff(q->hooks.arg, holdoff.start_ms, wait_ms, cause);

@@ -40,10 +40,9 @@ static enum err on_reply(void *user, const struct resp_value *value)
 {
     struct redis_server *server = user;
     struct redis_primary_record *record = &server->record;
-    record->pending = false;
     if (value != NULL && value->type == RESP_INTEGER && value->integer >= 0) {
         record->hello = server->conn.hello;
-        record->slot = record->pending_slot;
+        record->slot = record->requested_slot;
         record->loss_ms = value->integer;
     }
     return EA_OK;
@@ -60,7 +59,7 @@ void primary_record_read(struct redis_server *server)
     const struct redis_deployment *deployment = &server->worker->store->deployment;
     const struct quorum_hello *hello = &server->conn.hello;
     struct redis_primary_record *record = &server->record;
-    if (deployment->n_nodes > 1 || record->pending || !hello->master || !conn_is_ready(&server->conn)) {
+    if (deployment->n_nodes > 1 || !hello->master || !conn_is_ready(&server->conn)) {
         return;
     }
     bool current = is_current(record, hello);
@@ -73,16 +72,16 @@ void primary_record_read(struct redis_server *server)
     }
     /* If resharding has changed the last slot, the record is missing there although no data was lost. */
     char digits[20];
-    bool has_moved = current && record->slot != server->last_slot;
+    bool has_moved = current && record->slot != server->last_slot && record->loss_ms != INT64_MAX;
     struct str known = {digits, has_moved ? str_from_u64((uint64_t)record->loss_ms, digits) : 0};
     char key[REDIS_KEY_BYTES_MAX];
     size_t n =
         redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, server->last_slot), key);
-    record->pending_slot = server->last_slot;
-    record->pending = server_command(
-        server,
-        RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_PRIMARY), STR("1"), str_from(key, n),
-                  str_of(hello->run_id), str_of(hello->replication_id), RESP_U64(!hello->never_promoted),
-                  RESP_U64(expected), known, layout_text(deployment->keys.layout)),
-        on_reply, server);
+    record->requested_slot = server->last_slot;
+    (void)server_command(server,
+                         RESP_ARGV(STR("EVAL"), redis_script_source(REDIS_SCRIPT_PRIMARY), STR("1"),
+                                   str_from(key, n), str_of(hello->run_id), str_of(hello->replication_id),
+                                   RESP_U64(!hello->never_promoted), RESP_U64(expected), known,
+                                   layout_text(deployment->keys.layout)),
+                         on_reply, server);
 }

@@ -49,8 +49,7 @@ struct redis_primary_record {
     int64_t loss_ms;           /* see server_loss_ms in quorum/command.h */
     struct quorum_hello hello; /* the server from which the record was read; zero before the first read */
     unsigned slot;             /* the slot from which it was read */
-    unsigned pending_slot;
-    bool pending;
+    unsigned requested_slot;   /* the slot of the latest read that was sent */
 };
 
 struct redis_server {
