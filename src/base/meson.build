@@ -22,6 +22,7 @@ base_lib = static_library(
     'sm.c',
     'stamp.c',
     'str.c',
+    'tree.c',
     'wheel.c',
   ),
   include_directories: src_inc,

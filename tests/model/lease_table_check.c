@@ -51,8 +51,6 @@ static bool check_order(struct table_entry *lease, void *arg)
     struct walk *walk = arg;
     assert(lease->active && lease->kind == walk->kind);
     assert(walk->last == NULL || str_cmp(lease_election(walk->last), lease_election(lease)) < 0); /* E9 */
-    assert(lease->left == NULL || lease->left->node.hash <= lease->node.hash);
-    assert(lease->right == NULL || lease->right->node.hash <= lease->node.hash);
     walk->last = lease;
     walk->n++;
     return true;

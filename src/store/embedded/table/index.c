@@ -6,8 +6,7 @@
  *   - A timer wheel orders the active leases by expiry.
  *   - A list orders the vacant elections by age, for eviction.
  *
- * Each tree is a treap that uses the seeded hash as its heap priority, so it stays balanced whatever names
- * clients choose. It changes only when a lease starts or ends. Reads and renewals do not touch it.
+ * A tree changes only when a lease starts or ends. Reads and renewals do not touch it.
  */
 #include "store/embedded/table/internal.h"
 
@@ -90,89 +89,20 @@ void index_report_count(struct lease_table *table, struct table_kind *kind)
 
 /* --- the tree of a kind --- */
 
-static bool tree_before(const struct table_entry *a, const struct table_entry *b)
+static int compare_election(const void *election, const struct tree_node *node)
 {
-    return str_cmp(lease_election(a), lease_election(b)) < 0;
-}
-
-static void tree_insert(struct table_entry **root, struct table_entry *lease)
-{
-    struct table_entry **link = root;
-    while (*link != NULL && (*link)->node.hash >= lease->node.hash) {
-        link = tree_before(lease, *link) ? &(*link)->left : &(*link)->right;
-    }
-    /* Split the subtree at this position by the new lease's name. The two halves become its children. */
-    struct table_entry *rest = *link;
-    struct table_entry **lesser = &lease->left;
-    struct table_entry **greater = &lease->right;
-    while (rest != NULL) {
-        if (tree_before(rest, lease)) {
-            *lesser = rest;
-            lesser = &rest->right;
-            rest = rest->right;
-        } else {
-            *greater = rest;
-            greater = &rest->left;
-            rest = rest->left;
-        }
-    }
-    *lesser = NULL;
-    *greater = NULL;
-    *link = lease;
-}
-
-static void tree_remove(struct table_entry **root, struct table_entry *lease)
-{
-    struct table_entry **link = root;
-    while (*link != lease) {
-        assert(*link != NULL);
-        link = tree_before(lease, *link) ? &(*link)->left : &(*link)->right;
-    }
-    struct table_entry *lesser = lease->left;
-    struct table_entry *greater = lease->right;
-    while (lesser != NULL && greater != NULL) {
-        if (lesser->node.hash >= greater->node.hash) {
-            *link = lesser;
-            link = &lesser->right;
-            lesser = lesser->right;
-        } else {
-            *link = greater;
-            link = &greater->left;
-            greater = greater->left;
-        }
-    }
-    *link = lesser != NULL ? lesser : greater;
-    lease->left = NULL;
-    lease->right = NULL;
+    return str_cmp(*(const struct str *)election,
+                   lease_election(CONTAINER_OF(node, const struct table_entry, by_name)));
 }
 
 void index_walk(const struct table_kind *kind, struct str after,
                 bool (*visit)(struct table_entry *lease, void *arg), void *arg)
 {
-    /*
-     * An in-order traversal without recursion. The stack holds the nodes that are still to be visited, with
-     * the next one on top.
-     */
-    struct table_entry *stack[TREE_DEPTH_MAX];
-    size_t depth = 0;
-    for (struct table_entry *at = kind->root; at != NULL;) {
-        if (str_cmp(lease_election(at), after) > 0) {
-            assert(depth < TREE_DEPTH_MAX);
-            stack[depth++] = at;
-            at = at->left;
-        } else {
-            at = at->right;
-        }
-    }
-    while (depth > 0) {
-        struct table_entry *next = stack[--depth];
-        for (struct table_entry *at = next->right; at != NULL; at = at->left) {
-            assert(depth < TREE_DEPTH_MAX);
-            stack[depth++] = at;
-        }
-        if (!visit(next, arg)) {
-            break;
-        }
+    struct tree_cursor cursor;
+    tree_seek(&cursor, kind->root, &after, compare_election);
+    struct tree_node *node = tree_next(&cursor);
+    while (node != NULL && visit(CONTAINER_OF(node, struct table_entry, by_name), arg)) {
+        node = tree_next(&cursor);
     }
 }
 
@@ -182,7 +112,8 @@ void index_activate(struct lease_table *table, struct table_entry *lease)
 {
     assert(!lease->active);
     lease->active = true;
-    tree_insert(&lease->kind->root, lease);
+    struct str election = lease_election(lease);
+    tree_insert(&lease->kind->root, &lease->by_name, &election, compare_election);
     wheel_start(&table->wheel, &lease->timer, lease->expires);
     table->n_active++;
     lease->kind->n_active++;
@@ -192,7 +123,8 @@ void index_deactivate(struct lease_table *table, struct table_entry *lease)
 {
     assert(lease->active);
     lease->active = false;
-    tree_remove(&lease->kind->root, lease);
+    struct str election = lease_election(lease);
+    tree_remove(&lease->kind->root, &lease->by_name, &election, compare_election);
     wheel_stop(&table->wheel, &lease->timer);
     table->n_active--;
     lease->kind->n_active--;

@@ -21,21 +21,16 @@
 #include "base/buf.h"
 #include "base/hlc.h"
 #include "base/map.h"
+#include "base/tree.h"
 #include "base/wheel.h"
 #include "core/checkpoints.h"
 #include "core/history.h"
 #include "core/names.h"
 #include "store/embedded/table/lease_table.h"
 
-/*
- * The depth limit of a kind's tree, which sizes the stack in index_walk(). Seeded hashes keep the tree
- * balanced. Even with a billion leases, the probability of reaching this depth is below 1e-30.
- */
-#define TREE_DEPTH_MAX 256
-
 struct table_kind {
-    struct map_node node;     /* in table->kinds */
-    struct table_entry *root; /* the tree of active leases, ordered by election name */
+    struct map_node node;   /* in table->kinds */
+    struct tree_node *root; /* the tree of active leases, ordered by election name */
     uint64_t n_active;
     /*
      * The number of elections of this kind, whether active or vacant. The struct is freed when it reaches 0.
@@ -71,12 +66,11 @@ struct table_entry {
     struct wall renewed_at;
     struct wall elected_at;
     union {
-        struct table_entry *left;  /* while active: a child in the kind's tree */
-        struct table_entry *newer; /* while vacant: a neighbor in the list of vacant elections */
-    };
-    union {
-        struct table_entry *right;
-        struct table_entry *older;
+        struct tree_node by_name; /* while active: in the kind's tree */
+        struct {                  /* while vacant: the neighbors in the list of vacant elections */
+            struct table_entry *newer;
+            struct table_entry *older;
+        };
     };
     int32_t term_ms; /* the term of the last campaign or renewal */
     /* the longest term that this lease has had, which is the term that is stored on disk */
