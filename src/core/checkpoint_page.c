@@ -1,59 +1,47 @@
 #include "core/checkpoint_page.h"
 
-#include <stdlib.h>
-
-#include "base/mem.h"
-
-static int compare_rows(const void *a, const void *b)
+struct election_name checkpoint_page_begin(struct election_request *request)
 {
-    const struct election_leader *left = a;
-    const struct election_leader *right = b;
-    int order = str_cmp(left->kind, right->kind);
-    return order != 0 ? order : str_cmp(left->election, right->election);
+    struct election_name after = {.election = request->after};
+    (void)str_split(&after.election, '/', &after.kind);
+    request->list = (struct election_list){
+        .leaders = arena_alloc(request->arena, request->page_size * sizeof *request->list.leaders)};
+    return after;
 }
 
-void checkpoint_page_init(struct checkpoint_page *page, struct election_request *request)
+bool checkpoint_page_add(struct election_request *request, const struct election_leader *row)
 {
-    *page = (struct checkpoint_page){.request = request, .after.election = request->after};
-    (void)str_split(&page->after.election, '/', &page->after.kind);
-    page->rows = mem_alloc(2 * (size_t)request->page_size * sizeof *page->rows);
+    struct election_list *list = &request->list;
+    if (list->n == request->page_size) {
+        list->more = true;
+        return false;
+    }
+    list->leaders[list->n++] =
+        (struct election_leader){.kind = arena_str(request->arena, row->kind),
+                                 .election = arena_str(request->arena, row->election),
+                                 .leader = arena_str(request->arena, row->leader),
+                                 .checkpoint = arena_str(request->arena, row->checkpoint)};
+    return true;
 }
 
-static void truncate_to_page(struct checkpoint_page *page)
+void checkpoint_page_from_names(struct election_request *request, const struct election_name *names, size_t n)
 {
-    qsort(page->rows, page->n, sizeof *page->rows, compare_rows);
-    if (page->n > page->request->page_size) {
-        page->n = page->request->page_size;
-        page->truncated = true;
+    const struct election_name after = checkpoint_page_begin(request);
+    size_t first = 0;
+    for (size_t end = n; first < end;) {
+        size_t middle = first + (end - first) / 2;
+        if (election_name_cmp(names[middle], after) <= 0) {
+            first = middle + 1;
+        } else {
+            end = middle;
+        }
     }
-}
-
-void checkpoint_page_add(struct checkpoint_page *page, const struct election_leader *row)
-{
-    size_t page_size = page->request->page_size;
-    if (compare_rows(row, &page->after) <= 0 ||
-        (page->truncated && compare_rows(row, &page->rows[page_size - 1]) > 0)) {
-        return;
+    for (size_t i = first; i < n; i++) {
+        const struct election_leader row = {.kind = names[i].kind, .election = names[i].election};
+        if (!checkpoint_page_add(request, &row)) {
+            break;
+        }
     }
-    page->rows[page->n++] = *row;
-    if (page->n == 2 * page_size) {
-        truncate_to_page(page);
-    }
-}
-
-void checkpoint_page_finish(struct checkpoint_page *page)
-{
-    struct arena *arena = page->request->arena;
-    truncate_to_page(page);
-    struct election_leader *rows = arena_alloc(arena, (page->n + 1) * sizeof *rows);
-    for (size_t i = 0; i < page->n; i++) {
-        rows[i] = (struct election_leader){.kind = arena_str(arena, page->rows[i].kind),
-                                           .election = arena_str(arena, page->rows[i].election),
-                                           .leader = arena_str(arena, page->rows[i].leader),
-                                           .checkpoint = arena_str(arena, page->rows[i].checkpoint)};
-    }
-    page->request->list = (struct election_list){.leaders = rows, .n = page->n, .more = page->truncated};
-    mem_free(page->rows);
 }
 
 struct str checkpoint_page_cursor(const struct election_leader *row, struct arena *arena)

@@ -13,14 +13,24 @@
 
 struct checkpoint_entry {
     struct election_key key;
+    struct tree_node order;
     struct list age;
     struct wall written;
     struct str text;
     char bytes[];
 };
 
+static int compare_name(const void *name, const struct tree_node *node)
+{
+    const struct election_key *key = &CONTAINER_OF(node, const struct checkpoint_entry, order)->key;
+    return election_name_cmp(*(const struct election_name *)name,
+                             (struct election_name){key->kind, key->election});
+}
+
 static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
 {
+    const struct election_name name = {entry->key.kind, entry->key.election};
+    tree_remove(&table->ordered, &entry->order, &name, compare_name);
     election_map_remove(&table->by_name, &entry->key);
     list_remove(&entry->age);
     mem_free(entry);
@@ -29,6 +39,7 @@ static void drop(struct checkpoints *table, struct checkpoint_entry *entry)
 void checkpoints_init(struct checkpoints *table, uint64_t seed)
 {
     election_map_init(&table->by_name, seed);
+    table->ordered = NULL;
     list_init(&table->by_age);
 }
 
@@ -50,6 +61,7 @@ void checkpoints_put(struct checkpoints *table, struct str kind, struct str elec
     entry = election_map_add(&table->by_name, sizeof *entry + text.n, kind, election);
     entry->written = now;
     entry->text = str_from(memcpy(entry->bytes, text.p, text.n), text.n);
+    tree_insert(&table->ordered, &entry->order, &(struct election_name){kind, election}, compare_name);
     list_insert(&table->by_age, &entry->age);
 }
 
@@ -93,13 +105,15 @@ enum err checkpoints_get(const struct checkpoints *table, struct election_reques
 
 void checkpoints_list(const struct checkpoints *table, struct election_request *request)
 {
-    struct checkpoint_page page;
-    checkpoint_page_init(&page, request);
-    for (struct list *at = table->by_age.next; at != &table->by_age; at = at->next) {
-        const struct checkpoint_entry *entry = CONTAINER_OF(at, struct checkpoint_entry, age);
-        checkpoint_page_add(&page, &(struct election_leader){.kind = entry->key.kind,
-                                                             .election = entry->key.election,
-                                                             .checkpoint = entry->text});
+    const struct election_name after = checkpoint_page_begin(request);
+    struct tree_cursor cursor;
+    tree_seek(&cursor, table->ordered, &after, compare_name);
+    for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
+        const struct checkpoint_entry *entry = CONTAINER_OF(node, const struct checkpoint_entry, order);
+        const struct election_leader row = {
+            .kind = entry->key.kind, .election = entry->key.election, .checkpoint = entry->text};
+        if (!checkpoint_page_add(request, &row)) {
+            break;
+        }
     }
-    checkpoint_page_finish(&page);
 }

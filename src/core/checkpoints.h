@@ -8,6 +8,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "base/tree.h"
 #include "core/election_map.h"
 #include "core/request.h"
 
@@ -15,7 +16,8 @@
 
 struct checkpoints {
     struct election_map by_name;
-    struct list by_age; /* oldest first */
+    struct tree_node *ordered; /* by kind and election */
+    struct list by_age;        /* oldest first */
 };
 
 void checkpoints_init(struct checkpoints *table, uint64_t seed);

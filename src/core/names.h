@@ -36,3 +36,16 @@ enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
 /* Like range_check(), for a duration. The error message includes the unit. */
 enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max,
                         struct error *error) EA_MUST_CHECK;
+
+/* The full name of an election. The strings are borrowed. */
+struct election_name {
+    struct str kind;
+    struct str election;
+};
+
+/* Compares by kind and then by election, which is the order of all lists. */
+static inline int election_name_cmp(struct election_name a, struct election_name b)
+{
+    int order = str_cmp(a.kind, b.kind);
+    return order != 0 ? order : str_cmp(a.election, b.election);
+}

@@ -6,7 +6,7 @@
 #include <assert.h>
 
 #include "base/mem.h"
-#include "core/checkpoint_page.h"
+#include "core/names.h"
 #include "store/embedded/internal.h"
 
 struct list_part {
@@ -33,6 +33,11 @@ static const struct election_leader *part_head(const struct list_part *part)
     return part->n_merged < part->request.list.n ? &part->request.list.leaders[part->n_merged] : NULL;
 }
 
+static struct election_name head_name(const struct list_part *part)
+{
+    return (struct election_name){part_head(part)->kind, part_head(part)->election};
+}
+
 /* Returns the part whose next row sorts first, or NULL if all rows are merged. */
 static struct list_part *smallest_part(struct list_job *job)
 {
@@ -40,14 +45,14 @@ static struct list_part *smallest_part(struct list_job *job)
     for (unsigned i = 0; i < job->n; i++) {
         struct list_part *part = &job->parts[i];
         if (part_head(part) != NULL &&
-            (smallest == NULL || str_cmp(part_head(part)->election, part_head(smallest)->election) < 0)) {
+            (smallest == NULL || election_name_cmp(head_name(part), head_name(smallest)) < 0)) {
             smallest = part;
         }
     }
     return smallest;
 }
 
-static void merge_leaders(struct list_job *job)
+static void merge_parts(struct list_job *job)
 {
     struct election_request *request = job->request;
     struct election_list *list = &request->list;
@@ -69,26 +74,12 @@ static void merge_leaders(struct list_job *job)
             .leader = arena_str(request->arena, leader->leader),
             .token = leader->token,
             .metadata = arena_str(request->arena, leader->metadata),
+            .kind = arena_str(request->arena, leader->kind),
+            .checkpoint = arena_str(request->arena, leader->checkpoint),
         };
         part->n_merged++;
     }
     list->more = list->more || smallest_part(job) != NULL;
-}
-
-static void merge_checkpoints(struct list_job *job)
-{
-    struct checkpoint_page page;
-    bool more = false;
-    checkpoint_page_init(&page, job->request);
-    for (unsigned i = 0; i < job->n; i++) {
-        const struct election_list *part = &job->parts[i].request.list;
-        more = more || part->more;
-        for (size_t row = 0; row < part->n; row++) {
-            checkpoint_page_add(&page, &part->leaders[row]);
-        }
-    }
-    checkpoint_page_finish(&page);
-    job->request->list.more |= more;
 }
 
 static void job_release(struct list_job *job)
@@ -104,10 +95,8 @@ static void job_release(struct list_job *job)
             embedded_reject(request, arena_str(request->arena, job->parts[i].request.reason));
         }
     }
-    if (request->err == EA_OK && request->op == OP_LIST) {
-        merge_leaders(job);
-    } else if (request->err == EA_OK) {
-        merge_checkpoints(job);
+    if (request->err == EA_OK) {
+        merge_parts(job);
     }
     for (unsigned i = 0; i < job->n; i++) {
         arena_reset(&job->parts[i].arena);

@@ -13,6 +13,7 @@
 #include "base/buf.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "base/tree.h"
 #include "net/loop.h"
 #include "store/driver.h"
 #include "store/record/view.h"
@@ -143,7 +144,9 @@ struct cas_store {
     struct mono term_stale_at;
     struct mono leased_until; /* every lease that this process has granted or renewed expires by this time */
     uint64_t seed;
-    struct map entries; /* all cached elections, by the hash of their key */
+    struct map entries;            /* all cached elections, by the hash of their key */
+    struct tree_node *leaders;     /* the entries that have a leader, in list order */
+    struct tree_node *checkpoints; /* the entries that have a checkpoint, in list order */
     struct buf key;
     struct list evictable; /* vacant entries that may be evicted, oldest first */
     size_t n_evictable;

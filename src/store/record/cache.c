@@ -1,11 +1,9 @@
 /* The elections known to this process, kept current by the back end's change feed. */
 #include <assert.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/log.h"
 #include "base/mem.h"
-#include "core/checkpoint_page.h"
 #include "store/record/internal.h"
 
 static struct cas_entry *entry_of(struct map_node *node)
@@ -27,9 +25,18 @@ static struct cas_entry *find_entry(const struct cas_store *store, const char *k
     return NULL;
 }
 
+static void for_each_entry(struct cas_store *store, void (*visit)(struct map_node *node, void *arg),
+                           void *arg)
+{
+    uint64_t cursor = 0;
+    do {
+        cursor = map_scan(&store->entries, cursor, visit, arg);
+    } while (cursor != 0);
+}
+
 static void on_view_event(void *arg, const struct election_event *event)
 {
-    struct cas_store *store = arg;
+    const struct cas_store *store = ((const struct cas_entry *)arg)->store;
     if (store->options.on_event != NULL) {
         store->options.on_event(store->options.user, 0, event);
     }
@@ -37,7 +44,9 @@ static void on_view_event(void *arg, const struct election_event *event)
 
 static void on_view_lagged(void *arg, const struct cas_view *view)
 {
-    struct cas_store *store = arg;
+    struct cas_entry *entry = arg;
+    const struct cas_store *store = entry->store;
+    cas_list_update(entry);
     if (store->options.on_lagged != NULL) {
         store->options.on_lagged(store->options.user, view_kind(view), view_election(view));
     }
@@ -48,7 +57,7 @@ static struct cas_entry *add_entry(struct cas_store *store, const struct electio
     struct cas_entry *entry = entry_new(store, id, key);
     entry->view.on_event = on_view_event;
     entry->view.on_lagged = on_view_lagged;
-    entry->view.arg = store;
+    entry->view.arg = entry;
     map_add(&store->entries, &entry->node, str_hash(str_of(key), store->seed));
     return entry;
 }
@@ -72,6 +81,7 @@ struct cas_entry *cas_cache_entry(struct cas_store *store, struct str kind, stru
 void cas_cache_forget(struct cas_entry *entry)
 {
     map_remove(&entry->store->entries, &entry->node);
+    cas_list_forget(entry);
     entry_free(entry);
 }
 
@@ -120,111 +130,6 @@ void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint6
     uv_mutex_unlock(&store->lock);
 }
 
-/* --- lists --- */
-
-struct cache_listing {
-    const struct election_request *request;
-    struct mono now;
-    const struct cas_view **found;
-    size_t n;
-    size_t capacity;
-};
-
-static void list_entry(struct map_node *node, void *arg)
-{
-    struct cache_listing *listing = arg;
-    const struct cas_view *view = &entry_of(node)->view;
-    if (!view_has_active_lease(view, listing->now) || !str_eq(view_kind(view), listing->request->kind) ||
-        str_cmp(view_election(view), listing->request->after) <= 0) {
-        return;
-    }
-    if (listing->n == listing->capacity) {
-        listing->capacity = listing->capacity == 0 ? 64 : 2 * listing->capacity;
-        listing->found = mem_realloc(listing->found, listing->capacity * sizeof(const struct cas_view *));
-    }
-    listing->found[listing->n++] = view;
-}
-
-static int by_name(const void *a, const void *b)
-{
-    return str_cmp(view_election(*(const struct cas_view *const *)a),
-                   view_election(*(const struct cas_view *const *)b));
-}
-
-static void for_each_entry(struct cas_store *store, void (*visit)(struct map_node *node, void *arg),
-                           void *arg)
-{
-    uint64_t cursor = 0;
-    do {
-        cursor = map_scan(&store->entries, cursor, visit, arg);
-    } while (cursor != 0);
-}
-
-static void list_checkpoint(struct map_node *node, void *page)
-{
-    const struct cas_entry *entry = entry_of(node);
-    const struct cas_view *view = &entry->view;
-    bool has_leader = view_has_active_lease(view, loop_now(entry->store->loop));
-    if (view->record.checkpoint.n > 0 && (has_leader || view_exists(view))) {
-        checkpoint_page_add(page,
-                            &(struct election_leader){.kind = view_kind(view),
-                                                      .election = view_election(view),
-                                                      .leader = has_leader ? view_leader(view) : STR(""),
-                                                      .checkpoint = view->record.checkpoint});
-    }
-}
-
-static void list_checkpoints(struct cas_store *store, struct cas_job *job)
-{
-    struct checkpoint_page page;
-    election_request_clear(job->request, EA_OK, STR(""));
-    checkpoint_page_init(&page, job->request);
-    for_each_entry(store, list_checkpoint, &page);
-    checkpoint_page_finish(&page);
-    cas_complete(job);
-}
-
-void cas_cache_list(struct cas_store *store, struct cas_job *job)
-{
-    struct election_request *request = job->request;
-    struct cache_listing listing = {.request = request, .now = loop_now(store->loop)};
-    struct store_status status;
-    if (!mono_before(listing.now, request->deadline)) {
-        cas_reject(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
-        return;
-    }
-    if (!store->is_feed_live || store->load_began.us != MONO_NEVER.us) {
-        store_status(&store->store, &status);
-        cas_reject(job, EA_UNAVAILABLE,
-                   status.reason[0] != '\0' ? str_of(status.reason)
-                                            : STR("elections are being reloaded; retry later"));
-        return;
-    }
-    if (request->op == OP_LIST_CHECKPOINTS) {
-        list_checkpoints(store, job);
-        return;
-    }
-    for_each_entry(store, list_entry, &listing);
-    if (listing.n > 1) {
-        qsort(listing.found, listing.n, sizeof(const struct cas_view *), by_name);
-    }
-    size_t n = listing.n < request->page_size ? listing.n : request->page_size;
-    election_request_clear(request, EA_OK, STR(""));
-    request->list = (struct election_list){.n = n, .more = listing.n > n};
-    request->list.leaders = arena_zalloc(request->arena, (n + 1) * sizeof request->list.leaders[0]);
-    for (size_t i = 0; i < n; i++) {
-        const struct cas_view *view = listing.found[i];
-        request->list.leaders[i] = (struct election_leader){
-            .election = arena_str(request->arena, view_election(view)),
-            .leader = arena_str(request->arena, view_leader(view)),
-            .token = view->token,
-            .metadata = arena_str(request->arena, view->record.metadata),
-        };
-    }
-    mem_free(listing.found);
-    cas_complete(job);
-}
-
 /* --- the change feed --- */
 
 void cas_cache_update(struct cas_store *store, const char *key, const struct election_id *id,
@@ -254,6 +159,7 @@ void cas_cache_update(struct cas_store *store, const char *key, const struct ele
                                          loop_wall(store->loop))) {
         store->backend->on_rollback(store);
     }
+    cas_list_update(entry);
     entry->is_processing = false;
     entry_process(entry);
 }

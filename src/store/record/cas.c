@@ -107,7 +107,7 @@ static void dispatch(struct cas_job *job)
         store_status(&store->store, &status);
         cas_reject(job, EA_UNAVAILABLE, str_of(status.reason));
     } else if (election_op_is_paged(request->op)) {
-        cas_cache_list(store, job);
+        cas_list(store, job);
     } else {
         if (request->op == OP_INFO && store->backend->load_candidates != NULL) {
             store->backend->load_candidates(store, request->kind, request->election);

@@ -35,11 +35,19 @@ struct cas_kind_count {
     uint64_t n_active;
 };
 
+/* An entry's place in one of the store's ordered indexes. */
+struct cas_index_node {
+    struct tree_node node;
+    const struct cas_entry *entry; /* NULL while the entry is not in the index */
+};
+
 enum entry_call { CALL_NONE, CALL_READ, CALL_WRITE, CALL_REMOVE };
 
 /* One cached election, with its queue of requests and its call to the back end. */
 struct cas_entry {
     struct map_node node;
+    struct cas_index_node in_leaders;
+    struct cas_index_node in_checkpoints;
     struct cas_store *store;
     struct cas_view view;
     /*
@@ -131,10 +139,19 @@ void cas_cache_close(struct cas_store *store);
 struct cas_entry *cas_cache_entry(struct cas_store *store, struct str kind, struct str election);
 /* Removes and frees an entry that has no queued request and no call in progress. */
 void cas_cache_forget(struct cas_entry *entry);
-/* Executes OP_LIST or OP_LIST_CHECKPOINTS from the cache, and completes the job. */
-void cas_cache_list(struct cas_store *store, struct cas_job *job);
 /* Updates the count of active leases for the entry's kind. */
 void cas_cache_count_lease(struct cas_entry *entry, bool has_leader);
+
+/* --- list.c --- */
+
+/* Executes OP_LIST or OP_LIST_CHECKPOINTS from the cache, and completes the job. */
+void cas_list(struct cas_store *store, struct cas_job *job);
+/*
+ * Updates the indexes after the entry's view has changed. Call it before completing a request or reporting
+ * `lagged`, because those callbacks can submit a list request that must include the change.
+ */
+void cas_list_update(struct cas_entry *entry);
+void cas_list_forget(struct cas_entry *entry);
 
 /* --- candidates.c --- */
 

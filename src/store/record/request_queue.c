@@ -279,6 +279,7 @@ static void apply_response(struct cas_entry *entry, const struct cas_record *rec
     } else {
         view_record_deleted(&entry->view, NULL, now_of(entry), wall_of(entry));
     }
+    cas_list_update(entry);
 }
 
 /*
@@ -542,6 +543,7 @@ static void schedule_next(struct cas_entry *entry)
     /* Each of these conditions needs another call to the back end, even if no request is waiting. */
     bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo || entry->needs_read;
     cas_cache_count_lease(entry, view->has_leader && !expired);
+    cas_list_update(entry);
     retention_update(entry);
     /* If a request is queued but no call is in progress, it is waiting for the backoff to end. */
     if (entry->first != NULL && entry->call == CALL_NONE) {

@@ -61,6 +61,18 @@ foreach test : [['model_store', model_dep], ['reference_model', model_dep], ['st
   )
 endforeach
 
+test(
+  'unit-store-list_cost',
+  executable(
+    'test_store_list_cost',
+    'test_list_cost.c',
+    link_args: ['-Wl,--wrap=str_cmp', '-Wl,--wrap=tree_next'],
+    dependencies: [store_postgres_dep, cmocka_dep],
+  ),
+  suite: 'unit',
+  protocol: 'exitcode',
+)
+
 subdir('redis')
 
 test(

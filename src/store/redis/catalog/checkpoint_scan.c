@@ -30,11 +30,8 @@ struct server_scan {
 
 struct checkpoint_scan {
     struct redis_worker *worker;
-    /*
-     * The result of the last complete scan, as NUL-terminated "KIND/ELECTION" strings, sorted and without
-     * duplicates.
-     */
-    struct buf names;
+    struct buf names;  /* the result of the last complete scan, as NUL-terminated "KIND/ELECTION" strings */
+    struct buf sorted; /* an array of struct election_name that point into `names`, without duplicates */
     struct mono valid_until; /* a request made after this time needs a newer scan than the one in `names` */
     bool slow;
 
@@ -48,32 +45,36 @@ struct checkpoint_scan {
 
 static int compare_names(const void *a, const void *b)
 {
-    return strcmp(*(const char *const *)a, *(const char *const *)b);
+    return election_name_cmp(*(const struct election_name *)a, *(const struct election_name *)b);
 }
 
 /*
- * Copies the names to `out`, sorted and without duplicates. Duplicates occur because every node stores each
+ * Makes the names that were found the scan's result. Duplicates occur because every node stores each
  * checkpoint, and because SCAN can return a key more than once.
  */
-static void keep_distinct(const struct buf *found, struct buf *out)
+static void keep_distinct(struct checkpoint_scan *scan)
 {
-    struct buf index = BUF_EMPTY;
-    for (size_t at = 0; at < found->n; at += strlen(found->p + at) + 1) {
-        const char *name = found->p + at;
-        buf_add(&index, (const void *)&name, sizeof name);
+    buf_fini(&scan->names);
+    scan->names = scan->found;
+    scan->found = (struct buf)BUF_EMPTY;
+    buf_clear(&scan->sorted);
+    for (size_t at = 0; at < scan->names.n; at += strlen(scan->names.p + at) + 1) {
+        struct election_name name = {.election = str_of(scan->names.p + at)};
+        (void)str_split(&name.election, '/', &name.kind);
+        buf_add(&scan->sorted, &name, sizeof name);
     }
-    const char **names = (const char **)(void *)index.p;
-    size_t n = index.n / sizeof *names;
+    struct election_name *names = (struct election_name *)(void *)scan->sorted.p;
+    size_t n = scan->sorted.n / sizeof *names;
     if (n > 0) {
-        qsort((void *)names, n, sizeof *names, compare_names);
+        qsort(names, n, sizeof *names, compare_names);
     }
-    buf_clear(out);
+    size_t kept = 0;
     for (size_t i = 0; i < n; i++) {
-        if (i == 0 || strcmp(names[i - 1], names[i]) != 0) {
-            buf_add(out, names[i], strlen(names[i]) + 1);
+        if (kept == 0 || election_name_cmp(names[kept - 1], names[i]) != 0) {
+            names[kept++] = names[i];
         }
     }
-    buf_fini(&index);
+    scan->sorted.n = kept * sizeof *names;
 }
 
 static bool was_scanned(const struct checkpoint_scan *scan, const struct redis_server *server)
@@ -113,7 +114,7 @@ static void release(struct checkpoint_scan *scan)
     struct mono now = loop_now(scan->worker->loop);
     int64_t took_ms = mono_sub(now, scan->began) / 1000;
     if (!scan->worker->store->closing && covers_all_groups(scan)) {
-        keep_distinct(&scan->found, &scan->names);
+        keep_distinct(scan);
         scan->slow = took_ms > SLOW_SCAN_MS;
         scan->valid_until = scan->slow ? mono_add_ms(now, REUSE_FACTOR * took_ms) : scan->began;
     } else {
@@ -200,14 +201,8 @@ bool checkpoint_scan_page(struct redis_worker *worker, struct mono requested_at,
             return false;
         }
     }
-    struct checkpoint_page page;
-    checkpoint_page_init(&page, request);
-    for (size_t at = 0; at < scan->names.n; at += strlen(scan->names.p + at) + 1) {
-        struct election_leader row = {.election = str_of(scan->names.p + at)};
-        (void)str_split(&row.election, '/', &row.kind);
-        checkpoint_page_add(&page, &row);
-    }
-    checkpoint_page_finish(&page);
+    checkpoint_page_from_names(request, (const struct election_name *)(void *)scan->sorted.p,
+                               scan->sorted.n / sizeof(struct election_name));
     return true;
 }
 
@@ -215,6 +210,7 @@ void checkpoint_scan_free(struct checkpoint_scan *scan)
 {
     if (scan != NULL) {
         buf_fini(&scan->names);
+        buf_fini(&scan->sorted);
         mem_free(scan);
     }
 }

@@ -1,0 +1,124 @@
+/*
+ * Serves OP_LIST and OP_LIST_CHECKPOINTS from the cache. Every Assign call lists its group, on the thread that
+ * also renews all leases, so a page must cost only as much as its own rows. Each list therefore has an ordered
+ * index of the entries that it can return. Vacant records, which are kept for days, are not in its way.
+ */
+#include "base/mem.h"
+#include "core/checkpoint_page.h"
+#include "store/record/internal.h"
+
+/* --- the indexes --- */
+
+static struct election_name name_of(const struct cas_entry *entry)
+{
+    return (struct election_name){view_kind(&entry->view), view_election(&entry->view)};
+}
+
+static const struct cas_entry *entry_of(const struct tree_node *node)
+{
+    return CONTAINER_OF(node, const struct cas_index_node, node)->entry;
+}
+
+static int compare_name(const void *name, const struct tree_node *node)
+{
+    return election_name_cmp(*(const struct election_name *)name, name_of(entry_of(node)));
+}
+
+static void set_indexed(struct tree_node **index, struct cas_index_node *member,
+                        const struct cas_entry *entry, bool is_indexed)
+{
+    const struct election_name name = name_of(entry);
+    if (is_indexed && member->entry == NULL) {
+        member->entry = entry;
+        tree_insert(index, &member->node, &name, compare_name);
+    } else if (!is_indexed && member->entry != NULL) {
+        tree_remove(index, &member->node, &name, compare_name);
+        member->entry = NULL;
+    }
+}
+
+void cas_list_update(struct cas_entry *entry)
+{
+    struct cas_store *store = entry->store;
+    set_indexed(&store->leaders, &entry->in_leaders, entry, entry->view.has_leader);
+    set_indexed(&store->checkpoints, &entry->in_checkpoints, entry, entry->view.record.checkpoint.n > 0);
+}
+
+void cas_list_forget(struct cas_entry *entry)
+{
+    set_indexed(&entry->store->leaders, &entry->in_leaders, entry, false);
+    set_indexed(&entry->store->checkpoints, &entry->in_checkpoints, entry, false);
+}
+
+/* --- pages --- */
+
+static void list_leaders(const struct cas_store *store, struct election_request *request)
+{
+    struct election_list *list = &request->list;
+    size_t limit = request->page_size < store->entries.nodes ? request->page_size : store->entries.nodes;
+    list->leaders = arena_alloc(request->arena, (limit + 1) * sizeof *list->leaders);
+    struct tree_cursor cursor;
+    tree_seek(&cursor, store->leaders, &(struct election_name){request->kind, request->after}, compare_name);
+    for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
+        const struct cas_view *view = &entry_of(node)->view;
+        if (!str_eq(view_kind(view), request->kind)) {
+            break;
+        }
+        if (!view_has_active_lease(view, loop_now(store->loop))) {
+            continue;
+        }
+        if (list->n == limit) {
+            list->more = true;
+            break;
+        }
+        list->leaders[list->n++] = (struct election_leader){
+            .election = arena_str(request->arena, view_election(view)),
+            .leader = arena_str(request->arena, view_leader(view)),
+            .token = view->token,
+            .metadata = arena_str(request->arena, view->record.metadata),
+        };
+    }
+}
+
+static void list_checkpoints(const struct cas_store *store, struct election_request *request)
+{
+    const struct election_name after = checkpoint_page_begin(request);
+    struct tree_cursor cursor;
+    tree_seek(&cursor, store->checkpoints, &after, compare_name);
+    for (const struct tree_node *node; (node = tree_next(&cursor)) != NULL;) {
+        const struct cas_view *view = &entry_of(node)->view;
+        bool has_leader = view_has_active_lease(view, loop_now(store->loop));
+        const struct election_leader row = {.kind = view_kind(view),
+                                            .election = view_election(view),
+                                            .leader = has_leader ? view_leader(view) : STR(""),
+                                            .checkpoint = view->record.checkpoint};
+        if (row.checkpoint.n > 0 && (has_leader || view_exists(view)) &&
+            !checkpoint_page_add(request, &row)) {
+            break;
+        }
+    }
+}
+
+void cas_list(struct cas_store *store, struct cas_job *job)
+{
+    struct election_request *request = job->request;
+    if (!mono_before(loop_now(store->loop), request->deadline)) {
+        cas_reject(job, EA_UNAVAILABLE, STR(DEADLINE_TEXT));
+        return;
+    }
+    if (!store->is_feed_live || store->load_began.us != MONO_NEVER.us) {
+        struct store_status status;
+        store_status(&store->store, &status);
+        cas_reject(job, EA_UNAVAILABLE,
+                   status.reason[0] != '\0' ? str_of(status.reason)
+                                            : STR("elections are being reloaded; retry later"));
+        return;
+    }
+    election_request_clear(request, EA_OK, STR(""));
+    if (request->op == OP_LIST_CHECKPOINTS) {
+        list_checkpoints(store, request);
+    } else {
+        list_leaders(store, request);
+    }
+    cas_complete(job);
+}
