@@ -18,6 +18,9 @@ struct store_peer_ops {
     /* Sends a message to all processes. Required for a shared store that the agent uses. */
     void (*publish)(struct store *store, unsigned worker, struct str kind, struct str election,
                     struct str text);
+    /* Implements store_publish_lazily(). If NULL, `publish` is used. */
+    void (*publish_lazily)(struct store *store, unsigned worker, struct str kind, struct str election,
+                           struct str text);
     /* Implements store_subscribe(). If NULL, the driver must always deliver messages and events. */
     void (*subscribe)(struct store *store, unsigned mask);
     /* Implements store_heartbeat(). If NULL, each process keeps the heartbeats that it receives in memory. */

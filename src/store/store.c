@@ -166,6 +166,16 @@ void store_publish(struct store *store, unsigned worker, struct str kind, struct
     }
 }
 
+void store_publish_lazily(struct store *store, unsigned worker, struct str kind, struct str election,
+                          struct str text)
+{
+    if (store->ops->peers.publish_lazily != NULL) {
+        store->ops->peers.publish_lazily(store, worker, kind, election, text);
+    } else {
+        store_publish(store, worker, kind, election, text);
+    }
+}
+
 void store_note_candidate(struct store *store, unsigned worker, const struct election_request *campaign)
 {
     if (store->ops->peers.note_candidate != NULL) {

@@ -225,6 +225,13 @@ void store_publish(struct store *store, unsigned worker, struct str kind, struct
                    struct str text);
 
 /*
+ * Like store_publish(), for a message that is not urgent. A store that polls delivers it with the next poll of
+ * each process, instead of waking them all. It is never overtaken by a later store_publish().
+ */
+void store_publish_lazily(struct store *store, unsigned worker, struct str kind, struct str election,
+                          struct str text);
+
+/*
  * Records that the candidate of this campaign is waiting, so that OP_INFO lists it in every process. Repeat the call every
  * STORE_NOTE_MS. It is best effort, and the request is needed only during the call.
  */

@@ -233,6 +233,8 @@ void pg_probe_add(struct pg_sql *sql, PGconn *conn, const char *process_id);
 
 /* peers.c: hooks of struct store_ops */
 void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text);
+void pg_publish_lazily(struct store *store, unsigned worker, struct str kind, struct str election,
+                       struct str text);
 void pg_heartbeat(struct store *store, unsigned worker, const struct election_heartbeat *heartbeat);
 void pg_standby_state(struct store *store, struct standby_state_request *standby_state);
 /* The hooks of struct cas_backend that peers.c implements. */

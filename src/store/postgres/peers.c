@@ -30,6 +30,7 @@ struct pg_transit {
     struct postgres *pg;
     struct buf key;
     struct buf text; /* the text of a peer message; empty for a heartbeat */
+    bool notify;     /* wake the other processes, so that they read the message immediately */
     size_t prefix_bytes;
     unsigned worker;
     struct election_heartbeat heartbeat; /* a shallow copy; its strings are dangling and must not be used */
@@ -73,18 +74,31 @@ static void queue_message(struct loop *loop, struct loop_message *message)
         buf_format(&op->key, "%.*s%s-%04u", STR_ARG(transit->key), pg->process_id,
                    pg->n_published++ % MESSAGE_SLOTS);
         pg_escape(&op->value, buf_str(&transit->text));
-        op->notify = true;
+        op->notify = transit->notify;
         op->done = on_published;
     }
     transit_free(transit);
 }
 
-void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
+static void publish(struct store *store, struct str kind, struct str election, struct str text, bool notify)
 {
     struct pg_transit *transit = transit_new(store, queue_message);
+    transit->notify = notify;
     pg_key_prefix("message", kind, election, &transit->key);
     buf_add_str(&transit->text, text);
     loop_post(transit->pg->cas.loop, &transit->message);
+}
+
+void pg_publish(struct store *store, unsigned worker, struct str kind, struct str election, struct str text)
+{
+    publish(store, kind, election, text, true);
+}
+
+/* A notification costs every agent two transactions: one to receive it, and one for the poll. */
+void pg_publish_lazily(struct store *store, unsigned worker, struct str kind, struct str election,
+                       struct str text)
+{
+    publish(store, kind, election, text, false);
 }
 
 /* --- heartbeats --- */

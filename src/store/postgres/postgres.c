@@ -168,5 +168,8 @@ const struct store_ops store_postgres_ops = {
     .count = cas_count,
     .metrics = metrics,
     .standby_state = pg_standby_state,
-    .peers = {.publish = pg_publish, .heartbeat = pg_heartbeat, .note_candidate = cas_note_candidate},
+    .peers = {.publish = pg_publish,
+              .publish_lazily = pg_publish_lazily,
+              .heartbeat = pg_heartbeat,
+              .note_candidate = cas_note_candidate},
 };
