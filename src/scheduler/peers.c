@@ -10,6 +10,11 @@
  * can be lost until then, so waiting candidates are announced repeatedly during this time.
  */
 #define SUBSCRIBE_MS 1000
+/*
+ * A candidate that has waited this long has been announced before. Messages that only repeat its announcement
+ * are sent lazily (DESIGN.md, "Routine messages").
+ */
+#define ROUTINE_AFTER_MS 1000
 
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
                                      uint64_t token)
@@ -84,14 +89,35 @@ void peers_send_handover(const struct scheduler_worker *worker, const struct pee
 
 /* --- Sending --- */
 
-void peers_send(const struct scheduler_worker *worker, const struct peer_message *message)
+static void publish(const struct scheduler_worker *worker, const struct peer_message *message,
+                    bool is_routine)
 {
     if (store_is_shared(worker->store)) {
         struct buf text = BUF_EMPTY;
         peer_message_format(message, &text);
-        store_publish(worker->store, worker->index, message->kind, message->election, buf_str(&text));
+        (is_routine ? store_publish_lazily : store_publish)(worker->store, worker->index, message->kind,
+                                                            message->election, buf_str(&text));
         buf_fini(&text);
     }
+}
+
+void peers_send(const struct scheduler_worker *worker, const struct peer_message *message)
+{
+    publish(worker, message, false);
+}
+
+/* Returns true for the announcement of a candidate that has been waiting, and for the reply to it. */
+static bool is_repetition(const struct peer_message *message)
+{
+    return !message->by_handover && message->waited_ms >= ROUTINE_AFTER_MS;
+}
+
+/* The caller holds the lock, and has not yet recorded this announcement in work->announced_token. */
+static bool is_routine_announcement(const struct waiter_work *work, const struct peer_message *message)
+{
+    bool is_known = work->announced_token == 0 ? work->earlier_wait_ms >= ROUTINE_AFTER_MS
+                                               : work->announced_token == message->token;
+    return is_known && is_repetition(message) && !work->was_polled;
 }
 
 /*
@@ -158,13 +184,15 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
             queue_offer(scheduler, namesake, lease->token, true, (struct lease_version){0});
         }
     }
+    bool is_routine = is_routine_announcement(waiter->work, &step_down);
+    waiter->work->was_polled = false;
     bool announces = namesake != waiter && prepare_announcement(waiter, leader_is_local, &step_down, now);
     uv_mutex_unlock(&scheduler->lock);
     if (sends_query) {
         peers_send(waiter->worker, &query);
     }
     if (announces) {
-        peers_send(waiter->worker, &step_down);
+        publish(waiter->worker, &step_down, is_routine);
     }
 }
 
@@ -180,7 +208,9 @@ void peers_retract(const struct waiter *waiter, bool elected)
     if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
         struct peer_message message = peers_message_of(
             &waiter->candidacy, waiter->is_handover ? PEER_HANDOVER_DONE : PEER_WITHDRAWN, 1);
-        peers_send(waiter->worker, &message);
+        /* A client that has repeated its call before will probably do so again. */
+        publish(waiter->worker, &message,
+                waiter->work->timed_out && waiter->work->earlier_wait_ms >= ROUTINE_AFTER_MS);
     }
 }
 
@@ -264,6 +294,7 @@ static void on_leader_priority(struct scheduler *scheduler, const struct peer_me
     bool cannot_preempt = !first->is_handover && first->candidacy.priority >= message->priority;
     first->unchallenged_token = cannot_preempt ? message->token : 0;
     if (!cannot_preempt) {
+        first->work->was_polled |= !is_repetition(message);
         queue_wake(first);
     }
 }
@@ -340,6 +371,6 @@ void peers_receive(const struct scheduler_worker *worker, const struct peer_mess
     }
     uv_mutex_unlock(&scheduler->lock);
     if (replies) {
-        peers_send(worker, &reply);
+        publish(worker, &reply, is_repetition(&reply));
     }
 }

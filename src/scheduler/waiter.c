@@ -457,7 +457,8 @@ void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
 void waiter_begin(struct waiter *waiter, int64_t waited_ms)
 {
     struct scheduler_worker *worker = waiter->worker;
-    *waiter->work = (struct waiter_work){.waiter = waiter, .timer.fire = on_timer, .task.run = on_settle};
+    *waiter->work = (struct waiter_work){
+        .waiter = waiter, .timer.fire = on_timer, .task.run = on_settle, .earlier_wait_ms = waited_ms};
     waiter->saw_vacancy = false;
     waiter->is_handover_target = false;
     waiter->offered_token = 0;
@@ -488,6 +489,12 @@ void waiter_leave(struct waiter *waiter)
         queue_abandon(waiter);
         queue_leave(waiter); /* The next waiter can proceed without waiting for this operation's result. */
     }
+}
+
+void waiter_time_out(struct waiter *waiter)
+{
+    waiter->work->timed_out = true;
+    waiter_leave(waiter);
 }
 
 bool waiter_may_campaign(struct waiter *waiter)

@@ -88,6 +88,8 @@ struct waiter_work {
     struct mono report_at;
     unsigned settle_passes;
     bool proposed_options;
+    int64_t earlier_wait_ms; /* How long the candidate waited in earlier calls. */
+    bool timed_out;
     /* True if the latest store operation takes over a lease as part of a handover. */
     bool takes_handover;
 
@@ -105,6 +107,7 @@ struct waiter_work {
      */
     uint64_t announced_token;
     bool must_announce; /* Notify other agents of this waiter again, even if the leader has not changed. */
+    bool was_polled;    /* The leader's agent is waiting for this waiter's next announcement. */
     /*
      * The lease version for which the offer in waiter.offered_token is valid. Any renewal changes a lease's
      * version.
@@ -196,6 +199,8 @@ void waiter_begin(struct waiter *waiter, int64_t waited_ms);
  * called at the end, possibly before this function returns.
  */
 void waiter_leave(struct waiter *waiter);
+/* Like waiter_leave(), for a call whose `wait` has elapsed. Its client may call again immediately. */
+void waiter_time_out(struct waiter *waiter);
 /* Returns whether the waiter can campaign now without overtaking another candidate. */
 bool waiter_may_campaign(struct waiter *waiter);
 

@@ -178,7 +178,11 @@ static void leave(struct waiting_call *waiting, enum wait_end_reason reason)
 {
     if (waiting->end_reason == END_NONE) {
         waiting->end_reason = reason;
-        waiter_leave(&waiting->waiter);
+        if (reason == END_TIMEOUT) {
+            waiter_time_out(&waiting->waiter);
+        } else {
+            waiter_leave(&waiting->waiter);
+        }
     }
 }
 
