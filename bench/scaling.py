@@ -177,8 +177,10 @@ def renewal(options: argparse.Namespace) -> None:
         results = receiver.recv()
     print_comparison("Renewal of an unrelated leader", "Median (ms)",
                      {"Alone": statistics.median(alone), f"Beside {BUSY_GROUPS} groups": statistics.median(beside)})
+    total = BUSY_GROUPS * (BUSY_SHARDS + MEMBERS)
+    scheduled = total * (ramp_up_s + options.seconds) / RENEW_S
     print(f"Beside the groups, p99 is {percentile(beside, 99):,.0f} ms, and the agent uses {percent:.0f}% of a core. The groups hold {leases:,.0f} of "
-          f"{BUSY_GROUPS * (BUSY_SHARDS + MEMBERS):,} leases, and {results[False]:,} of their {results.total():,} requests failed.\n", flush=True)
+          f"{total:,} leases. They sent {results.total() / scheduled:.0%} of their scheduled requests, and {results[False]:,} failed.\n", flush=True)
 
 
 async def follow(port: int, candidate: str, delay_s: float) -> None:
