@@ -16,7 +16,7 @@ Inside a service, use `supervise`, which runs in the background and survives fai
 from ._async_shards import AsyncShards
 from ._asyncio import AsyncElection
 from ._election import Election, Status
-from ._errors import AuthError, ConfigError, ElectionError, UnavailableError
+from ._errors import AuthError, ConfigError, ElectionError, LeaseLostError, UnavailableError
 from ._lease import CancelReason, Lease
 from ._lookup import Leader
 from ._shards import Shards, shard_of
@@ -31,6 +31,7 @@ __all__ = [
     "ElectionError",
     "Leader",
     "Lease",
+    "LeaseLostError",
     "Shards",
     "Status",
     "UnavailableError",

@@ -1,14 +1,13 @@
 from __future__ import annotations
 
 import asyncio
-import inspect
 import math
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Any, TypeVar
 from weakref import WeakSet
 
-from ._asyncio import _Bridge, _Call
+from ._asyncio import _Bridge, _Call, _invoke
 from ._candidate import Candidate
 from ._lease import Lease
 from ._lookup import Leader
@@ -32,7 +31,7 @@ class AsyncShards(BaseShards):
 
     def supervise(
         self,
-        work: Callable[[int, Lease], Awaitable[object]] | None = None,
+        work: Callable[[int, Lease], object] | None = None,
         on_stop: Callable[[int], object] | None = None,
     ) -> None:
         """Join the group in the background until close(), and run `work` for each shard gained.
@@ -49,7 +48,7 @@ class AsyncShards(BaseShards):
 
             def hold(lease: Lease) -> None:
                 nonlocal called
-                call = bridge.run(lambda: _Call(partial(work or _idle, shard), lease))
+                call = bridge.run(lambda: _Call(partial(_invoke, work or _idle, shard), lease))
                 called = call.started
                 if not call.task.cancelled():
                     call.task.result()
@@ -136,5 +135,4 @@ async def _idle(shard: int, lease: Lease) -> None:
 async def _call_on_stop(on_stop: Callable[[int], object], shard: int, _: Lease) -> None:
     if task := asyncio.current_task():
         _on_stop_tasks.add(task)
-    if inspect.isawaitable(result := on_stop(shard)):
-        await result
+    await _invoke(on_stop, shard)

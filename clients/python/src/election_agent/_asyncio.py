@@ -9,11 +9,13 @@ import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine
 from concurrent.futures import Future, InvalidStateError
 from contextlib import ExitStack, suppress
+from functools import partial
 from typing import Any, Generic, TypeVar
 
 from ._candidate import Candidate
 from ._config import Config
-from ._election import BaseElection, run_in_thread
+from ._election import BaseElection, run_in_thread, warn_about_start
+from ._errors import LeaseLostError
 from ._lease import Lease
 from ._lookup import Leader
 from ._timing import Flag, Stopwatch
@@ -23,6 +25,12 @@ T = TypeVar("T")
 
 async def _idle(lease: Lease) -> None:
     await asyncio.Event().wait()
+
+
+async def _invoke(function: Callable[..., object], *arguments: object) -> None:
+    """Call a function or coroutine function."""
+    if inspect.isawaitable(result := function(*arguments)):
+        await result
 
 
 class AsyncElection(BaseElection):
@@ -38,15 +46,15 @@ class AsyncElection(BaseElection):
 
     def supervise(
         self,
-        work: Callable[[Lease], Awaitable[object]] | None = None,
+        work: Callable[[Lease], object] | None = None,
         on_stop: Callable[[], object] | None = None,
     ) -> None:
         """Campaign in the background until close(), and run `work` once for each leadership.
 
         If the work returns, the lease is kept. If it raises, the election logs the exception,
         resigns, backs off and campaigns again. When leadership ends, the work is canceled.
-        `on_stop`, a function or coroutine function, then runs on the event loop before the
-        resignation. Rejected campaigns are logged and retried.
+        `on_stop` then runs before the resignation. Both run on the event loop, and can be functions
+        or coroutine functions. Rejected campaigns are logged and retried.
         """
         bridge = _Bridge(self._config)
         candidate = self._begin(bridge.is_responsive)
@@ -54,7 +62,7 @@ class AsyncElection(BaseElection):
 
         def lead(lease: Lease) -> None:
             nonlocal called
-            call = bridge.run(lambda: _Call(work or _idle, lease))
+            call = bridge.run(lambda: _Call(partial(_invoke, work or _idle), lease))
             called = call.started
             if not call.task.cancelled():
                 call.task.result()
@@ -63,8 +71,8 @@ class AsyncElection(BaseElection):
 
         async def stop(lease: Lease) -> None:
             self._on_stop_task = asyncio.current_task()
-            if on_stop and inspect.isawaitable(result := on_stop()):
-                await result
+            if on_stop:
+                await _invoke(on_stop)
 
         def clean_up() -> None:
             if called and on_stop:  # this lease is never canceled, so neither is on_stop
@@ -95,19 +103,26 @@ class AsyncElection(BaseElection):
         return await self._join(candidate, self._launch(candidate, lambda: candidate.run(lead)))
 
     def start(self, work: Callable[[Lease], Awaitable[object]] = _idle) -> asyncio.Task[object]:
-        """Call run() in a background task. Its end is logged, and its result is in the task."""
+        """Call run() in a background task. Its end is logged, and its result is in the task.
+
+        Deprecated: the election ends with the first failure of the work. Use supervise().
+        """
+        warn_about_start()
         return self._in_background(self.run(work))
 
-    async def if_leader(self, job: Callable[[Lease], Awaitable[object]]) -> bool:
+    async def if_leader(self, job: Callable[[Lease], object]) -> bool:
         """Run `job` now if this process is the leader, and return whether it was started.
 
         The job is canceled when leadership ends, and the election does not resign before it has
-        finished. Its exceptions reach the caller.
+        finished. Its exceptions reach the caller. In the first 5 seconds of the election, it waits
+        for the result of the first campaign.
         """
+        if (candidate := self._running()) and (seconds := candidate.startup_wait()) > 0:
+            await asyncio.to_thread(candidate.session.decided.wait, seconds)
         leadership, owner = self._leadership(), asyncio.current_task()
         if not leadership or not leadership.add_job(owner):
             return False
-        call = _Call(job, leadership.lease)
+        call = _Call(partial(_invoke, job), leadership.lease)
         remove_job = leadership.remove_job
         call.task.add_done_callback(lambda _: remove_job(owner))
         try:
@@ -116,7 +131,8 @@ class AsyncElection(BaseElection):
             call.cancel()
             await asyncio.wait([call.task])
             raise
-        if not call.task.cancelled() or leadership.lease.is_valid():
+        canceled = call.task.cancelled() or isinstance(call.task.exception(), LeaseLostError)
+        if not canceled or leadership.lease.is_valid():
             call.task.result()
         return call.started
 

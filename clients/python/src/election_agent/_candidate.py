@@ -9,10 +9,12 @@ import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from typing import TypeVar
 
 from . import _connections
 from ._config import Config
+from ._errors import LeaseLostError
 from ._leadership import Leadership
 from ._lease import Lease
 from ._session import MIN_BACKOFF, Health, Session
@@ -20,7 +22,7 @@ from ._timing import Flag, Stopwatch
 
 T = TypeVar("T")
 
-_MAX_RESTART_DELAY = 60.0
+_MAX_STARTUP_WAIT = 5.0
 
 _not_yet_forked: set[Candidate] = set()
 
@@ -42,6 +44,7 @@ class Candidate:
         self._may_renew = may_renew
         self._pool = _connections.pool
         self.session = Session(config, self._pool, health)
+        self._began = Stopwatch()
         self._granted = False
         self._retiring = False
         self._pause = 0.0  # before the next campaign
@@ -54,7 +57,12 @@ class Candidate:
 
     def is_busy_on(self, owner: object) -> bool:
         """Return whether the candidate cannot finish before this thread or task continues."""
-        return owner is self.thread or bool(self.leadership and owner in self.leadership.jobs)
+        current = self.leadership
+        return owner is self.thread or bool(current and owner in (current.thread, *current.jobs))
+
+    def startup_wait(self) -> float:
+        """Return the seconds for which a job may still wait for the first campaign."""
+        return 0 if self.session.decided.is_set else _MAX_STARTUP_WAIT - self._began.elapsed()
 
     def set_retiring(self, retiring: bool) -> None:
         """A retiring candidate does not campaign, and leads only until it is preempted."""
@@ -67,35 +75,44 @@ class Candidate:
         """Lead until the work returns or raises without having been canceled."""
         with self._running():
             while token := self._campaign(retry_rejections=False):
-                with self._leading(token) as lease:
-                    if not lease.is_valid():
+                with self._holding(token) as leadership:
+                    if not (leadership.confirm(self.stop) and leadership.renew_in_background()):
+                        self._back_off()
+                        continue
+                    lease = leadership.lease
+                    if not self._announce(leadership):
                         continue
                     try:
                         result = work(lease)
                     except Exception as error:
                         if lease.is_valid() or self.forked:
                             raise
-                        self._failed(logging.WARNING, "work failed after cancellation", error)
+                        self._failed_after_cancellation(error)
                     else:
                         if lease.is_valid():
                             return result
         return None
 
     def supervise(self, work: Callable[[Lease], object], on_stop: Callable[[], object]) -> None:
-        """Lead whenever possible, whatever the work does."""
+        """Lead whenever possible, whatever the work does.
+
+        Each call of the work gets a new thread, so that broken thread-local state, such as a
+        closed database connection, does not outlive it.
+        """
         with self._running():
-            delay = 0.0
             while token := self._campaign(retry_rejections=True):
-                began = Stopwatch()
-                with self._leading(token) as lease:
-                    if not lease.is_valid():
-                        continue
-                    succeeded = self._supervise_once(lease, work, on_stop)
-                if succeeded or began.elapsed() > self._config.term:
-                    delay = 0.0
-                if not succeeded:
-                    delay = min(delay * 2 or 1.0, self._config.term, _MAX_RESTART_DELAY)
-                    self._pause = max(self._pause, random.uniform(delay / 2, delay))
+                with self._holding(token) as leadership:
+                    lead = partial(self._lead, leadership, work, on_stop)
+                    if not (leadership.confirm(self.stop) and leadership.renew_during(lead)):
+                        self._back_off()
+
+    def _lead(
+        self, leadership: Leadership, work: Callable[[Lease], object], on_stop: Callable[[], object]
+    ) -> None:
+        if self._announce(leadership):
+            self._health.work.began(self._config.path)
+            succeeded = self._supervise_once(leadership.lease, work, on_stop)
+            self._pause = self._health.work.ended(self._config.path, failed=not succeeded)
 
     def _supervise_once(
         self, lease: Lease, work: Callable[[Lease], object], on_stop: Callable[[], object]
@@ -112,7 +129,7 @@ class Candidate:
                 lease.cancel()
                 self._failed(logging.ERROR, "work failed; resigning and campaigning again", error)
             else:
-                self._failed(logging.WARNING, "work failed after cancellation", error)
+                self._failed_after_cancellation(error)
         try:
             if not self.forked:
                 on_stop()
@@ -134,6 +151,7 @@ class Candidate:
             _not_yet_forked.discard(self)
             self._pool.close()
             self.finished.set()
+            self.session.decided.set()
 
     def _campaign(self, *, retry_rejections: bool) -> int | None:
         self._granted = False  # before the check, so that set_retiring() cannot be missed
@@ -144,23 +162,32 @@ class Candidate:
         return self.session.campaign(self.stop, retry_rejections=retry_rejections)
 
     @contextmanager
-    def _leading(self, token: int) -> Iterator[Lease]:
-        """Hold the lease for the duration of the block. It may be invalid from the start."""
+    def _holding(self, token: int) -> Iterator[Leadership]:
+        """Resign at the end of the block, once the work and all jobs have returned."""
         self._granted = True
         leadership = Leadership(token, self._config, self.session, self._may_renew)
         try:
             with self.stop.on_set(leadership.lease.cancel):
-                if leadership.begin(self.stop):
-                    self.leadership = leadership
-                else:
-                    self._pause = random.uniform(MIN_BACKOFF, self._config.term / 6)
-                    leadership.lease.cancel()
-                yield leadership.lease
+                yield leadership
         finally:
             if not self.forked:
                 leadership.end()
                 if not self.session.resign(token) and self._config.exact_name:
                     self._pause = self._config.term  # the resignation could end the next lease
+
+    def _announce(self, leadership: Leadership) -> bool:
+        """Return whether the lease is still valid, because a log handler can block."""
+        self._log.write(logging.INFO, "acquired leadership", token=leadership.lease.fencing_token)
+        self.leadership = leadership
+        self.session.decided.set()
+        return leadership.lease.is_valid()
+
+    def _back_off(self) -> None:
+        self._pause = random.uniform(MIN_BACKOFF, self._config.term / 6)
+
+    def _failed_after_cancellation(self, error: BaseException) -> None:
+        if not isinstance(error, LeaseLostError):
+            self._failed(logging.WARNING, "work failed after cancellation", error)
 
     def _failed(self, level: int, message: str, error: BaseException) -> None:
         self._health.record(error)

@@ -8,7 +8,7 @@ import socket
 import ssl
 from collections.abc import Callable, Hashable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from http import HTTPStatus
 from http.client import HTTPException
 
@@ -21,6 +21,7 @@ from ._timing import Flag, Stopwatch
 _CONNECT_TIMEOUT = 1.0  # for each address of a name but the last
 _ATTEMPTS_PER_CALL = 5
 _MIN_ATTEMPT_INTERVAL = 0.1
+_OPTIONS = ("fail_back_delay", "min_tenure", "lock_delay")
 _NETWORK_ERRORS = (OSError, HTTPException, ValueError, TypeError, OverflowError)
 
 
@@ -35,6 +36,8 @@ class Reply:
     slot: str
     version: str
     assigned: frozenset[int]
+    value: str
+    options: dict[str, int]
 
 
 class Client:
@@ -50,6 +53,12 @@ class Client:
     def round_length(self) -> int:
         """The number of failed calls after which every address of every endpoint has been tried."""
         return len(self._config.endpoints) * max(map(len, list(self._tried.values())), default=1)
+
+    def for_path(self, path: str) -> Client:
+        """Return a client for another resource, which starts at the endpoint that works."""
+        other = Client(replace(self._config, path=path), self._pool)
+        other.index = self.index
+        return other
 
     def skip(self, index: int) -> None:
         """Move on to the endpoint after the given one."""
@@ -222,9 +231,10 @@ def _is_tls_rejection(error: Exception) -> bool:
 def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
     try:
         fields = dict(json.loads(data))
+        is_json = True
     except (ValueError, TypeError, RecursionError):
-        fields = {}
-    if status == HTTPStatus.OK and _is_complete(method, fields):
+        fields, is_json = {}, False
+    if status == HTTPStatus.OK and (is_json if method == "PUT" else _is_complete(method, fields)):
         return Reply(
             elected=fields.get("elected") is True,
             leader=str(fields.get("leader", "")),
@@ -235,6 +245,8 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
             slot=str(fields.get("slot", "")),
             version=str(fields.get("version", 0)),
             assigned=frozenset(map(int, fields.get("assigned", ()))),
+            value=str(fields.get("value", "")),
+            options={option: int(fields.get(option, 0)) for option in _OPTIONS},
         )
     # A status without a code may come from a proxy, and implies nothing about the lease.
     code = fields.get("code")
@@ -254,4 +266,4 @@ def _is_complete(method: str, fields: dict[str, object]) -> bool:
     has_token = int(str(fields.get("token", 0))) > 0
     if method == "POST" and not fields.get("slot"):
         return fields.get("elected") is False or (fields.get("elected") is True and has_token)
-    return method == "DELETE" or has_token
+    return method == "DELETE" or has_token or (method == "GET" and bool(fields.get("value")))

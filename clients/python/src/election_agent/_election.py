@@ -1,19 +1,23 @@
 from __future__ import annotations
 
+import dis
 import inspect
 import logging
 import os
 import socket
 import ssl
+import sys
 import threading
+import warnings
 from collections.abc import Callable, Generator, Sequence
 from concurrent.futures import Future
 from dataclasses import dataclass
+from types import FrameType
 from typing import TypeVar
 
 from ._candidate import Candidate
 from ._config import Bearer, Config, Tls, milliseconds, parse_endpoints, path_segment
-from ._errors import ConfigError
+from ._errors import ConfigError, LeaseLostError
 from ._leadership import Leadership
 from ._lease import Lease
 from ._log import Log
@@ -37,6 +41,21 @@ class Status:
     last_error: BaseException | None
     """The most recent failure of a request, the work or on_stop. Success does not clear it."""
     last_error_time: float | None
+    consecutive_failures: int = 0
+    """How many calls of the supervised work have failed in a row. 0 once it works again."""
+
+
+def status_of(health: Health, *, running: bool, leading: bool) -> Status:
+    error, error_time = health.last_error or (None, None)
+    return Status(running, leading, health.last_contact, error, error_time, health.work.count())
+
+
+def report_closed(log: Log) -> None:
+    log.write(logging.WARNING, "not campaigning because close was called; create a new instance")
+
+
+def warn_about_start() -> None:
+    warnings.warn("start() is deprecated; use supervise()", DeprecationWarning, stacklevel=3)
 
 
 class BaseElection:
@@ -89,7 +108,6 @@ class BaseElection:
         """
         fields = {
             "term": milliseconds("term", term, low=0.001),
-            "priority": priority,
             "metadata": metadata,
             "fail_back_delay": milliseconds("fail_back_delay", fail_back_delay),
             "min_tenure": milliseconds("min_tenure", min_tenure),
@@ -116,7 +134,7 @@ class BaseElection:
             log=Log(logger or logging.getLogger("election_agent"), f"{kind}/{election}"),
         )
         self._lookups = Lookups(self._config)
-        self._health = Health()
+        self._health = Health(term)
         self._lock = threading.Lock()
         self._candidate: Candidate | None = None
         self._closed = Flag()
@@ -128,9 +146,7 @@ class BaseElection:
 
     def status(self) -> Status:
         """Return the state of the election, for health checks. Sends no request."""
-        error, error_time = self._health.last_error or (None, None)
-        running = self._running() is not None
-        return Status(running, self.is_leader(), self._health.last_contact, error, error_time)
+        return status_of(self._health, running=bool(self._running()), leading=self.is_leader())
 
     def _running(self) -> Candidate | None:
         candidate = self._candidate
@@ -148,6 +164,7 @@ class BaseElection:
                 raise RuntimeError("the election is already running")
             self._candidate = candidate = Candidate(self._config, self._health, may_renew)
         if self._closed.is_set:
+            report_closed(self._config.log)
             candidate.stop.set()
         return candidate
 
@@ -180,9 +197,10 @@ class Election(BaseElection):
     ) -> None:
         """Campaign on a daemon thread until close(), and call `work` once for each leadership.
 
-        If the work returns, the lease is kept. If it raises, the election logs the exception,
-        resigns, backs off and campaigns again. When leadership ends, `on_stop` is called after the
-        work has returned and before the resignation. Rejected campaigns are logged and retried.
+        Each call runs on a new thread. If the work returns, the lease is kept. If it raises, the
+        election logs the exception, resigns, backs off and campaigns again. When leadership ends,
+        `on_stop` is called on the same thread, after the work has returned and before the
+        resignation. Rejected campaigns are logged and retried.
         """
         _require_sync("work", work)
         _require_sync("on_stop", on_stop)
@@ -207,7 +225,11 @@ class Election(BaseElection):
         return self._begin().run(work)
 
     def start(self, work: Callable[[Lease], object] = Lease.wait) -> Future[object]:
-        """Call run() on a daemon thread. Its end is logged, and its result is in the future."""
+        """Call run() on a daemon thread. Its end is logged, and its result is in the future.
+
+        Deprecated: the election ends with the first failure of the work. Use supervise().
+        """
+        warn_about_start()
         _require_sync("work", work)
         candidate = self._begin()
         result = run_in_thread(candidate, lambda: candidate.run(work))
@@ -218,13 +240,21 @@ class Election(BaseElection):
         """Call `job` now if this process is the leader, and return whether it was called.
 
         The election does not resign before the job returns. Exceptions reach the caller.
+        In the first 5 seconds of the election, it waits for the result of the first campaign.
         """
         _require_sync("job", job)
+        if _is_being_decorated(job, sys._getframe().f_back):
+            raise TypeError("if_leader is not a decorator; call if_leader(job) when the job is due")
+        if candidate := self._running():
+            candidate.session.decided.wait(candidate.startup_wait())
         leadership, thread = self._leadership(), threading.current_thread()
         if not leadership or not leadership.add_job(thread):
             return False
         try:
             job(leadership.lease)
+        except LeaseLostError:
+            if leadership.lease.is_valid():
+                raise
         finally:
             leadership.remove_job(thread)
         return True
@@ -273,6 +303,15 @@ def run_in_thread(candidate: Candidate, target: Callable[[], T]) -> Future[T]:
     candidate.thread = threading.Thread(target=run, name="election", daemon=True)
     candidate.thread.start()
     return result
+
+
+def _is_being_decorated(function: Callable[..., object], caller: FrameType | None) -> bool:
+    """Return whether the caller is still executing the statement that defines the function."""
+    code = getattr(inspect.unwrap(function), "__code__", None)
+    if not caller or not code or code.co_name == "<lambda>" or code not in caller.f_code.co_consts:
+        return False
+    last_line = max(line or 0 for _, line in dis.findlinestarts(code))
+    return bool(code.co_firstlineno <= caller.f_lineno <= last_line)
 
 
 def _require_sync(name: str, function: object) -> None:

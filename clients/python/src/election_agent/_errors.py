@@ -14,6 +14,10 @@ class UnavailableError(ElectionError):
     """The agent or its store is unavailable. A retry may succeed."""
 
 
+class LeaseLostError(ElectionError):
+    """The agent rejected a checkpoint, because the lease has ended."""
+
+
 class NotLeaderError(ElectionError):
     """The election is vacant or has another leader. Never raised to the application."""
 

@@ -4,35 +4,36 @@ from __future__ import annotations
 
 import logging
 import math
+import os
 import random
 import threading
 from collections.abc import Callable
 
 from ._config import Config
 from ._errors import ElectionError, NotLeaderError
-from ._lease import CancelReason, RenewableLease
+from ._lease import CancelReason
 from ._session import MAX_RENEWAL_BACKOFF, Session
 from ._timing import TICK, Flag, Stopwatch
 
 
 class Leadership:
-    """One period of leadership: its lease, its renewer thread and its guarded jobs."""
+    """One period of leadership: its lease, its second thread and its guarded jobs."""
 
     def __init__(
         self, token: int, config: Config, session: Session, may_renew: Callable[[], bool]
     ) -> None:
-        self.lease = RenewableLease(token, config.grace, config.log)
+        self.lease = session.new_lease(token)
         self.jobs: list[object] = []  # the thread or task of each running job
         self._config = config
         self._session = session
         self._may_renew = may_renew
         self._jobs_changed = threading.Condition(threading.RLock())
         self._done = Flag()
-        self._renewer = threading.Thread(target=self._renew, name="election-renewer", daemon=True)
+        self.thread: threading.Thread | None = None  # renews, or runs the work
         self._stopping: Stopwatch | None = None
         self._warned = False
 
-    def begin(self, stop: Flag) -> bool:
+    def confirm(self, stop: Flag) -> bool:
         """Renew once, because a grant has no usable deadline: it may have been delayed."""
         try:
             self._session.renew(self.lease, stop)
@@ -40,26 +41,34 @@ class Leadership:
             if not stop.is_set:
                 self._session.failed(error)
             return False
-        if not self.lease.is_valid():
-            return False
-        try:
-            self._renewer.start()
-        except RuntimeError as error:
-            self._config.log.write(logging.ERROR, "cannot start a thread; resigning", error)
-            return False
-        self._config.log.write(logging.INFO, "acquired leadership", token=self.lease.fencing_token)
-        return True
+        return self.lease.is_valid()
+
+    def renew_in_background(self) -> bool:
+        """Return whether the lease is being renewed."""
+        return self._start("election-renewer", self._renew)
+
+    def renew_during(self, work: Callable[[], object]) -> bool:
+        """Call `work` on a new thread, and renew on this one. Return whether it was called."""
+        pid = os.getpid()
+
+        def run() -> None:
+            try:
+                work()
+            finally:
+                if pid == os.getpid():
+                    self._drain()
+
+        if started := self._start("election-work", run):
+            self._renew()
+        return started
 
     def end(self) -> None:
         """Cancel the lease, wait for the jobs, and stop renewing."""
         try:
-            self.lease.cancel()
-            with self._jobs_changed:
-                self._jobs_changed.wait_for(lambda: not self.jobs)
+            self._drain()
         finally:
-            self._done.set()
-            if self._renewer.is_alive():
-                self._renewer.join()
+            if self.thread and self.thread.is_alive():
+                self.thread.join()
             self.lease.revoke(CancelReason.CLOSED)
 
     def add_job(self, owner: object) -> bool:
@@ -74,6 +83,23 @@ class Leadership:
         with self._jobs_changed:
             self.jobs.remove(owner)
             self._jobs_changed.notify_all()
+
+    def _start(self, name: str, target: Callable[[], None]) -> bool:
+        self.thread = threading.Thread(target=target, name=name, daemon=True)
+        try:
+            self.thread.start()
+        except RuntimeError as error:
+            self._config.log.write(logging.ERROR, "cannot start a thread; resigning", error)
+            return False
+        return True
+
+    def _drain(self) -> None:
+        try:
+            self.lease.cancel()
+            with self._jobs_changed:
+                self._jobs_changed.wait_for(lambda: not self.jobs)
+        finally:
+            self._done.set()
 
     def _renew(self) -> None:
         # Leases that began together drift apart, so that a few connections serve them all.

@@ -1,5 +1,6 @@
 from __future__ import annotations
 
+import asyncio
 import enum
 import logging
 import math
@@ -7,6 +8,8 @@ import os
 from collections.abc import Callable
 from contextlib import suppress
 
+from ._checkpoint import Checkpoint
+from ._errors import LeaseLostError
 from ._log import Log
 from ._timing import Flag, Stopwatch
 
@@ -27,7 +30,8 @@ class CancelReason(enum.Enum):
 class Lease:
     """One period of leadership. Safe to use from any thread.
 
-    A lease that you construct, for example in a unit test, is valid until you cancel it.
+    A lease that you construct, for example in a unit test, is valid until you cancel it, and
+    keeps its checkpoint in memory.
     """
 
     _log = Log(logging.getLogger("election_agent"), "")
@@ -40,6 +44,7 @@ class Lease:
         self._reason: CancelReason | None = None
         self._canceled = Flag()
         self._callbacks: list[Callable[[], object]] = []
+        self._value: str | None = None
 
     @property
     def fencing_token(self) -> int:
@@ -86,6 +91,32 @@ class Lease:
         if not self.is_valid():
             self._notify()
 
+    def read_checkpoint(self) -> str | None:
+        """Request the text that this or an earlier leader last stored. None if there is none.
+
+        Raises:
+            UnavailableError, AuthError: Every endpoint failed.
+        """
+        return self._value
+
+    def write_checkpoint(self, value: str) -> None:
+        """Store 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.
+
+        Raises:
+            LeaseLostError: The lease has ended. It is then canceled.
+            ConfigError: The value is empty or too long.
+            UnavailableError, AuthError: Every endpoint failed. The value may have been stored.
+        """
+        self._value = value
+
+    async def read_checkpoint_async(self) -> str | None:
+        """Like read_checkpoint(), without blocking the event loop."""
+        return await asyncio.to_thread(self.read_checkpoint)
+
+    async def write_checkpoint_async(self, value: str) -> None:
+        """Like write_checkpoint(), without blocking the event loop."""
+        await asyncio.to_thread(self.write_checkpoint, value)
+
     def _wait_until(self, left: Callable[[], float]) -> bool:
         while self.is_valid():
             if left() <= 0:
@@ -106,10 +137,25 @@ class Lease:
 class RenewableLease(Lease):
     """The candidate's side of a lease."""
 
-    def __init__(self, fencing_token: int, grace: float, log: Log) -> None:
+    def __init__(self, fencing_token: int, grace: float, log: Log, checkpoint: Checkpoint) -> None:
         super().__init__(fencing_token)
         self._log = log
         self._grace = grace
+        self._checkpoint = checkpoint
+
+    def read_checkpoint(self) -> str | None:
+        return self._checkpoint.read()
+
+    def write_checkpoint(self, value: str) -> None:
+        if not isinstance(value, str):
+            raise TypeError(f"value: must be a string, got {type(value).__name__}")
+        if self._pid != os.getpid():
+            raise LeaseLostError("checkpoint rejected: the lease belongs to the parent process")
+        try:
+            self._checkpoint.write(value)
+        except LeaseLostError:
+            self.revoke(CancelReason.LOST)
+            raise
 
     def wait_for_age(self, seconds: float) -> None:
         """Return once the last renewal is this old, or as soon as the work must stop."""

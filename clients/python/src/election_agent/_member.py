@@ -46,7 +46,8 @@ class Member:
 
     def is_busy_on(self, thread: threading.Thread) -> bool:
         """Return whether the member cannot finish before this thread continues."""
-        return thread is self.thread or thread in self._threads
+        working = any(one.is_busy_on(thread) for one in self._candidates.copy().values())
+        return working or thread is self.thread or thread in self._threads
 
     def held(self) -> list[int]:
         leaderships = {shard: one.leadership for shard, one in self._candidates.copy().items()}

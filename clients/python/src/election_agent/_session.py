@@ -10,10 +10,12 @@ import time
 from collections.abc import Callable
 from contextlib import suppress
 
+from ._checkpoint import Checkpoint
 from ._client import Client, Reply
 from ._config import Config
 from ._connections import Pool
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, UnavailableError
+from ._failures import WorkFailures
 from ._lease import CancelReason, RenewableLease
 from ._log import FailureLog
 from ._timing import Flag, Stopwatch
@@ -24,6 +26,8 @@ _MAX_WAIT = 20.0  # below the idle timeout of common proxies
 _MAX_WAIT_MARGIN = 5.0
 _MAX_WAITED = 3600.0
 _MIN_STARTUP_ATTEMPTS = 3  # one address may stand for several agents
+_WORST_PRIORITY = 1_000_000  # takes a vacant election, but preempts nobody
+_NO_LEASE = 1  # a fencing token that no lease has
 
 
 class Health:
@@ -31,6 +35,11 @@ class Health:
 
     last_contact: float | None = None
     last_error: tuple[BaseException, float] | None = None
+
+    def __init__(self, term: float, *, sharded: bool = False) -> None:
+        self.sharded = sharded
+        self.work = WorkFailures(term, sharded=sharded)
+        self.overridden: dict[str, object] = {}  # each logged option, with the reply that showed it
 
     def record(self, error: BaseException) -> None:
         self.last_error = (error, time.time())
@@ -46,12 +55,15 @@ class Session:
         self._failures = FailureLog(config.log)
         self._name = self._new_name()
         self._past = 0
+        self._campaign_id = 0
+        self.decided = Flag()  # set once it is known whether this process leads
         self.priority = config.priority  # of renewals
         self.accepted = False  # an agent has accepted the options and credentials
 
     def campaign(self, stop: Flag, *, retry_rejections: bool) -> int | None:
         """Return the fencing token once elected, or None once stopped."""
         since, leader, rejection = Stopwatch(), "", None
+        self._campaign_id = 1 + secrets.randbits(52)
         while not stop.is_set:
             try:
                 reply = self._poll(since.elapsed(), stop)
@@ -72,12 +84,18 @@ class Session:
                 self._withdraw()
                 raise
             self._succeeded()
+            self._report_overrides(reply)
             if reply.elected:
                 return reply.token
             if reply.leader and reply.leader != leader:
                 leader = reply.leader
+                self.decided.set()
                 self._config.log.write(logging.INFO, "waiting for leadership", leader=leader)
         return None
+
+    def new_lease(self, token: int) -> RenewableLease:
+        checkpoint = Checkpoint(self._client, self._config.path, self._name, token)
+        return RenewableLease(token, self._config.grace, self._config.log, checkpoint)
 
     def renew(
         self, lease: RenewableLease, cancel: Flag, tick: Callable[[], float] = lambda: math.inf
@@ -123,6 +141,18 @@ class Session:
         self.accepted, self._health.last_contact = True, time.time()
         self._failures.succeeded()
 
+    def _report_overrides(self, reply: Reply) -> None:
+        if not any(reply.options.values()):  # not every response has the options
+            return
+        for option, stored in reply.options.items():
+            wanted = self._config.campaign_fields[option]
+            is_set = wanted or (self._health.sharded and option == "fail_back_delay")
+            logged = self._health.overridden
+            if is_set and wanted != stored and logged.setdefault(option, reply) is reply:
+                message = "option overridden by the stored value; use electctl elect options"
+                values = {"option": option, "requested_ms": wanted, "stored_ms": stored}
+                self._config.log.write(logging.WARNING, message, None, **values)
+
     def _no_agent_accepts(self) -> bool:
         attempts = max(_MIN_STARTUP_ATTEMPTS, self._client.round_length)
         return not self.accepted and self._failures.count >= attempts
@@ -141,6 +171,8 @@ class Session:
         body = {
             **self._config.campaign_fields,
             "candidate": self._name,
+            "campaign_id": self._campaign_id,
+            "priority": _WORST_PRIORITY if self._health.work.yields() else self._config.priority,
             "exclusive": bool(self._config.exact_name),
             "past": self._past,
             "wait": round(wait * 1000),
@@ -154,7 +186,9 @@ class Session:
         return reply
 
     def _withdraw(self) -> None:
-        """Release a lease that may have been granted to a canceled or failed campaign."""
-        if not self._config.exact_name:  # a late request could end the next process's lease
-            with suppress(ElectionError):
-                self._client.call("DELETE", {"leader": self._name}, self._config.resign_timeout)
+        """End the campaign, which a proxy may keep open, and release a lease that it has won."""
+        body = {"leader": self._name, "withdraw": self._campaign_id}
+        if self._config.exact_name:  # by name alone, it could end the next process's lease
+            body["token"] = _NO_LEASE
+        with suppress(ElectionError):
+            self._client.call("DELETE", body, self._config.resign_timeout)

@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 from ._candidate import Candidate
 from ._config import path_segment
 from ._connections import Pool
-from ._election import BaseElection, Status
+from ._election import BaseElection, Status, report_closed, status_of
 from ._errors import ConfigError
 from ._lease import Lease
 from ._lookup import Leader, Lookups
@@ -101,7 +101,7 @@ class BaseShards:
         pool = Pool()
         elections = map(self._group.shard_election, range(count))
         self._lookups = [Lookups(self._group.config_for(one), pool) for one in elections]
-        self._health = Health()
+        self._health = Health(term, sharded=True)
         self._lock = threading.Lock()
         self._member: Member | None = None
         self._closed = False
@@ -113,9 +113,7 @@ class BaseShards:
 
     def status(self) -> Status:
         """Return the state for health checks. `leading` is whether any shard is held."""
-        error, error_time = self._health.last_error or (None, None)
-        running = self._running() is not None
-        return Status(running, bool(self.held()), self._health.last_contact, error, error_time)
+        return status_of(self._health, running=bool(self._running()), leading=bool(self.held()))
 
     def _owner(self, shard: int) -> Leader | None:
         _check_range("shard", shard, 0, self._group.count - 1)
@@ -131,6 +129,7 @@ class BaseShards:
                 raise RuntimeError("the shards are already running")
             self._member = member = Member(self._group, self._health, may_renew)
         if self._closed:
+            report_closed(self._group.config.log)
             member.stop.set()
         return member
 
