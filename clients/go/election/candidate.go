@@ -10,14 +10,13 @@ import (
 	"time"
 )
 
-const maxRestartDelay = time.Minute
-
 // A candidate is the election loop of one call of Run or Supervise: campaign, lead, resign.
 type candidate struct {
 	opts       *Options
 	session    *session
 	stop       context.CancelCauseFunc
 	finished   chan struct{}
+	startup    context.Context // done once it is known whether this process leads; not for shards
 	leadership atomic.Pointer[leadership]
 	granted    atomic.Bool   // from a grant until the next campaign
 	pause      time.Duration // before the next campaign
@@ -42,22 +41,15 @@ func (c *candidate) run(ctx context.Context, work Work) (result error) {
 
 // supervise leads whenever possible, whatever the work does. It returns nil once ctx is done.
 func (c *candidate) supervise(ctx context.Context, work Work, onStop func()) error {
-	var delay time.Duration
+	failures, election := c.session.health.work, c.session.client.path()
 	for {
 		token, err := c.campaign(ctx, true)
 		if token == 0 {
 			return err
 		}
 		c.lead(ctx, token, func(lease *Lease) {
-			elapsed := c.opts.Clock.start()
-			succeeded := c.superviseOnce(lease, work, onStop)
-			if succeeded || elapsed() > c.opts.Term {
-				delay = 0
-			}
-			if !succeeded {
-				delay = min(max(2*delay, time.Second), c.opts.Term, maxRestartDelay)
-				c.pause = jitter(delay/2, delay)
-			}
+			failures.began(election)
+			c.pause = failures.ended(election, !c.superviseOnce(lease, work, onStop))
 		})
 	}
 }
@@ -102,7 +94,7 @@ func (c *candidate) campaign(ctx context.Context, retryRejections bool) (int64, 
 func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 	c.granted.Store(true)
 	lease := NewLease(ctx, token)
-	lease.grace = c.opts.Grace
+	lease.grace, lease.client, lease.leader = c.opts.Grace, c.session.client, c.session.name
 	defer func() {
 		lease.revoke(ErrClosed)
 		if !c.session.resign(token) && c.opts.ExactName {
@@ -122,6 +114,7 @@ func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 	defer l.end()
 	c.opts.Logger.Info("acquired leadership", "token", token)
 	c.leadership.Store(l)
+	c.session.markDecided()
 	if lease.IsValid() { // the log handler may have blocked
 		body(lease)
 	}
@@ -129,7 +122,8 @@ func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 
 // reportCleanup logs the result of canceled work, unless it only repeats the cancellation.
 func (c *candidate) reportCleanup(lease *Lease, err error) {
-	if err != nil && !errors.Is(err, lease.ctx.Err()) && !errors.Is(err, context.Cause(lease.ctx)) {
+	if err != nil && !errors.Is(err, lease.ctx.Err()) && !errors.Is(err, context.Cause(lease.ctx)) &&
+		!errors.Is(err, ErrLost) {
 		c.report(slog.LevelWarn, "work failed after cancellation", err)
 	}
 }

@@ -37,6 +37,11 @@ type reply struct {
 	Assigned  []int  `json:"assigned"`
 	Code      string `json:"code"`
 	Message   string `json:"message"`
+	Value     string `json:"value"`
+
+	FailBackDelay int64 `json:"fail_back_delay"`
+	MinTenure     int64 `json:"min_tenure"`
+	LockDelay     int64 `json:"lock_delay"`
 }
 
 func (r reply) elected() bool { return r.Elected != nil && *r.Elected }
@@ -97,6 +102,23 @@ func (c *client) withPool(connections *pool) *client {
 		other.endpoints = append(other.endpoints, endpoint{e.url, e.key, &dialer{tls: e.dialer.tls}})
 	}
 	return other
+}
+
+// withPath returns a client for another resource. It starts with this client's bearer token, at the
+// endpoint that works.
+func (c *client) withPath(path string) *client {
+	other := &client{pool: c.pool, loadBearer: c.loadBearer}
+	other.bearer.Store(c.bearer.Load())
+	other.current.Store(c.current.Load())
+	for _, e := range c.endpoints {
+		e.url = e.key.origin + path
+		other.endpoints = append(other.endpoints, e)
+	}
+	return other
+}
+
+func (c *client) path() string {
+	return strings.TrimPrefix(c.endpoints[0].url, c.endpoints[0].key.origin)
 }
 
 // roundLength returns the number of failed calls after which every address has been tried.
@@ -262,10 +284,12 @@ func isTLSRejection(err error) bool {
 
 func decode(method, target string, status int, data []byte) (reply, error) {
 	var r reply
-	if json.Unmarshal(data, &r) != nil {
+	isJSON := json.Unmarshal(data, &r) == nil
+	if !isJSON {
 		r = reply{}
 	}
-	complete := method == http.MethodDelete || r.Token > 0
+	complete := method == http.MethodDelete || r.Token > 0 ||
+		(method == http.MethodPut && isJSON) || (method == http.MethodGet && r.Value != "")
 	if method == http.MethodPost && r.Slot == "" {
 		complete = r.Elected != nil && (complete || !*r.Elected)
 	}

@@ -23,6 +23,11 @@ import (
 	"time"
 )
 
+const (
+	maxStartupWait = 5 * time.Second
+	closedMessage  = "not campaigning because close was called; create a new instance"
+)
+
 // Errors that this package returns. Test for them with [errors.Is].
 var (
 	// ErrConfig means that an option is invalid, or that the agent rejected its value.
@@ -67,6 +72,7 @@ func New(name string, opts Options) (*Election, error) {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	e := &Election{opts: opts, client: client, lookups: client.withPool(&pool{users: 1})}
+	e.health.work = newWorkFailures(&e.opts, false)
 	e.closed, e.markClosed = context.WithCancel(context.Background())
 	return e, nil
 }
@@ -116,6 +122,8 @@ func (e *Election) Run(ctx context.Context, work Work) error {
 // Start calls [Election.Run] in a new goroutine and sends the result on the returned channel,
 // which the caller may ignore. An end that Close did not cause is also logged. If work is nil, the
 // election only holds the lease, for use with [Election.IfLeader].
+//
+// Deprecated: The election ends with the first failure of the work. Use [Election.Supervise].
 func (e *Election) Start(work Work) <-chan error {
 	if work == nil {
 		work = idle
@@ -140,6 +148,9 @@ func idle(ctx context.Context, _ *Lease) error {
 
 // begin registers a candidate, and returns the context that stops it. The caller must call finish.
 func (e *Election) begin(ctx context.Context) (context.Context, *candidate, error) {
+	if e.closed.Err() != nil {
+		e.opts.Logger.Warn(closedMessage)
+	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.running != nil {
@@ -151,6 +162,7 @@ func (e *Election) begin(ctx context.Context) (context.Context, *candidate, erro
 	}
 	s := &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}}
 	e.running = &candidate{opts: &e.opts, session: s, stop: stop, finished: make(chan struct{})}
+	e.running.startup, s.decide = context.WithTimeout(ctx, maxStartupWait)
 	shared.open()
 	return ctx, e.running, nil
 }
@@ -202,8 +214,15 @@ func (e *Election) IsLeader() bool {
 
 // IfLeader calls job now if this process is the leader. It returns whether the job was called,
 // and the job's error. The job's context is canceled with ctx and when leadership ends. The
-// election does not resign before the job returns.
+// election does not resign before the job returns. In the first 5 seconds of the election, IfLeader
+// waits for the result of the first campaign, or until ctx is done.
 func (e *Election) IfLeader(ctx context.Context, job Work) (bool, error) {
+	if c := e.current(); c != nil {
+		select {
+		case <-c.startup.Done():
+		case <-ctx.Done():
+		}
+	}
 	l := e.leadership()
 	if l == nil || !l.addJob() {
 		return false, nil

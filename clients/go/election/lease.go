@@ -16,7 +16,7 @@ var (
 	ErrPreempted = errors.New("election: preempted")
 	// ErrExpiring means that the lease was not renewed in time. At most the grace period remains.
 	ErrExpiring = errors.New("election: lease expiring")
-	// ErrLost means that the agent rejected a renewal.
+	// ErrLost means that the agent rejected a renewal or a checkpoint.
 	ErrLost = errors.New("election: lease lost")
 )
 
@@ -29,13 +29,17 @@ type Lease struct {
 	grace  time.Duration
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	client *client // nil in a lease from NewLease
+	leader string
 
-	mu       sync.Mutex
-	sent     stopwatch // started before the last successful renewal was sent
-	validity time.Duration
+	mu         sync.Mutex
+	sent       stopwatch // started before the last successful renewal was sent
+	validity   time.Duration
+	checkpoint string // only without a client
 }
 
 // NewLease returns a lease that is valid until ctx is done, for unit tests of a [Work] function.
+// It keeps its checkpoint in memory.
 func NewLease(ctx context.Context, fencingToken int64) *Lease {
 	l := &Lease{token: fencingToken, sent: systemClock().start(), validity: math.MaxInt64}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)

@@ -22,18 +22,9 @@ func (g *group) shardElection(shard int) string {
 	return fmt.Sprintf("%s.%d-of-%d", g.name, shard, g.count)
 }
 
-// clientFor returns a client for an election, or for the group if the route is "groups". It starts
-// with the bearer token of another client, at the endpoint that works for that client.
+// clientFor returns a client for an election, or for the group if the route is "groups".
 func (g *group) clientFor(from *client, route, name string) *client {
-	c := &client{pool: from.pool, loadBearer: from.loadBearer}
-	c.bearer.Store(from.bearer.Load())
-	c.current.Store(from.current.Load())
-	path := "/" + route + "/" + url.PathEscape(g.opts.Kind) + "/" + url.PathEscape(name)
-	for _, e := range from.endpoints {
-		e.url = e.key.origin + path
-		c.endpoints = append(c.endpoints, e)
-	}
-	return c
+	return from.withPath("/" + route + "/" + url.PathEscape(g.opts.Kind) + "/" + url.PathEscape(name))
 }
 
 // A membership holds one slot of a group. One goroutine uses it, except for sessionFor.

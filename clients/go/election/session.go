@@ -17,19 +17,23 @@ const (
 	minBackoff         = 100 * time.Millisecond
 	maxRenewalBackoff  = 800 * time.Millisecond // a lease must not expire in a backoff
 	minStartupAttempts = 3                      // one address may stand for several agents
+	worstPriority      = 1_000_000              // takes a vacant election, but preempts nobody
+	noLease            = 1                      // a fencing token that no lease has
 )
 
 // A session sends the requests of one candidate: campaign, renew and resign. One goroutine uses
 // it at a time: the renewer while the work runs, and otherwise the candidate.
 type session struct {
-	opts     *Options
-	client   *client
-	health   *health
-	failures failureLog
-	name     string
-	past     int64
-	accepted bool        // an agent has accepted the options and credentials
-	retiring atomic.Bool // renew with a worse priority, and do not campaign again
+	opts       *Options
+	client     *client
+	health     *health
+	failures   failureLog
+	name       string
+	past       int64
+	campaignID int64
+	decide     func()      // optional; called once it is known whether this process leads
+	accepted   bool        // an agent has accepted the options and credentials
+	retiring   atomic.Bool // renew with a worse priority, and do not campaign again
 }
 
 // campaign returns the fencing token once elected, or 0 once ctx is done.
@@ -37,6 +41,7 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 	if err := s.rename(); err != nil {
 		return 0, err
 	}
+	s.campaignID = 1 + rand.Int63n(1<<52)
 	var rejection error
 	since, leader := time.Now(), ""
 	for ctx.Err() == nil {
@@ -44,11 +49,13 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 		switch {
 		case err == nil:
 			s.succeeded()
+			s.reportOverrides(r)
 			if r.elected() {
 				return r.Token, nil
 			}
 			if r.Leader != "" && r.Leader != leader {
 				leader = r.Leader
+				s.markDecided()
 				s.opts.Logger.Info("waiting for leadership", "leader", leader)
 			}
 		case ctx.Err() != nil:
@@ -71,6 +78,29 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 		}
 	}
 	return 0, nil
+}
+
+func (s *session) markDecided() {
+	if s.decide != nil {
+		s.decide()
+	}
+}
+
+func (s *session) reportOverrides(r reply) {
+	if r.FailBackDelay == 0 && r.MinTenure == 0 && r.LockDelay == 0 {
+		return // not every response has the options
+	}
+	report := func(option string, wanted time.Duration, stored int64, alwaysSet bool) {
+		if (wanted != 0 || alwaysSet) && wanted.Milliseconds() != stored {
+			if _, logged := s.health.overridden.LoadOrStore(option, true); !logged {
+				s.opts.Logger.Warn("option overridden by the stored value; use electctl elect options",
+					"option", option, "requested_ms", wanted.Milliseconds(), "stored_ms", stored)
+			}
+		}
+	}
+	report("fail_back_delay", s.opts.FailBackDelay, r.FailBackDelay, s.health.work.sharded)
+	report("min_tenure", s.opts.MinTenure, r.MinTenure, false)
+	report("lock_delay", s.opts.LockDelay, r.LockDelay, false)
 }
 
 func (s *session) noAgentAccepts() bool {
@@ -98,11 +128,16 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 	} else if s.opts.ExactName {
 		wait = time.Second
 	}
+	priority := *s.opts.Priority
+	if s.health.work.yields() {
+		priority = worstPriority
+	}
 	sent, index := time.Now(), s.client.current.Load()
 	r, err := s.client.call(ctx, http.MethodPost, fields{
 		"candidate":       s.name,
 		"term":            s.opts.Term.Milliseconds(),
-		"priority":        s.opts.Priority,
+		"campaign_id":     s.campaignID,
+		"priority":        priority,
 		"metadata":        s.opts.Metadata,
 		"fail_back_delay": s.opts.FailBackDelay.Milliseconds(),
 		"min_tenure":      s.opts.MinTenure.Milliseconds(),
@@ -119,11 +154,13 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 	return r, err
 }
 
-// withdraw releases a lease that may have been granted to a canceled or failed campaign.
+// withdraw ends the campaign, which a proxy may keep open, and releases a lease that it has won.
 func (s *session) withdraw() {
-	if !s.opts.ExactName { // a late request could end the next process's lease
-		_ = s.release(fields{"leader": s.name})
+	body := fields{"leader": s.name, "withdraw": s.campaignID}
+	if s.opts.ExactName { // by name alone, it could end the next process's lease
+		body["token"] = noLease
 	}
+	_ = s.release(body)
 }
 
 func (s *session) renew(ctx context.Context, lease *Lease) error {

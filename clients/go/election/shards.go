@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -38,7 +39,7 @@ type Shards struct {
 
 	mu      sync.Mutex
 	running *member
-	closed  bool
+	closed  atomic.Bool
 }
 
 // NewShards validates the options and returns a member of the named group, which has 1 to 256
@@ -60,6 +61,7 @@ func NewShards(name string, count int, opts Options) (*Shards, error) {
 	s := &Shards{group: group{name: name, count: count, opts: e.opts, logger: opts.Logger}}
 	setDefault(&s.group.opts.FailBackDelay, e.opts.Term)
 	s.group.opts.FailBackDelay = max(s.group.opts.FailBackDelay, 0)
+	s.health.work = newWorkFailures(&s.group.opts, true)
 	s.client = s.group.clientFor(e.client, "groups", name)
 	for shard := 0; shard < count; shard++ {
 		s.lookups = append(s.lookups, s.group.clientFor(e.lookups, "election", s.group.shardElection(shard)))
@@ -131,13 +133,16 @@ func (s *Shards) Run(ctx context.Context, work ShardWork) error {
 
 // begin registers a member, and returns the context that stops it. The caller must call finish.
 func (s *Shards) begin(ctx context.Context) (context.Context, *member, error) {
+	if s.closed.Load() {
+		s.group.opts.Logger.Warn(closedMessage)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.running != nil {
 		return nil, nil, ErrRunning
 	}
 	ctx, stop := context.WithCancelCause(ctx)
-	if s.closed {
+	if s.closed.Load() {
 		stop(ErrClosed)
 	}
 	opts := &s.group.opts
@@ -217,7 +222,7 @@ func (s *Shards) Close() error {
 // from the work or onStop, because it would wait for itself.
 func (s *Shards) Shutdown(ctx context.Context) error {
 	s.mu.Lock()
-	s.closed = true
+	s.closed.Store(true)
 	m := s.running
 	s.mu.Unlock()
 	s.lookups[0].pool.close()

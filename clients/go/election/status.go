@@ -18,6 +18,9 @@ type Status struct {
 	LastError error
 	// LastErrorTime is when LastError occurred.
 	LastErrorTime time.Time
+	// ConsecutiveFailures is how many calls of the supervised work have failed in a row.
+	// It is 0 once the work runs again.
+	ConsecutiveFailures int
 }
 
 // Status returns the state of the election, for health checks. It sends no request.
@@ -29,14 +32,19 @@ func (e *Election) Status() Status {
 
 // health is the history that Status reports.
 type health struct {
+	work       *workFailures
+	overridden sync.Map // the options that were logged
+
 	mu     sync.Mutex
 	status Status
 }
 
 func (h *health) get() Status {
 	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.status
+	status := h.status
+	h.mu.Unlock()
+	status.ConsecutiveFailures = h.work.count()
+	return status
 }
 
 func (h *health) recordContact() {
