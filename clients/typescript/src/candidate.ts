@@ -1,19 +1,23 @@
+import { setMaxListeners } from 'node:events'
+
 import type { Client } from './client.js'
 import { messageOf } from './errors.js'
 import type { Lease, Work } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import { Session } from './session.js'
-import { between, onAbort, sleep, startStopwatch } from './timing.js'
+import { onAbort, sleep, startStopwatch } from './timing.js'
 
-const FIRST_RESTART_MS = 1000
-const MAX_RESTART_MS = 60_000
+const MAX_STARTUP_WAIT_MS = 5000
+
+const isAbort = (error: unknown) => error instanceof Error && error.name === 'AbortError'
 
 /** The election loop (campaign, lead, resign) for one call of `run` or `supervise`. */
 export class Candidate {
   lease?: Lease
   readonly session: Session
   readonly #jobs = new Set<Promise<unknown>>()
+  readonly #age = startStopwatch()
 
   constructor(
     private readonly config: Config,
@@ -22,6 +26,7 @@ export class Candidate {
     private readonly stop: AbortSignal,
   ) {
     this.session = new Session(config, client, monitor, stop)
+    setMaxListeners(0, this.session.decided.signal) // one for each waiting job
   }
 
   /** Settles like the first work that is not canceled. Resolves to undefined once stopped. */
@@ -35,31 +40,33 @@ export class Candidate {
 
   /** Resolves once stopped. */
   async supervise(work?: Work<unknown>, onStop?: () => unknown): Promise<void> {
-    const { termMs } = this.config
-    let failures = 0
+    const failures = this.monitor.work
     for (let lease; (lease = await this.session.acquire(true)); ) {
-      const elapsed = startStopwatch()
-      const failed = await this.#lead(lease, (held) => this.#hold(held, work, onStop))
-      if (!failed || elapsed() > termMs) failures = 0
-      if (failed) {
-        const limitMs = Math.min(FIRST_RESTART_MS * 2 ** failures++, termMs, MAX_RESTART_MS)
-        await sleep(between(limitMs / 2, limitMs), this.stop)
-      }
+      const pauseMs = await this.#lead(lease, async (held) => {
+        failures.began(this.config.path)
+        return failures.ended(this.config.path, await this.#hold(held, work, onStop))
+      })
+      if (pauseMs) await sleep(pauseMs, this.stop)
     }
   }
 
   /** Calls the job if the lease is valid, and delays the resignation until it has settled. */
   async ifLeader(job: Work<unknown>): Promise<boolean> {
+    const { signal } = this.session.decided
+    const waitMs = signal.aborted ? 0 : MAX_STARTUP_WAIT_MS - this.#age()
+    if (waitMs > 0) await sleep(waitMs, signal)
     const { lease } = this
     if (!lease?.isValid()) return false
     const running = (async () => await job(lease))()
     this.#jobs.add(running)
     try {
       await running
-      return true
+    } catch (error) {
+      if (lease.isValid() || !isAbort(error)) throw error
     } finally {
       this.#jobs.delete(running)
     }
+    return true
   }
 
   /** Renews until the body and all jobs have settled, then resigns. */
@@ -67,6 +74,7 @@ export class Candidate {
     const unsubscribe = onAbort(this.stop, () => lease.cancel())
     this.config.log('info', 'acquired leadership', { token: lease.fencingToken })
     this.lease = lease
+    this.session.decided.abort()
     const done = new AbortController()
     const renewals = this.session.keepRenewing(lease, done.signal)
     const report = this.#report(lease, done.signal)
@@ -89,9 +97,7 @@ export class Candidate {
       return lease.isValid() ? { value } : undefined
     } catch (error) {
       if (lease.isValid()) throw error
-      if (!(error instanceof Error && error.name === 'AbortError')) {
-        this.#failed('warn', 'work failed after cancellation', error)
-      }
+      if (!isAbort(error)) this.#failed('warn', 'work failed after cancellation', error)
       return undefined
     }
   }

@@ -9,7 +9,7 @@ const MAX_ATTEMPTS = 5
 const MIN_HEDGE_MS = 100
 
 interface Request {
-  method: 'GET' | 'POST' | 'PATCH' | 'DELETE'
+  method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   body?: object
   timeoutMs: number
   signal?: AbortSignal

@@ -5,7 +5,7 @@ import { Candidate } from './candidate.js'
 import { Client } from './client.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
 import type { Work } from './lease.js'
-import { Monitor } from './monitor.js'
+import { CLOSED_MESSAGE, Monitor } from './monitor.js'
 import { type Leader, lookUp, watch } from './observer.js'
 import { type Config, type ElectionOptions, resolveOptions } from './options.js'
 import { onAbort, sleep } from './timing.js'
@@ -21,6 +21,8 @@ export interface Status {
   /** The most recent failure of a request, the work or `onStop`. It is never cleared. */
   lastError?: Error
   lastErrorTime?: Date
+  /** How many calls of the supervised work have failed in a row. 0 once it works again. */
+  consecutiveFailures: number
 }
 
 /** A candidate in one election. */
@@ -76,8 +78,10 @@ export class Election {
 
   /**
    * Calls {@link run} in the background, so the election ends when the work settles by itself.
-   * Services should use {@link supervise}. Without `work`, the election only holds the lease.
-   * A failure is logged, and rejects `done`, which may be ignored.
+   * Without `work`, the election only holds the lease. A failure is logged, and rejects `done`,
+   * which may be ignored.
+   *
+   * @deprecated The election ends with the first failure of the work. Use {@link supervise}.
    */
   start(work: Work<unknown> = (lease) => lease.canceled()): { done: Promise<unknown> } {
     const message = 'election stopped because the work returned; use supervise to keep the lease'
@@ -92,7 +96,9 @@ export class Election {
 
   /**
    * Calls `job` if this process is the leader, and holds the lease until the job has settled.
-   * A failure of the job rejects the result, and does not affect the election.
+   * A failure of the job rejects the result, and does not affect the election. An `AbortError`
+   * after the lease was canceled is not a failure. In the first 5 seconds of the election, this
+   * method waits for the result of the first campaign.
    *
    * @returns Whether the job was called.
    */
@@ -107,9 +113,7 @@ export class Election {
 
   /** Returns the state of this election, for health checks. Sends no request. */
   status(): Status {
-    const { lastContact, lastError, lastErrorTime } = this.#monitor
-    const running = Boolean(this.#running)
-    return { running, leading: this.isLeader(), lastContact, lastError, lastErrorTime }
+    return { running: Boolean(this.#running), leading: this.isLeader(), ...this.#monitor.history() }
   }
 
   /** Requests the current leader from an agent. Resolves to undefined if there is no leader. */
@@ -152,7 +156,10 @@ export class Election {
   /** Runs a new candidate until it ends, the election is closed, or the signal is aborted. */
   #begin<T>(loop: (candidate: Candidate) => Promise<T>, signal?: AbortSignal) {
     if (this.#running) throw new ElectionError('the election is already running')
-    if (this.#closed.signal.aborted) return Promise.resolve(undefined)
+    if (this.#closed.signal.aborted) {
+      this.#config.log('warn', CLOSED_MESSAGE)
+      return Promise.resolve(undefined)
+    }
     const stop = new AbortController()
     const finished = new AbortController()
     const signals = [this.#closed.signal, signal]
@@ -169,6 +176,7 @@ export class Election {
         if (this.#closed.signal.aborted) this.#client.close()
         this.#running = undefined
         finished.abort()
+        candidate.session.decided.abort()
       })
   }
 

@@ -10,7 +10,7 @@ export type Work<T> = (lease: Lease) => T | PromiseLike<T>
  * - `closed`: the application closed the election or canceled the lease.
  * - `preempted`: a preferred candidate is waiting.
  * - `expiring`: the lease was not renewed in time. At most the grace period remains.
- * - `lost`: the agent rejected a renewal.
+ * - `lost`: the agent rejected a renewal or a checkpoint.
  */
 export type CancelReason = 'closed' | 'preempted' | 'expiring' | 'lost'
 
@@ -23,9 +23,28 @@ export class LeaseCanceledError extends ElectionError {
   }
 }
 
+/** @internal */
+export interface CheckpointStore {
+  read(): Promise<string | undefined>
+  /** Resolves to false if the lease has ended. */
+  write(value: string): Promise<boolean>
+}
+
+function inMemory(): CheckpointStore {
+  let stored: string | undefined
+  return {
+    read: () => Promise.resolve(stored),
+    write(value) {
+      stored = value
+      return Promise.resolve(true)
+    },
+  }
+}
+
 /**
  * One period of leadership. Its members can be destructured.
- * A lease that you construct, for example in a unit test, is valid until you cancel it.
+ * A lease that you construct, for example in a unit test, is valid until you cancel it, and keeps
+ * its checkpoint in memory.
  */
 export class Lease {
   readonly #controller = new AbortController()
@@ -33,6 +52,7 @@ export class Lease {
   #sent = startStopwatch()
   #validityMs = Infinity
   #graceMs = 0
+  #checkpoint = inMemory()
 
   /** Aborted with a {@link LeaseCanceledError} when the work must stop. */
   readonly signal: AbortSignal = this.#controller.signal
@@ -53,6 +73,32 @@ export class Lease {
   readonly cancel = (reason: CancelReason = 'closed'): void => {
     if (!this.signal.aborted) this.#controller.abort(new LeaseCanceledError(reason))
     this.#changed.abort()
+  }
+
+  /**
+   * Requests the text that this or an earlier leader last stored, or undefined if there is none.
+   *
+   * @throws UnavailableError or AuthError if every endpoint fails.
+   */
+  readonly readCheckpoint = (): Promise<string | undefined> => this.#checkpoint.read()
+
+  /**
+   * Stores 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.
+   *
+   * @throws LeaseCanceledError if the lease has ended. `signal` is then aborted.
+   * @throws ConfigError if the value is empty or too long.
+   * @throws UnavailableError or AuthError if every endpoint fails. The value may have been stored.
+   */
+  readonly writeCheckpoint = async (value: string): Promise<void> => {
+    if (await this.#checkpoint.write(value)) return
+    this.revoke('lost')
+    throw new LeaseCanceledError('lost')
+  }
+
+  /** @internal */
+  withCheckpoint(checkpoint: CheckpointStore): this {
+    this.#checkpoint = checkpoint
+    return this
   }
 
   /** @internal */

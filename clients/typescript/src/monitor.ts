@@ -1,22 +1,37 @@
 import { messageOf } from './errors.js'
+import { WorkFailures } from './failures.js'
 import type { Config } from './options.js'
 import { startStopwatch, type Stopwatch } from './timing.js'
 
 const REPEAT_MS = 60_000
 const MAX_CAUSES = 32
 
+export const CLOSED_MESSAGE = 'not campaigning because close was called; create a new instance'
+
 /** Logs request failures, and records the last contact and the last error for `status`. */
 export class Monitor {
   lastContact?: Date
   lastError?: Error
   lastErrorTime?: Date
+  readonly work: WorkFailures
+  /** The overridden options that were logged. */
+  readonly overridden: Set<string>
   readonly #logged = new Map<string, Stopwatch>() // the causes in this series of failures
 
-  /** @param parent Also records the last contact and the last error. */
+  /** @param parent Also records the last contact, the last error and the failures of the work. */
   constructor(
     private readonly config: Config,
     private readonly parent?: Monitor,
-  ) {}
+    { sharded = false } = {},
+  ) {
+    this.work = parent?.work ?? new WorkFailures(config.termMs, sharded)
+    this.overridden = parent?.overridden ?? new Set()
+  }
+
+  history() {
+    const { lastContact, lastError, lastErrorTime } = this
+    return { lastContact, lastError, lastErrorTime, consecutiveFailures: this.work.count() }
+  }
 
   record(error: unknown): void {
     this.lastError = error instanceof Error ? error : new Error(messageOf(error), { cause: error })

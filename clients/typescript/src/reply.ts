@@ -1,5 +1,7 @@
 import { AuthError, ConfigError, NotLeaderError, UnavailableError } from './errors.js'
 
+export const OPTIONS = ['fail_back_delay', 'min_tenure', 'lock_delay'] as const
+
 export interface Reply {
   elected: boolean
   leader: string
@@ -10,26 +12,30 @@ export interface Reply {
   slot: string
   version: string
   assigned: unknown[]
+  value: string
+  options: Record<(typeof OPTIONS)[number], number>
 }
 
-function parseObject(text: string): Record<string, unknown> {
+function parseObject(text: string): Record<string, unknown> | undefined {
   try {
     return { ...(JSON.parse(text) as object) }
   } catch {
-    return {}
+    return undefined
   }
 }
 
 /** Returns the reply, or throws the error that corresponds to the response. */
 export function decode(origin: string, method: string, status: number, text: string): Reply {
-  const fields = parseObject(text)
+  const parsed = parseObject(text)
+  const fields = parsed ?? {}
   const string = (key: string) => (typeof fields[key] === 'string' ? fields[key] : '')
   const token = Number(string('token'))
   const complete =
     method === 'POST' && !string('slot')
       ? fields.elected === false || (fields.elected === true && token > 0)
       : method === 'DELETE' || token > 0
-  if (status === 200 && complete) {
+  const isCheckpoint = method === 'PUT' ? parsed : method === 'GET' && string('value')
+  if (status === 200 && (complete || isCheckpoint)) {
     return {
       elected: fields.elected === true,
       leader: string('leader'),
@@ -40,6 +46,12 @@ export function decode(origin: string, method: string, status: number, text: str
       slot: string('slot'),
       version: string('version'),
       assigned: Array.isArray(fields.assigned) ? fields.assigned : [],
+      value: string('value'),
+      options: {
+        fail_back_delay: Number(fields.fail_back_delay) || 0,
+        min_tenure: Number(fields.min_tenure) || 0,
+        lock_delay: Number(fields.lock_delay) || 0,
+      },
     }
   }
   // A status without a code may come from a proxy, and implies nothing about the lease.

@@ -1,11 +1,12 @@
-import { randomBytes } from 'node:crypto'
+import { randomBytes, randomInt } from 'node:crypto'
 
+import { checkpointOf } from './checkpoint.js'
 import type { Client } from './client.js'
 import { isRejection, messageOf, NotLeaderError, UnavailableError } from './errors.js'
 import { Lease } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
-import type { Reply } from './reply.js'
+import { OPTIONS, type Reply } from './reply.js'
 import { between, clamp, sleep, sleepAcrossSuspend, startStopwatch } from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
@@ -15,6 +16,8 @@ const MIN_BACKOFF_MS = 100
 /** A lease must not expire in a backoff after the store has recovered. */
 export const MAX_RENEWAL_BACKOFF_MS = 800
 const MIN_STARTUP_ATTEMPTS = 3
+const WORST_PRIORITY = 1_000_000 // takes a vacant election, but preempts nobody
+const NO_LEASE = 1 // a fencing token that no lease has
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
 export class Session {
@@ -24,7 +27,10 @@ export class Session {
   granted = false
   /** Renew with a worse priority, and do not campaign again. */
   retiring = false
+  /** Aborted once it is known whether this process leads. */
+  readonly decided = new AbortController()
   #name = ''
+  #campaignId = 0
   #past = 0
   #failures = 0
   #pauseMs = 0 // before the next campaign
@@ -49,6 +55,7 @@ export class Session {
       this.#pauseMs = 0
       // The agent treats requests with the same name as one candidate.
       this.#name = exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
+      this.#campaignId = randomInt(1, 2 ** 48)
       const lease = await this.#campaign(persistent)
       this.granted = Boolean(lease)
       if (!lease || (await this.#confirm(lease))) return lease
@@ -85,7 +92,7 @@ export class Session {
     let failure
     for (let attempt = 0; attempt <= this.config.endpoints.length; attempt++) {
       try {
-        await this.#release(lease.fencingToken)
+        await this.#release({ token: lease.fencingToken })
         return
       } catch (error) {
         if (error instanceof NotLeaderError) return
@@ -107,9 +114,11 @@ export class Session {
       try {
         const reply = await this.#poll(waited())
         this.#succeeded()
-        if (reply.elected) return new Lease(reply.token)
+        this.#reportOverrides(reply)
+        if (reply.elected) return this.#newLease(reply.token)
         if (reply.leader && reply.leader !== leader) {
           leader = reply.leader
+          this.decided.abort()
           this.config.log('info', 'waiting for leadership', { leader })
         }
       } catch (error) {
@@ -127,6 +136,24 @@ export class Session {
     return undefined
   }
 
+  #newLease(token: number): Lease {
+    const checkpoint = checkpointOf(this.config, this.client, { leader: this.#name, token })
+    return new Lease(token).withCheckpoint(checkpoint)
+  }
+
+  #reportOverrides({ options }: Reply): void {
+    if (!OPTIONS.some((option) => options[option])) return // not every response has the options
+    const { overridden, work } = this.monitor
+    for (const option of OPTIONS) {
+      const wanted = this.config.campaignFields[option]
+      const isSet = wanted > 0 || (work.sharded && option === 'fail_back_delay')
+      if (!isSet || wanted === options[option] || overridden.has(option)) continue
+      overridden.add(option)
+      const message = 'option overridden by the stored value; use electctl elect options'
+      this.config.log('warn', message, { option, requested_ms: wanted, stored_ms: options[option] })
+    }
+  }
+
   async #poll(waitedMs: number): Promise<Reply> {
     const { campaignFields, exactName, termMs, priority } = this.config
     // The first request is short, to confirm the configuration. "exclusive" requires a wait.
@@ -142,7 +169,8 @@ export class Session {
         ...campaignFields,
         candidate: this.#name,
         term: termMs,
-        priority,
+        campaign_id: this.#campaignId,
+        priority: this.monitor.work.yields() ? WORST_PRIORITY : priority,
         exclusive: Boolean(exactName),
         past: this.#past,
         wait,
@@ -156,10 +184,11 @@ export class Session {
     throw new UnavailableError('campaign returned early; the agent may be in standby')
   }
 
-  /** Releases a lease that may have been granted to a canceled or failed campaign. */
+  /** Ends the campaign, which a proxy may keep open, and releases a lease that it has won. */
   async #withdraw(): Promise<undefined> {
-    // With an exact name, a late request could end the next process's lease.
-    if (!this.config.exactName) await this.#release().catch(() => undefined)
+    // By an exact name alone, the request could end the next process's lease.
+    const token = this.config.exactName ? NO_LEASE : undefined
+    await this.#release({ token, withdraw: this.#campaignId }).catch(() => undefined)
   }
 
   /** Renews once: a grant has no usable deadline, because it may have been delayed. */
@@ -184,8 +213,8 @@ export class Session {
     this.#succeeded()
   }
 
-  #release(token?: number): Promise<Reply> {
-    const body = { leader: this.#name, token }
+  #release(fields: { token?: number; withdraw?: number }): Promise<Reply> {
+    const body = { leader: this.#name, ...fields }
     return this.client.call({ method: 'DELETE', body, timeoutMs: this.config.resignTimeoutMs })
   }
 

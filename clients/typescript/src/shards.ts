@@ -7,7 +7,7 @@ import { ConfigError, ElectionError, messageOf } from './errors.js'
 import type { Lease } from './lease.js'
 import { type Lead, Member } from './member.js'
 import type { Group } from './membership.js'
-import { Monitor } from './monitor.js'
+import { CLOSED_MESSAGE, Monitor } from './monitor.js'
 import { type Leader, lookUp } from './observer.js'
 import { createLog, type ElectionOptions, resolveOptions } from './options.js'
 import { onAbort, sleep } from './timing.js'
@@ -55,7 +55,7 @@ export class Shards {
       const config = this.#group.configFor(this.#group.shardElection(shard))
       return new Client(config, 'lookup', this.#client)
     })
-    this.#monitor = new Monitor(this.#group.config)
+    this.#monitor = new Monitor(this.#group.config, undefined, { sharded: true })
   }
 
   /**
@@ -101,9 +101,8 @@ export class Shards {
 
   /** Returns the state for health checks. `leading` is whether any shard is held. */
   status(): Status {
-    const { lastContact, lastError, lastErrorTime } = this.#monitor
     const running = Boolean(this.#running)
-    return { running, leading: this.held().length > 0, lastContact, lastError, lastErrorTime }
+    return { running, leading: this.held().length > 0, ...this.#monitor.history() }
   }
 
   /** Requests the owner of a shard from an agent. Resolves to undefined if the shard is vacant. */
@@ -138,6 +137,7 @@ export class Shards {
   /** Runs a new member until it ends, the shards are closed, or the signal is aborted. */
   #begin<T>(lead: Lead<T>, persistent: boolean, signal?: AbortSignal): Promise<T | undefined> {
     if (this.#running) throw new ElectionError('the shards are already running')
+    if (this.#closed.signal.aborted) this.#group.config.log('warn', CLOSED_MESSAGE)
     const member = new Member(this.#group, this.#client, this.#monitor, lead)
     const finished = new AbortController()
     const signals = [this.#closed.signal, signal]
