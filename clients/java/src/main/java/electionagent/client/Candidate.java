@@ -3,12 +3,11 @@ package electionagent.client;
 import electionagent.client.Clocks.Stopwatch;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.concurrent.ThreadLocalRandom;
+import java.util.concurrent.TimeUnit;
 
 /** The election loop (campaign, lead, resign) for one call of run, start or supervise. */
 final class Candidate {
-  private static final long FIRST_RESTART_MILLIS = 1_000;
-  private static final long MAX_RESTART_MILLIS = 60_000;
+  private static final long MAX_STARTUP_WAIT_MILLIS = 5_000;
 
   /** A supervised task keeps the lease after the work returns, and survives every failure. */
   record Task(Work work, Election.OnStop onStop, boolean supervised) {}
@@ -24,6 +23,7 @@ final class Candidate {
   final Session session;
   private final Task task;
   private final Thread thread = Threads.daemon("election", this::run);
+  private final Stopwatch age;
   private volatile boolean stopped;
   private volatile Leadership leadership;
   private Lease held; // from the grant until the resignation
@@ -34,6 +34,8 @@ final class Candidate {
     this.monitor = monitor;
     this.task = task;
     session = new Session(config, client, monitor);
+    age = config.clocks.start();
+    result.whenComplete((returned, error) -> session.decided.countDown());
   }
 
   void start() {
@@ -82,6 +84,11 @@ final class Candidate {
   }
 
   <E extends Exception> boolean ifLeader(Election.Job<E> job) throws E {
+    try {
+      session.decided.await(MAX_STARTUP_WAIT_MILLIS - age.elapsedMillis(), TimeUnit.MILLISECONDS);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
     Leadership current = leadership;
     return current != null && current.runJob(job);
   }
@@ -97,15 +104,12 @@ final class Candidate {
 
   private boolean loop() throws ExecutionException {
     try (var resources = Resources.acquire()) {
-      for (int failures = 0; !stopped; ) {
+      while (!stopped) {
         Lease lease = session.campaign(task.supervised());
-        Stopwatch since = config.clocks.start();
         Leadership ended = lead(lease, resources);
         if (task.supervised()) {
-          boolean failed = ended.failure != null;
-          failures = !failed || since.elapsedMillis() > config.termMillis ? 0 : failures;
-          if (failed && !stopped) {
-            Thread.sleep(restartDelayMillis(failures++));
+          if (!stopped && ended.pauseMillis > 0) {
+            Thread.sleep(ended.pauseMillis);
           }
         } else if (ended.failure != null) {
           throw new ExecutionException(ended.failure);
@@ -131,6 +135,7 @@ final class Candidate {
       if (!stopped && session.confirm(lease)) {
         config.log(System.Logger.Level.INFO, "acquired leadership", "token", lease.fencingToken());
         leadership = next;
+        session.decided.countDown();
         next.run(session, resources);
       }
       return next;
@@ -144,11 +149,5 @@ final class Candidate {
     held = lease;
     stopped |= lease == null && session.retiring;
     Thread.interrupted(); // an interrupt from stop() may have raced with the grant
-  }
-
-  private long restartDelayMillis(int earlierFailures) {
-    long doubled = FIRST_RESTART_MILLIS << Math.min(earlierFailures, 16);
-    long limit = Math.min(doubled, Math.min(config.termMillis, MAX_RESTART_MILLIS));
-    return ThreadLocalRandom.current().nextLong(limit / 2, limit + 1);
   }
 }

@@ -18,6 +18,7 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
+import java.util.function.UnaryOperator;
 
 /** The validated options, with their defaults filled in. */
 final class Config {
@@ -35,7 +36,7 @@ final class Config {
   private final String bearer;
   private final Path bearerFile;
   private final Logger logger;
-  private final String label;
+  final String label;
   private final Path caFile;
   private volatile Trust trust;
 
@@ -51,7 +52,6 @@ final class Config {
     campaignFields =
         Map.of(
             "term", termMillis,
-            "priority", priority,
             "metadata", options.metadata,
             "fail_back_delay", millis("failBackDelay", options.failBackDelay, 0, MAX_MILLIS),
             "min_tenure", millis("minTenure", options.minTenure, 0, MAX_MILLIS),
@@ -80,13 +80,19 @@ final class Config {
 
   /** Copies the options for another resource, such as "/election/", with another name. */
   Config(Config from, String route, String kind, String election, String name) {
-    String path = route + segment("kind", kind) + "/" + segment("election", election);
-    urls =
-        from.urls.stream()
-            .map(url -> URI.create(url.toString().replaceFirst("(/[^/]+){3}$", "") + path))
-            .toList();
+    this(
+        from,
+        url ->
+            url.replaceFirst("(/[^/]+){3}$", "")
+                + (route + segment("kind", kind) + "/" + segment("election", election)),
+        name,
+        Json.quote(kind + "/" + election));
+  }
+
+  private Config(Config from, UnaryOperator<String> rewrite, String name, String label) {
+    urls = from.urls.stream().map(url -> URI.create(rewrite.apply(url.toString()))).toList();
     this.name = name;
-    label = Json.quote(kind + "/" + election);
+    this.label = label;
     exactName = from.exactName;
     termMillis = from.termMillis;
     graceMillis = from.graceMillis;
@@ -99,6 +105,15 @@ final class Config {
     logger = from.logger;
     caFile = from.caFile;
     trust = from.trust;
+  }
+
+  /** Copies the options of an election for requests about its checkpoint. */
+  Config forCheckpoint() {
+    return new Config(
+        this,
+        url -> url.replaceFirst("/election((/[^/]+){2})$", "/elections$1/checkpoint"),
+        name,
+        label);
   }
 
   /** Returns the term divided by the divisor, within the given range. */

@@ -46,7 +46,7 @@ public final class Election implements AutoCloseable {
     this.config = config;
     this.client = new Client(config, "lease");
     this.lookups = new Client(config, "lookup");
-    this.monitor = new Monitor(config);
+    this.monitor = new Monitor(config, false);
   }
 
   /** Returns a builder for the election with the name that all candidates share. */
@@ -110,16 +110,21 @@ public final class Election implements AutoCloseable {
 
   /**
    * Holds the lease in the background without running any work, for use with {@link #isLeader}.
+   *
+   * @deprecated Use {@link #supervise()}.
    */
+  @Deprecated
   public CompletableFuture<Void> start() {
     return start(Lease::awaitCancellation);
   }
 
   /**
    * Like {@link #run}, but on daemon threads, so the election ends when the work returns or throws.
-   * Services should use {@link #supervise(Work)}. A failure is logged and stored in the future.
-   * Canceling the future stops the work and resigns.
+   * A failure is logged and stored in the future. Canceling the future stops the work and resigns.
+   *
+   * @deprecated The election ends with the first failure of the work. Use {@link #supervise(Work)}.
    */
+  @Deprecated
   public CompletableFuture<Void> start(Work work) {
     Candidate running = begin(work, () -> {}, false);
     CompletableFuture<Void> done =
@@ -135,7 +140,8 @@ public final class Election implements AutoCloseable {
 
   /**
    * Runs the job on this thread if this process is the leader, and holds the lease until the job
-   * returns. The job is not interrupted, so a long one should check {@link Lease#isValid}.
+   * returns. The job is not interrupted, so a long one should check {@link Lease#isValid}. In the
+   * first 5 seconds of the election, this method waits for the result of the first campaign.
    *
    * @return whether the job ran
    * @throws E if the job throws it, which does not affect the election
@@ -253,6 +259,7 @@ public final class Election implements AutoCloseable {
     var task = new Candidate.Task(requireNonNull(work, "work"), onStop, supervised);
     candidate = new Candidate(config, client, monitor, task);
     if (closed) {
+      monitor.startedAfterClose();
       candidate.result.complete(false);
     } else {
       candidate.start();
@@ -309,13 +316,26 @@ public final class Election implements AutoCloseable {
    * @param lastContact when an agent last responded successfully to a campaign or a renewal
    * @param lastError the most recent failure of a request, the work or onStop; it is never cleared
    * @param lastErrorTime when that failure occurred
+   * @param consecutiveFailures how many calls of the supervised work have failed in a row; 0 once
+   *     it works again
    */
   public record Status(
       boolean running,
       boolean leading,
       Optional<Instant> lastContact,
       Optional<Throwable> lastError,
-      Optional<Instant> lastErrorTime) {}
+      Optional<Instant> lastErrorTime,
+      int consecutiveFailures) {
+    /** Creates a status without consecutive failures. */
+    public Status(
+        boolean running,
+        boolean leading,
+        Optional<Instant> lastContact,
+        Optional<Throwable> lastError,
+        Optional<Instant> lastErrorTime) {
+      this(running, leading, lastContact, lastError, lastErrorTime, 0);
+    }
+  }
 
   /** The options of an election. All of them are optional. */
   public static final class Builder {

@@ -36,6 +36,9 @@ final class Leadership {
   /** What the work threw while the lease was valid, or what onStop threw. */
   volatile Throwable failure;
 
+  /** The time to wait before the next campaign, after supervised work has failed. */
+  long pauseMillis;
+
   Leadership(Config config, Monitor monitor, Candidate.Task task, Lease lease) {
     this.config = config;
     this.monitor = monitor;
@@ -48,6 +51,7 @@ final class Leadership {
 
   /** Starts the work, and renews until the lease is canceled and nothing runs under it. */
   void run(Session session, Resources resources) {
+    monitor.work.began(config.label);
     try {
       lease.onCancel(wakeUps::release);
       checkDeadline(resources);
@@ -57,6 +61,7 @@ final class Leadership {
       }
       awaitStop(session);
     } finally {
+      pauseMillis = monitor.work.ended(config.label, task.supervised() && failure != null);
       lease.cancel();
       synchronized (this) {
         if (deadlineCheck != null) {
@@ -79,10 +84,14 @@ final class Leadership {
     }
     try {
       job.run(lease);
-      return true;
+    } catch (LeaseLostException e) {
+      if (lease.isValid()) {
+        throw e;
+      }
     } finally {
       leave(Thread.currentThread());
     }
+    return true;
   }
 
   synchronized boolean dependsOn(Thread thread) {
@@ -214,7 +223,7 @@ final class Leadership {
       if (task.supervised()) {
         monitor.failed(ERROR, "work failed; resigning and campaigning again", e);
       }
-    } else if (!(e instanceof InterruptedException)) {
+    } else if (!(e instanceof InterruptedException || e instanceof LeaseLostException)) {
       Thread.interrupted();
       monitor.failed(WARNING, "work failed after cancellation", e);
     }

@@ -2,6 +2,7 @@ package electionagent.client;
 
 import electionagent.client.Clocks.Stopwatch;
 import java.time.Duration;
+import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 
@@ -16,15 +17,19 @@ public final class Lease {
   private Stopwatch sent = Clocks.SYSTEM.start();
   private long validityMillis = Long.MAX_VALUE;
   private Thread worker;
+  private final Checkpoint checkpoint; // null in a lease that the application has constructed
+  private volatile String value; // only without a checkpoint
 
   /**
-   * Creates a lease that is valid until it is canceled, for unit tests of a {@link Work}.
+   * Creates a lease that is valid until it is canceled, for unit tests of a {@link Work}. It keeps
+   * its checkpoint in memory.
    */
   public Lease(long fencingToken) {
-    this(fencingToken, 0);
+    this(fencingToken, 0, null);
   }
 
-  Lease(long fencingToken, long graceMillis) {
+  Lease(long fencingToken, long graceMillis, Checkpoint checkpoint) {
+    this.checkpoint = checkpoint;
     this.fencingToken = fencingToken;
     this.graceMillis = graceMillis;
   }
@@ -50,6 +55,37 @@ public final class Lease {
   /** Returns the time until the lease expires, including the grace period. */
   public synchronized Duration remaining() {
     return Duration.ofMillis(Math.max(0, validityMillis - sent.elapsedMillis()));
+  }
+
+  /**
+   * Requests the text that this or an earlier leader last stored. It is empty if there is none.
+   *
+   * @throws UnavailableException if every endpoint fails
+   */
+  public Optional<String> readCheckpoint() throws InterruptedException {
+    return checkpoint == null ? Optional.ofNullable(value) : checkpoint.read();
+  }
+
+  /**
+   * Stores 1 to 1024 bytes of text for later leaders. This also works while the work is stopping,
+   * once the thread's interrupt status has been cleared.
+   *
+   * @throws LeaseLostException if the lease has ended, which also cancels it
+   * @throws ConfigException if the value is empty or too long
+   * @throws UnavailableException if every endpoint fails; the value may have been stored
+   */
+  public void writeCheckpoint(String value) throws InterruptedException {
+    Objects.requireNonNull(value, "value");
+    if (checkpoint == null) {
+      this.value = value;
+      return;
+    }
+    try {
+      checkpoint.write(value);
+    } catch (LeaseLostException e) {
+      revoke(CancelReason.LOST);
+      throw e;
+    }
   }
 
   /** Signals the work to stop. A running election then resigns and campaigns again. */

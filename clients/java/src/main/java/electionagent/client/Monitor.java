@@ -9,6 +9,8 @@ import java.time.Instant;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * Logs failures, and records the last contact and the last error. One thread at a time reports
@@ -18,6 +20,8 @@ final class Monitor {
   private static final long REPEAT_MILLIS = 60_000;
   private static final int MAX_CAUSES = 32;
 
+  final WorkFailures work;
+  private final Set<String> overridden; // the options that were logged
   private final Config config;
   private final Monitor history;
   private final Map<String, Stopwatch> logged = new HashMap<>(); // in this series of failures
@@ -25,15 +29,19 @@ final class Monitor {
   private Throwable lastError;
   private Instant lastErrorTime;
 
-  Monitor(Config config) {
+  Monitor(Config config, boolean sharded) {
     this.config = config;
     history = this;
+    work = new WorkFailures(config, sharded);
+    overridden = ConcurrentHashMap.newKeySet();
   }
 
   /** Records the last contact and the last error in the other monitor. */
   Monitor(Config config, Monitor history) {
     this.config = config;
     this.history = history;
+    work = history.work;
+    overridden = history.overridden;
   }
 
   synchronized Election.Status status(boolean running, boolean leading) {
@@ -42,7 +50,21 @@ final class Monitor {
         leading,
         Optional.ofNullable(lastContact),
         Optional.ofNullable(lastError),
-        Optional.ofNullable(lastErrorTime));
+        Optional.ofNullable(lastErrorTime),
+        work.count());
+  }
+
+  /** Logs once for each option. */
+  void optionOverridden(String option, long requestedMillis, long storedMillis) {
+    if (overridden.add(option)) {
+      String message = "option overridden by the stored value; use electctl elect options";
+      String values = " requested_ms=" + requestedMillis + " stored_ms=" + storedMillis;
+      config.log(WARNING, message, "option", option + values);
+    }
+  }
+
+  void startedAfterClose() {
+    config.log(WARNING, "not campaigning because close was called; create a new instance");
   }
 
   void remember(Throwable error) {

@@ -45,8 +45,8 @@ final class Observer implements Election.Watch {
     this.onEnd = onEnd;
     streams = new Client(config, "events");
     streamIndex = lookups.index() - 1;
-    lookupLog = new Monitor(config);
-    streamLog = new Monitor(config);
+    lookupLog = new Monitor(config, false);
+    streamLog = new Monitor(config, false);
     intervalMillis = config.partOfTerm(3, 1000, 5000);
   }
 

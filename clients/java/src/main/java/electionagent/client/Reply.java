@@ -2,13 +2,15 @@ package electionagent.client;
 
 import java.net.URI;
 import java.util.Map;
+import java.util.Optional;
 
 /** The body of a successful response. Missing fields read as empty or zero. */
 record Reply(Map<String, Object> fields) {
   /** Returns the reply, or throws the exception that corresponds to the response. */
   static Reply decode(URI url, String method, int status, String body) {
-    var reply = new Reply(parseOrEmpty(body));
-    if (status == 200 && reply.isComplete(method)) {
+    Optional<Map<String, Object>> parsed = parse(body);
+    var reply = new Reply(parsed.orElse(Map.of()));
+    if (status == 200 && (method.equals("PUT") ? parsed.isPresent() : reply.isComplete(method))) {
       return reply;
     }
     Object detail = reply.fields.getOrDefault("message", "unexpected response");
@@ -46,14 +48,15 @@ record Reply(Map<String, Object> fields) {
     if (method.equals("POST") && !elected() && string("slot").isEmpty()) {
       return Boolean.FALSE.equals(fields.get("elected"));
     }
-    return method.equals("DELETE") || number("token") > 0;
+    boolean isCheckpoint = method.equals("GET") && !string("value").isEmpty();
+    return method.equals("DELETE") || number("token") > 0 || isCheckpoint;
   }
 
-  private static Map<String, Object> parseOrEmpty(String body) {
+  private static Optional<Map<String, Object>> parse(String body) {
     try {
-      return Json.parse(body);
+      return Optional.of(Json.parse(body));
     } catch (IllegalArgumentException e) {
-      return Map.of();
+      return Optional.empty();
     }
   }
 }

@@ -5,8 +5,10 @@ import static java.lang.System.Logger.Level.WARNING;
 
 import electionagent.client.Clocks.Stopwatch;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ThreadLocalRandom;
 
 /**
@@ -21,11 +23,19 @@ final class Session {
   // A lease must not expire in a backoff after the store has recovered.
   static final long MAX_RENEWAL_BACKOFF_MILLIS = 800;
   private static final int MIN_STARTUP_ATTEMPTS = 3;
+  private static final int WORST_PRIORITY = 1_000_000; // takes a vacant election, preempts nobody
+  private static final long NO_LEASE = 1; // a fencing token that no lease has
+  private static final List<String> OPTIONS =
+      List.of("fail_back_delay", "min_tenure", "lock_delay");
+
+  /** Opens once it is known whether this process leads. Any thread may wait for it. */
+  final CountDownLatch decided = new CountDownLatch(1);
 
   private final Config config;
   private final Client client;
   private final Monitor monitor;
   private String name;
+  private long campaignId;
   private long past;
   boolean accepted; // an agent has accepted the options and credentials
   volatile boolean retiring; // renew with a worse priority; any thread may set it
@@ -48,8 +58,10 @@ final class Session {
     pauseMillis = 0;
     // The agent treats requests with the same name as one candidate.
     name = config.name + (config.exactName ? "" : "." + UUID.randomUUID().toString().substring(24));
+    campaignId = 1 + (UUID.randomUUID().getLeastSignificantBits() & ((1L << 52) - 1));
     try {
-      return new Lease(pollUntilElected(persistent), config.graceMillis);
+      long token = pollUntilElected(persistent);
+      return new Lease(token, config.graceMillis, new Checkpoint(config, client, name, token));
     } catch (InterruptedException e) {
       withdraw();
       throw e;
@@ -112,11 +124,13 @@ final class Session {
       try {
         Reply reply = poll(since.elapsedMillis());
         succeeded();
+        reportOverrides(reply);
         if (reply.elected()) {
           return reply.number("token");
         }
         if (!reply.string("leader").isEmpty() && !reply.string("leader").equals(leader)) {
           leader = reply.string("leader");
+          decided.countDown();
           config.log(INFO, "waiting for leadership", "leader", leader);
         }
       } catch (ElectionException e) {
@@ -136,6 +150,19 @@ final class Session {
     }
   }
 
+  private void reportOverrides(Reply reply) {
+    if (OPTIONS.stream().allMatch(option -> reply.number(option) == 0)) {
+      return; // not every response has the options
+    }
+    for (String option : OPTIONS) {
+      long wanted = (Long) config.campaignFields.get(option);
+      boolean isSet = wanted != 0 || (monitor.work.sharded && option.equals("fail_back_delay"));
+      if (isSet && wanted != reply.number(option)) {
+        monitor.optionOverridden(option, wanted, reply.number(option));
+      }
+    }
+  }
+
   private Reply poll(long waitedMillis) throws InterruptedException {
     // The first request is short, to confirm the configuration. "exclusive" requires a wait.
     // Later ones end well within a term, so that a frozen agent is left soon.
@@ -143,6 +170,8 @@ final class Session {
     long wait = accepted ? config.partOfTerm(3, 1000, MAX_WAIT_MILLIS) : firstWait;
     var body = new HashMap<>(config.campaignFields);
     body.put("candidate", name);
+    body.put("campaign_id", campaignId);
+    body.put("priority", monitor.work.yields() ? WORST_PRIORITY : config.priority);
     body.put("exclusive", config.exactName);
     body.put("past", past);
     body.put("wait", wait);
@@ -158,13 +187,14 @@ final class Session {
     return reply;
   }
 
-  /** Releases a lease that may have been granted to a canceled or failed campaign. */
+  /** Ends the campaign, which a proxy may keep open, and releases a lease that it has won. */
   private void withdraw() throws InterruptedException {
+    var body = new HashMap<String, Object>(Map.of("leader", name, "withdraw", campaignId));
     if (config.exactName) {
-      return; // a late request could end the next process's lease
+      body.put("token", NO_LEASE); // by name alone, it could end the next process's lease
     }
     try {
-      client.call("DELETE", Map.of("leader", name), config.resignTimeoutMillis);
+      client.call("DELETE", body, config.resignTimeoutMillis);
     } catch (ElectionException expected) {
       // Usually there is no lease. Otherwise it expires.
     }

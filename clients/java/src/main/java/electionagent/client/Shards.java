@@ -49,7 +49,7 @@ public final class Shards implements AutoCloseable {
     this.group = group;
     config = group.config();
     client = new Client(config, "lease");
-    monitor = new Monitor(config);
+    monitor = new Monitor(config, true);
     var template = new Client(config, "lookup");
     lookups = new Client[group.count()];
     for (int shard = 0; shard < lookups.length; shard++) {
@@ -225,6 +225,7 @@ public final class Shards implements AutoCloseable {
     var task = new Member.Task(requireNonNull(work, "work"), onStop, supervised);
     var next = new Member(group, client, monitor, task);
     if (closed) {
+      monitor.startedAfterClose();
       next.result.complete(null);
     } else {
       next.start();
