@@ -178,6 +178,12 @@ paths:
         description: Resign only the lease with this fencing token, so that a delayed or repeated request
           cannot end a newer one. 0 matches any lease held by `leader`.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
+      - name: withdraw
+        in: query
+        required: false
+        description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
+          and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
+        schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
         content:
@@ -404,6 +410,12 @@ paths:
         required: false
         description: Resign only the lease with this fencing token, so that a delayed or repeated request
           cannot end a newer one. 0 matches any lease held by `leader`.
+        schema: {type: string, pattern: '^[0-9]+$', default: '0'}
+      - name: withdraw
+        in: query
+        required: false
+        description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
+          and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
@@ -1435,6 +1447,9 @@ components:
             Counts toward `fail_back_delay`. Unit: ms.'}
         exclusive: {type: boolean, description: 'Treat a lease that already exists under this candidate
             name as another process''s, and wait for it to end. Requires `wait`.'}
+        campaign_id: {type: string, pattern: '^[0-9]+$', description: 'A random number below 2^53, by
+            which Resign can withdraw this campaign. Keep it while you repeat the call, and choose a new
+            one after each leadership or withdrawal.', default: '0'}
     CampaignResult:
       type: object
       required: [elected, leader, kind, token, expires_in]
@@ -1767,6 +1782,9 @@ components:
         token: {type: string, pattern: '^[0-9]+$', description: 'Resign only the lease with this fencing
             token, so that a delayed or repeated request cannot end a newer one. 0 matches any lease held
             by `leader`.', default: '0'}
+        withdraw: {type: string, pattern: '^[0-9]+$', description: 'Also withdraw the campaigns of `leader`
+            with this `campaign_id`, at every agent, and release a lease that they have won. This takes
+            effect even if the response is NOT_FOUND.', default: '0'}
     SetCheckpointRequest:
       type: object
       required: [leader, value]

@@ -17,7 +17,7 @@
 static const char *const type_names[] = {
     [PEER_STEP_DOWN] = "move", [PEER_LEADER_PRIORITY] = "who", [PEER_TAKE_OVER] = "take",
     [PEER_TRANSFER] = "give",  [PEER_STREAM_MOVED] = "here",   [PEER_HANDOVER_DONE] = "done",
-    [PEER_WAITING] = "wait",   [PEER_WITHDRAWN] = "gone",
+    [PEER_WAITING] = "wait",   [PEER_WITHDRAWN] = "gone",      [PEER_CAMPAIGN_WITHDRAWN] = "drop",
 };
 
 void peer_message_format(const struct peer_message *message, struct buf *out)

@@ -41,6 +41,8 @@ enum peer_message_type {
     PEER_HANDOVER_DONE, /* The handover to `candidate` has finished, successfully or not. */
     PEER_WAITING,   /* `candidate` is waiting with this priority, but does not ask the leader to step down. */
     PEER_WITHDRAWN, /* `candidate` is no longer waiting. */
+    /* The client has withdrawn the campaigns of `candidate` whose ID is in the field `token`. */
+    PEER_CAMPAIGN_WITHDRAWN,
 };
 
 struct peer_message {

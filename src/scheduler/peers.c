@@ -368,6 +368,8 @@ void peers_receive(const struct scheduler_worker *worker, const struct peer_mess
     case PEER_WITHDRAWN:
         on_retraction(scheduler, &scheduler->remote_waiters, message);
         break;
+    case PEER_CAMPAIGN_WITHDRAWN: /* Handled in withdrawal.c. */
+        break;
     }
     uv_mutex_unlock(&scheduler->lock);
     if (replies) {

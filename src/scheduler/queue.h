@@ -32,6 +32,14 @@ struct scheduler_worker {
 };
 
 #define RECENT_HANDOVERS_MAX 64
+#define RECENT_CAMPAIGNS_MAX 4096
+
+/* The lease that a campaign with an ID has won, or its withdrawal (withdrawal.c). */
+struct campaign_outcome {
+    uint64_t hash; /* Of the kind, the election and the candidate. */
+    uint64_t id;
+    uint64_t outcome;
+};
 
 struct scheduler {
     struct scheduler_options options;
@@ -61,6 +69,8 @@ struct scheduler {
          */
     } recent_handovers[RECENT_HANDOVERS_MAX];
     size_t n_handovers;
+    uint64_t campaign_seed; /* Constant, so it can be read without the lock. */
+    struct campaign_outcome campaigns[RECENT_CAMPAIGNS_MAX]; /* A new entry replaces one that collides. */
     struct scheduler_worker workers[];
 };
 

@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "scheduler/peers.h"
+#include "scheduler/withdrawal.h"
 
 #define LISTED_WAITERS_MAX 64 /* Maximum number of local waiters in the result of an OP_INFO. */
 
@@ -48,7 +49,12 @@ void scheduler_event(struct scheduler *scheduler, const struct election_event *e
 void scheduler_message(struct scheduler *scheduler, struct str text)
 {
     struct peer_message message;
-    if (peer_message_parse(text, &message)) {
+    if (!peer_message_parse(text, &message)) {
+        return;
+    }
+    if (message.type == PEER_CAMPAIGN_WITHDRAWN) {
+        withdrawal_receive(&scheduler->workers[0], &message);
+    } else {
         peers_receive(&scheduler->workers[0], &message);
     }
 }
@@ -226,6 +232,7 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
         abort(); /* Out of memory. */
     }
     scheduler->options = *options;
+    scheduler->campaign_seed = seed;
     wait_queues_init(&scheduler->queues, seed);
     wait_queues_init(&scheduler->leaders, seed);
     wait_queues_init(&scheduler->abandoned, seed);

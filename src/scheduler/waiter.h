@@ -29,7 +29,7 @@ enum waiter_state {
     WAITER_STATES
 };
 
-/* Notifications for a LEADING waiter, in the order of delivery. */
+/* Notifications for a waiter, in the order of delivery. All but the last are for a LEADING waiter. */
 enum waiter_notice {
     WAITER_LEASE_CHANGED, /* The store reported that the lease may have ended. */
     WAITER_MOVED,         /* The client has resumed its lease on another stream. */
@@ -43,6 +43,7 @@ enum waiter_notice {
      * this notice.
      */
     WAITER_RENEWED,
+    WAITER_WITHDRAWN, /* The client has withdrawn the campaign. Only a waiter with a `campaign_id` gets this. */
 };
 
 struct waiter_candidacy {
@@ -146,7 +147,8 @@ struct waiter {
      * if the target won through its own campaign.
      */
     bool is_handover;
-    int32_t drain_ms; /* For a handover, how long the leader may take to stop. */
+    int32_t drain_ms;     /* For a handover, how long the leader may take to stop. */
+    uint64_t campaign_id; /* The ID by which the client can withdraw the campaign, or 0. */
 
     struct scheduler_worker *worker;
     const struct waiter_callbacks *callbacks;

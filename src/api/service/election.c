@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "core/lease.h"
 #include "scheduler/succession.h"
+#include "scheduler/withdrawal.h"
 
 /*
  * Returns the time left until the client's lease deadline, which is measured from the start of the request.
@@ -137,6 +138,13 @@ static void respond_campaign(struct election_call *state)
     result.blocked = (char *)election_block_name(request->blocked);
     result.blocked_for = lease_left_ms(request->blocked_until, loop_now(state->call->ex->loop));
     call_respond(state->call, &result.base);
+}
+
+void election_decline_campaign(struct election_call *state)
+{
+    PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
+    lost.kind = call_text(state->call, state->request.kind);
+    call_respond(state->call, &lost.base);
 }
 
 /* Responds to a successful renewal or handover. */
@@ -353,7 +361,10 @@ static void on_result(struct election_request *request)
     if (request->op != OP_RENEW) {
         report_result(state->call, request);
     }
-    if (request->err == EA_OK) {
+    if (request->err == EA_OK && is_grant(request) && state->campaign_id != 0 &&
+        !withdrawal_note_grant(scheduler_worker_of(state), request, state->campaign_id)) {
+        election_decline_campaign(state);
+    } else if (request->err == EA_OK) {
         if (reveals_lease(request)) {
             scheduler_keep_grant(state->call->worker->api->scheduler, request);
         }
@@ -387,10 +398,8 @@ static void on_result(struct election_request *request)
  */
 static void reject_during_handover(struct election_call *state)
 {
-    PB(CampaignResult) lost = GRPC__ELECTION_AGENT__V1__CAMPAIGN_RESULT__INIT;
     if (state->request.op == OP_CAMPAIGN) {
-        lost.kind = call_text(state->call, state->request.kind);
-        call_respond(state->call, &lost.base);
+        election_decline_campaign(state);
     } else {
         call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
     }
@@ -414,7 +423,15 @@ static void run(struct api_call *call, enum election_op op,
         return;
     }
     bool changes_lease = op == OP_CAMPAIGN || op == OP_RENEW || op == OP_RESIGN || op == OP_HANDOVER;
+    if (op == OP_RESIGN && state->campaign_id != 0) { /* Even a standby agent can pass this on. */
+        withdrawal_begin(scheduler_worker_of(state), &state->request, state->campaign_id);
+    }
     if (changes_lease && control_reject_if_inactive(call)) {
+        return;
+    }
+    if (op == OP_CAMPAIGN && state->campaign_id != 0 &&
+        withdrawal_is_known(scheduler_worker_of(state), &state->request, state->campaign_id)) {
+        election_decline_campaign(state);
         return;
     }
     struct scheduler *scheduler = call->worker->api->scheduler;

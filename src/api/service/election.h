@@ -37,6 +37,7 @@ struct election_call {
     bool preemptible; /* True for a renewal that specifies a priority. Its response may name a successor. */
     struct str successor;
     struct str prefix; /* ListLeaders returns only the names that start with this text. */
+    uint64_t campaign_id; /* A campaign's ID, or the ID that a resignation withdraws. 0 if there is none. */
     struct waiting_call *waiting;
 };
 
@@ -64,6 +65,9 @@ enum err validate_metadata(const char *metadata, struct error *error) EA_MUST_CH
  * call's arena.
  */
 struct str election_store_error(const struct api_call *call, const struct election_request *request);
+
+/* Completes a campaign with "not elected", without reporting a leader. */
+void election_decline_campaign(struct election_call *state);
 
 /*
  * These complete GetElection and ListLeaders with the store's result. `left_ms` is the time left on the

@@ -113,6 +113,9 @@ enum err validate_campaign(struct election_call *state, struct error *error)
         err = validate_token("past", in->past, &state->request.past, error);
     }
     if (err == EA_OK) {
+        err = validate_token("campaign_id", in->campaign_id, &state->campaign_id, error);
+    }
+    if (err == EA_OK) {
         state->wait_ms = in->wait;
         err = range_check_ms("wait", in->wait, 0, WAIT_MAX_MS, error);
     }
@@ -170,7 +173,7 @@ enum err validate_resign(struct election_call *state, struct error *error)
     if (err == EA_OK) {
         err = validate_token("token", in->token, &state->request.token, error);
     }
-    return err;
+    return err == EA_OK ? validate_token("withdraw", in->withdraw, &state->campaign_id, error) : err;
 }
 
 enum err validate_handover(struct election_call *state, struct error *error)

@@ -30,7 +30,14 @@
 #define GAP_MS   1500
 #define GAPS_MAX 3
 
-enum wait_end_reason { END_NONE, END_TIMEOUT, END_CLIENT_GONE, END_SHUTDOWN, END_CONDITION_FAILED };
+enum wait_end_reason {
+    END_NONE,
+    END_TIMEOUT,
+    END_CLIENT_GONE,
+    END_WITHDRAWN,
+    END_SHUTDOWN,
+    END_CONDITION_FAILED
+};
 
 struct waiting_call {
     struct waiter waiter;
@@ -150,6 +157,9 @@ static void on_left(struct waiter *waiter)
     case END_CLIENT_GONE:
         call_fail(state->call, EA_CANCELLED, STR(""));
         break;
+    case END_WITHDRAWN:
+        election_decline_campaign(state);
+        break;
     case END_SHUTDOWN:
         call_fail(state->call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
         break;
@@ -211,6 +221,12 @@ static void on_gone(struct api_call *call)
     leave(state->waiting, END_CLIENT_GONE);
 }
 
+/* WAITER_WITHDRAWN is the only notice for a waiter that does not lead. */
+static void on_withdrawn(struct waiter *waiter, enum waiter_notice notice)
+{
+    leave(waiting_of(waiter), END_WITHDRAWN);
+}
+
 static bool meets_conditions(const struct election_request *request, uint64_t token)
 {
     return (request->from.n == 0 || str_eq(request->from, request->lease.leader)) &&
@@ -257,7 +273,7 @@ static void on_handover_read(struct waiter *waiter)
 }
 
 static const struct waiter_callbacks campaign_callbacks = {
-    .elected = on_finished, .failed = on_finished, .left = on_left};
+    .elected = on_finished, .failed = on_finished, .left = on_left, .notify = on_withdrawn};
 static const struct waiter_callbacks handover_callbacks = {
     .elected = on_finished, .lost = on_handover_read, .failed = on_finished, .left = on_left};
 
@@ -277,6 +293,7 @@ static void enqueue(struct election_call *state)
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
     waiting->waiter.is_exclusive = is_handover || state->exclusive;
+    waiting->waiter.campaign_id = state->campaign_id;
     call->ex->long_lived = true;
     list_insert(&worker->waiting, &waiting->worker_link);
     waiting->timeout.fire = on_timeout;
