@@ -14,6 +14,11 @@
  */
 #define REJECT_DELAY_MS  100
 #define REJECT_JITTER_MS 50
+/*
+ * A slot renewal that cannot get a stream is served without waiting, after this delay. Its client calls again
+ * immediately, so a shorter delay would use up the rate budget that the renewals of its shards need.
+ */
+#define SLOT_RENEWAL_DELAY_MS 1000
 
 struct delayed_rejection {
     struct loop_timer timer;
@@ -54,18 +59,14 @@ static void reject_after_delay(struct api_call *call, enum metrics_limit limit)
     }
 }
 
-bool admit_call(struct api_call *call)
+/* Returns false if it has rejected the call. */
+static bool apply_limits(struct api_call *call, bool is_renewal)
 {
     struct api_worker *worker = call->worker;
     struct api *api = worker->api;
     uint64_t per_s = atomic_load_explicit(&api->rate, memory_order_relaxed);
     uint64_t caller_per_s = atomic_load_explicit(&api->caller_rate, memory_order_relaxed);
-    bool is_renewal = call->method->action == METRICS_EXTEND;
     const struct http_caller *connection = call->ex->conn_caller;
-    call->caller_key = authorize_caller_key(call->ex);
-    if (call->method->action == METRICS_NO_ACTION) {
-        return true;
-    }
     if (connection != NULL && connection->exceeded_limit != NULL && !is_renewal &&
         call->method->id != METHOD_RESIGN) {
         reject_after_delay(call, connection->exceeded_limit == metrics_limit_names[METRICS_LIMIT_CONNECTIONS]
@@ -85,6 +86,46 @@ bool admit_call(struct api_call *call)
     return true;
 }
 
+bool admit_call(struct api_call *call)
+{
+    call->caller_key = authorize_caller_key(call->ex);
+    return call->method->action == METRICS_NO_ACTION || call->method->id == METHOD_ASSIGN ||
+           apply_limits(call, call->method->action == METRICS_EXTEND);
+}
+
+static bool is_slot_renewal(const struct api_call *call)
+{
+    return call->method->id == METHOD_ASSIGN &&
+           ((const PB(AssignRequest) *)(const void *)call->request)->token != 0;
+}
+
+struct delayed_renewal {
+    struct loop_timer timer;
+    struct api_call *call;
+};
+
+static void renew_now(struct loop *loop, struct loop_timer *timer)
+{
+    struct api_call *call = CONTAINER_OF(timer, struct delayed_renewal, timer)->call;
+    call->method->handle(call);
+}
+
+/* Serves an Assign call as if its `wait` were 0, after at most `limit_ms`. */
+static void renew_slot_after_delay(struct api_call *call, int64_t limit_ms)
+{
+    PB(AssignRequest) *request = arena_alloc(call->arena, sizeof *request);
+    *request = *(const PB(AssignRequest) *)(const void *)call->request;
+    int64_t delay_ms = request->wait < limit_ms ? request->wait : limit_ms;
+    request->wait = 0;
+    call->request = &request->base;
+    call->waited_us = delay_ms * 1000;
+    struct delayed_renewal *renewal = arena_zalloc(call->arena, sizeof *renewal);
+    renewal->timer.fire = renew_now;
+    renewal->call = call;
+    struct loop *loop = call->worker->loop;
+    loop_timer_start(loop, &renewal->timer, mono_add_ms(loop_now(loop), delay_ms));
+}
+
 static bool is_long_lived(const struct api_call *call)
 {
     switch (call->method->id) {
@@ -100,12 +141,17 @@ static bool is_long_lived(const struct api_call *call)
     }
 }
 
-/* Counts a long-lived call against the stream limits. Returns false if it has rejected the call. */
+/* Counts a long-lived call against the stream limits. Returns false if it has rejected or delayed it. */
 static bool acquire_stream_quota(struct api_call *call)
 {
     struct api *api = call->worker->api;
     if (!is_long_lived(call)) {
         return true;
+    }
+    const struct http_caller *connection = call->ex->conn_caller;
+    if (is_slot_renewal(call) && connection != NULL && connection->exceeded_limit != NULL) {
+        renew_slot_after_delay(call, REJECT_DELAY_MS); /* Other renewals need the spare connection. */
+        return false;
     }
     enum quota_result result =
         quota_acquire_stream(api->quotas, call->caller_key,
@@ -114,6 +160,10 @@ static bool acquire_stream_quota(struct api_call *call)
     if (result == QUOTA_OK) {
         call->holds_stream_quota = true;
         return true;
+    }
+    if (is_slot_renewal(call)) {
+        renew_slot_after_delay(call, SLOT_RENEWAL_DELAY_MS);
+        return false;
     }
     call_reject(call, EA_EXHAUSTED,
                 result == QUOTA_CALLER_LIMIT ? METRICS_LIMIT_CALLER_STREAMS : METRICS_LIMIT_ALL_STREAMS,
@@ -134,6 +184,9 @@ static void on_complete(struct api_call *call, enum err err)
 
 void admit_run(struct api_call *call)
 {
+    if (call->method->id == METHOD_ASSIGN && !apply_limits(call, is_slot_renewal(call))) {
+        return;
+    }
     call->on_complete = on_complete;
     if (authorize_call(call) && acquire_stream_quota(call) && election_limit_admit(call)) {
         call->method->handle(call);

@@ -8,7 +8,7 @@
 
 /*
  * Applies the rate and connection limits, before the request is decoded. Returns false if it rejects the
- * call.
+ * call. For Assign, admit_run() applies them, because only the request shows whether it is a renewal.
  */
 bool admit_call(struct api_call *call);
 
