@@ -15,7 +15,7 @@ from harness.ports import free_port
 Request = collections.namedtuple("Request", "method path body at")
 
 REQUIRED_FIELDS = {
-    "POST": {"candidate": str, "term": int, "priority": int, "exclusive": bool, "past": int, "wait": int, "waited": int},
+    "POST": {"candidate": str, "term": int, "priority": int, "campaign_id": int, "exclusive": bool, "past": int, "wait": int, "waited": int},
     "PATCH": {"leader": str, "token": int, "term": int, "priority": int},
     "DELETE": {"leader": str},
 }
@@ -41,6 +41,10 @@ def violations(requests):
             yield f"a delayed resignation can end the lease of this campaign: {request}"
         if method == "DELETE" and not unique and "token" not in body:
             yield f"a resignation can end the lease of another process with this name: {request}"
+        if method == "POST" and (path, body["campaign_id"]) in released:
+            yield f"the campaign reuses a withdrawn ID: {request}"
+        if method == "DELETE" and "withdraw" in body:
+            released.add((path, body["withdraw"]))
         if method == "DELETE" and unique and "token" in body:
             released.add((path, name))
 
@@ -64,13 +68,13 @@ class Exchange(http.server.BaseHTTPRequestHandler):
         self.server.requests.append(Request(self.command, self.path, json.loads(self.body or "{}"), time.monotonic()))
         fault(self)
 
-    do_GET = do_POST = do_PATCH = do_DELETE = dispatch
+    do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = dispatch
 
-    def fetch(self):
+    def fetch(self, abort_on_close=True):
         """Returns the agent's response. If the client disconnects, so does the proxy."""
         with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.agent.http_port)) as upstream:
             upstream.request(self.command, self.path, self.body, dict(self.headers))
-            if self.connection in select.select([upstream.sock, self.connection], [], [])[0]:
+            if abort_on_close and self.connection in select.select([upstream.sock, self.connection], [], [])[0]:
                 raise ConnectionAbortedError
             response = upstream.getresponse()
             return response.status, response.read()
@@ -82,6 +86,11 @@ class Exchange(http.server.BaseHTTPRequestHandler):
 
 def forward(exchange):
     exchange.respond(*exchange.fetch())
+
+
+def linger(exchange):
+    """Keeps the request open at the agent after the client has disconnected, as HAProxy does by default."""
+    exchange.respond(*exchange.fetch(abort_on_close=False))
 
 
 def disconnect(exchange):

@@ -2,6 +2,7 @@
 import functools
 import pathlib
 import subprocess
+import textwrap
 
 import pytest
 
@@ -41,3 +42,10 @@ def java_program(main):
 def ask(adapter, command, event=None):
     adapter.send(command)
     return adapter.expect(event or command)
+
+
+def python_program(rig, code, **variables):
+    """Starts a short program that uses the Python library and the rig's agent."""
+    imports = "import asyncio, queue, threading\nfrom election_agent import *\n"
+    return rig.spawn("/usr/bin/python3", "-c", imports + textwrap.dedent(code), PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=rig.agent.url,
+                     **variables)

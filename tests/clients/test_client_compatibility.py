@@ -4,36 +4,37 @@ import subprocess
 import pytest
 
 from harness import sdk
+from harness.shard_workers import SOURCES, VARIANTS, Group
 from scenario import ask, with_asyncio
 
 pytestmark = pytest.mark.thorough
 
-RELEASE = "833ce96"
 
-
-def released_adapter(language, directory):
-    """Builds the release's adapter, which calls every function of that release, against the current package."""
-    source = directory / sdk.ADAPTERS["python" if language == "asyncio" else language]
-    shown = subprocess.run(["git", "-C", sdk.ROOT, "show", f"{RELEASE}:tests/clients/adapters/{source.name}"], capture_output=True, timeout=60)
+def released_program(release, path, language, directory):
+    """Builds the release's test program, which calls the functions of that release, against the current package."""
+    source = directory / path.rpartition("/")[2]
+    shown = subprocess.run(["git", "-C", sdk.ROOT, "show", f"{release}:tests/clients/{path}"], capture_output=True, timeout=60)
     if shown.returncode != 0:
-        pytest.skip(f"commit {RELEASE} is not in this checkout")
+        pytest.skip(f"commit {release} is not in this checkout")
     source.write_bytes(shown.stdout)
     home = sdk.project("python" if language == "asyncio" else language)
     if language == "go":
         sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", directory / "adapter", source, cwd=home, GOMODCACHE=home / "modules")
         return [directory / "adapter"]
     if language == "java":
-        sdk.execute(*sdk.JAVAC, "-cp", home / "client.jar", "-d", ".", source, cwd=directory)
-        return [*sdk.JAVA, "-cp", f"{home}/client.jar:{directory}", "Adapter"]
+        sdk.execute(*sdk.JAVAC, "-Xlint:-deprecation", "-cp", home / "client.jar", "-d", ".", source, cwd=directory)
+        return [*sdk.JAVA, "-cp", f"{home}/client.jar:{directory}", source.stem]
     if language == "typescript":
         (directory / "node_modules").symlink_to(home / "node_modules")
         return ["node", source]
-    return [home / "venv/bin/python", source, *(["asyncio=1"] if language == "asyncio" else [])]
+    return [home / "venv/bin/python", source]
 
 
 @with_asyncio
-def test_the_released_adapter_works(rig, language, tmp_path):
-    rig.command = released_adapter(language, tmp_path)
+@pytest.mark.parametrize("release", ["833ce96", "4a1def79"])
+def test_the_released_adapter_works(rig, language, release, tmp_path):
+    source = sdk.ADAPTERS["python" if language == "asyncio" else language]
+    rig.command = [*released_program(release, f"adapters/{source}", language, tmp_path), *(["asyncio=1"] if language == "asyncio" else [])]
     assert rig.candidate(term=10).expect("error")["type"] == "config"
     leader = rig.leader(name="old", metadata="text", priority=2, grace=1000)
     assert leader.query()["leader"] and {"fencing_token": leader.token, "metadata": "text"}.items() <= ask(leader, "leader").items()
@@ -44,3 +45,21 @@ def test_the_released_adapter_works(rig, language, tmp_path):
     ask(leader, "run", "started")
     leader.close()
     assert leader.expect("canceled")["reason"] == "closed" and leader.expect("finished") and not rig.lease()
+    if release != "833ce96":
+        service = rig.leader(mode="supervise")
+        ask(service, "fail", "on_stop")
+        service.expect("started")
+        assert "work failed" in ask(service, "status")["last_error"]
+        ask(service, "job", "job_started")
+        assert ask(service, "release", "job_done")["ran"]
+        service.close()
+
+
+@pytest.mark.parametrize("variant", VARIANTS)
+def test_the_released_shard_worker_works(bare_rig, variant, tmp_path):
+    command = released_program("4a1def79", f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
+    with Group([bare_rig.agent.url], term=600000) as group:
+        worker = group.worker(variant, [*command, *(["asyncio"] if variant == "asyncio" else [])])
+        group.balanced(worker.join())
+        assert worker.call("state")["held"] == list(range(6)) and worker.call("owner", 0)["token"]
+        worker.leave()

@@ -160,6 +160,12 @@ def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
     if language == "python":
         observer = project.spawn(bare_rig, "python follow.py")
         observer.wait_for(lambda: f"leader: {first}" in observer.output, "the observer to report the leader")
+        checkpoint = "/elections/default/poller/checkpoint"
+        assert bare_rig.agent.json("POST", "/election/default/poller", {"candidate": "old", "term": 60000})[1]["elected"]
+        assert bare_rig.agent.json("PUT", checkpoint, {"leader": "old", "value": "41"})[0] == 200
+        assert bare_rig.agent.json("DELETE", "/election/default/poller", {"leader": "old"})[0] == 200
+        poller = project.spawn(bare_rig, "python poller.py")
+        poller.wait_for(lambda: int(bare_rig.agent.json("GET", checkpoint)[1]["value"]) > 41, "the poller to resume")
     terminate(leader)
     check_scheduler(bare_rig, follower)
 

@@ -1,7 +1,9 @@
 """Runs the programs of docs/guides/shards.md, and the examples of Shards on the language pages."""
 import json
+import os
 import re
 import signal
+import socket
 
 import psycopg2
 import pytest
@@ -48,10 +50,28 @@ def route(rig):
 
 
 def test_a_request_is_routed_to_the_worker_that_owns_its_key(bare_rig):
-    worker = spawn(bare_rig, with_options(block("worker.py"), 'metadata="10.0.0.7:80"'))
-    wait_for(lambda: worker.output.count("working on shard") >= 64 and route(bare_rig) == "10.0.0.7:80", "the worker to own the key")
+    worker = spawn(bare_rig, block("worker.py"))
+    wait_for(lambda: worker.output.count("working on shard") >= 64 and route(bare_rig) == socket.gethostname(), "the worker to own the key")
     worker.interrupt(signal.SIGTERM)
     assert route(bare_rig) == "vacant"
+
+
+def test_the_commands_change_the_delay_and_pause_a_shard(bare_rig):
+    def run(text):
+        line, = (line for line in (sdk.ROOT / "docs/guides/shards.md").read_text().splitlines() if line.startswith(("for ", "electctl ")) and text in line)
+        sdk.execute("bash", "-ec", line, cwd=bare_rig.directory, PATH=f"{BUILD}:{os.environ['PATH']}", ELECTCTL_HOST=bare_rig.agent.grpc_target)
+
+    def owner():
+        return bare_rig.agent.json("GET", "/election/default/orders.3-of-64")[1].get("leader")
+
+    spawn(bare_rig, block("worker.py").replace("metadata=", "term=6, metadata="))
+    wait_for(owner, "an owner")
+    run("elect options")
+    assert bare_rig.agent.json("POST", "/election/default/orders.3-of-64", {"candidate": "probe", "term": 1000})[1]["fail_back_delay"] == 2000
+    run("elect handover")
+    assert owner() == "parked"
+    run("elect resign")
+    wait_for(lambda: owner() not in (None, "parked"), "the shard to resume")
 
 
 def published(relay):

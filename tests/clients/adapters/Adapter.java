@@ -32,6 +32,7 @@ import javax.net.ssl.SSLContext;
 import javax.net.ssl.TrustManagerFactory;
 
 /** Conformance adapter for Java. harness/sdk.py describes the protocol. */
+@SuppressWarnings("deprecation") // start must keep working
 public class Adapter {
   static final Map<String, String> args = new HashMap<>();
   static final Logger logger = Logger.getLogger("electionagent.client");
@@ -65,6 +66,7 @@ public class Adapter {
 
   static void report(Throwable e) {
     String type = e.getClass().getSimpleName().replace("Exception", "").toLowerCase();
+    type = type.replace("leaselost", "lost");
     boolean typed = e instanceof ElectionException;
     emit("error", "type", typed ? type : "other", "message", e.getMessage());
   }
@@ -179,14 +181,19 @@ public class Adapter {
     }
   }
 
-  static void job(boolean fail) {
+  static void job(String end) {
     try {
       emit("job_done", "ran", election.ifLeader(lease -> {
         emit("job_started", "token", lease.fencingToken());
-        if (fail) {
+        if (end.equals("fail")) {
           throw new Exception("job failed");
         }
-        writeUntilReleased(lease);
+        if (!end.equals("return")) {
+          writeUntilReleased(lease);
+        }
+        if (end.equals("write")) {
+          lease.writeCheckpoint("job");
+        }
       }));
     } catch (Exception e) {
       report(e);
@@ -259,11 +266,21 @@ public class Adapter {
       case "status" -> {
         var status = election.status();
         emit("status", "running", status.running(), "leading", status.leading(),
+            "consecutive_failures", status.consecutiveFailures(),
             "last_contact", status.lastContact().map(Instant::toEpochMilli).orElse(null),
             "last_error", status.lastError().map(Throwable::getMessage).orElse(null),
             "last_error_time", status.lastErrorTime().map(Instant::toEpochMilli).orElse(null));
       }
-      case "job" -> new Thread(() -> job(words.length > 1)).start();
+      case "job" -> new Thread(() -> job(words[words.length - 1])).start();
+      case "supervise" -> {
+        election.supervise();
+        job("return");
+      }
+      case "read_checkpoint" -> emit("checkpoint", "value", current.readCheckpoint().orElse(null));
+      case "write_checkpoint" -> {
+        current.writeCheckpoint(words[1]);
+        emit("written");
+      }
       case "release" -> released.release();
       case "watch" -> watch();
       case "many" -> {

@@ -162,13 +162,18 @@ func onStop() {
 	}
 }
 
-func guard(e *election.Election, fail bool) {
-	ran, err := e.IfLeader(context.Background(), func(_ context.Context, lease *election.Lease) error {
+func guard(e *election.Election, end string) {
+	ran, err := e.IfLeader(context.Background(), func(ctx context.Context, lease *election.Lease) error {
 		emit("job_started", fields{"token": lease.FencingToken()})
-		if fail {
+		if end == "fail" {
 			return errors.New("job failed")
 		}
-		untilReleased(lease)
+		if end != "return" {
+			untilReleased(lease)
+		}
+		if end == "write" {
+			return lease.WriteCheckpoint(ctx, "job")
+		}
 		return nil
 	})
 	report(err, "job_done", fields{"ran": ran})
@@ -187,6 +192,7 @@ func watch(e *election.Election) {
 
 func status(s election.Status) {
 	f := fields{"running": s.Running, "leading": s.Leading, "last_contact": nil, "last_error": nil, "last_error_time": nil}
+	f["consecutive_failures"] = s.ConsecutiveFailures
 	if !s.LastContact.IsZero() {
 		f["last_contact"] = s.LastContact.UnixMilli()
 	}
@@ -291,7 +297,7 @@ func main() {
 					report(err, "finished", fields{})
 				}(e)
 			case "":
-				result := e.Start(work)
+				result := e.Start(work) //nolint:staticcheck // deprecated, but must keep working
 				go func() { report(<-result, "finished", fields{}) }()
 			}
 		case "close":
@@ -307,7 +313,15 @@ func main() {
 		case "status":
 			status(e.Status())
 		case "job":
-			go guard(e, len(words) > 1)
+			go guard(e, strings.Join(words[1:], ""))
+		case "supervise":
+			must(0, e.Supervise(nil, nil))
+			guard(e, "return")
+		case "read_checkpoint":
+			value, err := current.Load().ReadCheckpoint(context.Background())
+			report(err, "checkpoint", fields{"value": value})
+		case "write_checkpoint":
+			report(current.Load().WriteCheckpoint(context.Background(), words[1]), "written", fields{})
 		case "release":
 			released <- struct{}{}
 		case "watch":

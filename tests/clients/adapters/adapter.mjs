@@ -5,7 +5,7 @@ import { appendFileSync, readFileSync } from 'node:fs'
 import os from 'node:os'
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AuthError, ConfigError, Election, UnavailableError } from 'election-agent-client'
+import { AuthError, ConfigError, Election, LeaseCanceledError, UnavailableError } from 'election-agent-client'
 
 function parse(argument) {
   const [key, value] = argument.split(/=(.*)/s)
@@ -47,7 +47,7 @@ Object.defineProperty(performance, 'now', { value: () => now() + offsets[0] }) /
 os.uptime = () => uptime() + offsets[1] / 1000
 
 const emit = (event, fields) => console.log(JSON.stringify({ event, ...fields }))
-const types = new Map([[ConfigError, 'config'], [AuthError, 'auth'], [UnavailableError, 'unavailable']])
+const types = new Map([[ConfigError, 'config'], [AuthError, 'auth'], [UnavailableError, 'unavailable'], [LeaseCanceledError, 'lost']])
 const report = (error) => emit('error', { type: types.get(error.constructor) ?? 'other', message: error.message })
 
 async function work(lease) {
@@ -82,10 +82,12 @@ async function cleanUp() {
   if (onStop === 'fail') throw new Error('cleanup failed')
 }
 
-async function job(lease, fail) {
+async function job(lease, end) {
   emit('job_started', { token: lease.fencingToken })
-  if (fail) throw new Error('job failed')
-  await writeUntilReleased(lease)
+  if (end === 'fail') throw new Error('job failed')
+  if (end === 'sleep') await sleep(600_000, null, { signal: lease.signal })
+  if (end !== 'return') await writeUntilReleased(lease)
+  if (end === 'write') await lease.writeCheckpoint('job')
 }
 
 function info(message) {
@@ -136,11 +138,19 @@ async function execute(command, ...values) {
     await election.close({ timeoutMs: ms[0] })
     emit('closed')
   } else if (command === 'status') {
-    const { lastContact, lastError, lastErrorTime, ...status } = election.status()
+    const { lastContact, lastError, lastErrorTime, consecutiveFailures, ...status } = election.status()
     const times = { last_contact: lastContact?.getTime() ?? null, last_error_time: lastErrorTime?.getTime() ?? null }
-    emit('status', { ...status, ...times, last_error: lastError?.message ?? null })
+    emit('status', { ...status, ...times, last_error: lastError?.message ?? null, consecutive_failures: consecutiveFailures })
   } else if (command === 'job') {
     election.ifLeader((lease) => job(lease, values[0])).then((ran) => emit('job_done', { ran }), report)
+  } else if (command === 'supervise') {
+    election.supervise()
+    await execute('job', 'return')
+  } else if (command === 'read_checkpoint') {
+    emit('checkpoint', { value: (await current.readCheckpoint()) ?? null })
+  } else if (command === 'write_checkpoint') {
+    await current.writeCheckpoint(values[0])
+    emit('written')
   } else if (command === 'release') {
     released = true
   } else if (command === 'watch') {

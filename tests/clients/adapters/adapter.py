@@ -11,7 +11,7 @@ import threading
 import time
 import urllib.parse
 
-from election_agent import AsyncElection, AuthError, ConfigError, Election, UnavailableError
+from election_agent import AsyncElection, AuthError, ConfigError, Election, LeaseLostError, UnavailableError
 
 
 def configure(arguments):
@@ -51,7 +51,7 @@ def emit(event, **fields):
 
 
 def report(error):
-    kinds = {ConfigError: "config", AuthError: "auth", UnavailableError: "unavailable"}
+    kinds = {ConfigError: "config", AuthError: "auth", UnavailableError: "unavailable", LeaseLostError: "lost"}
     emit("error", type=kinds.get(type(error), "other"), message=str(error))
 
 
@@ -120,11 +120,14 @@ def on_stop():
     return until_released(current) if on_stop_mode == "wait" else ()
 
 
-def job(lease, fail):
+def job(lease, ending_with):
     emit("job_started", token=lease.fencing_token)
-    if fail:
+    if ending_with == ["fail"]:
         raise RuntimeError("job failed")
-    return until_released(lease)
+    if ending_with != ["return"]:
+        yield from until_released(lease)
+    if ending_with == ["write"]:
+        lease.write_checkpoint("job")
 
 
 def paced(steps):
@@ -140,9 +143,9 @@ def paced(steps):
     return asynchronous if use_asyncio else blocking
 
 
-def guard(fail):
+def guard(ending_with):
     try:
-        emit("job_done", ran=resolve(election.if_leader(paced(lambda lease: job(lease, fail)))))
+        emit("job_done", ran=resolve(election.if_leader(paced(lambda lease: job(lease, ending_with)))))
     except Exception as error:
         report(error)
 
@@ -253,7 +256,15 @@ for command, *values in map(str.split, sys.stdin):
         elif command == "status":
             status()
         elif command == "job":
-            threading.Thread(target=guard, args=[bool(values)], daemon=True).start()
+            threading.Thread(target=guard, args=[values], daemon=True).start()
+        elif command == "supervise":
+            supervise(election)
+            guard(["return"])
+        elif command == "read_checkpoint":
+            emit("checkpoint", value=resolve(current.read_checkpoint_async()) if use_asyncio else current.read_checkpoint())
+        elif command == "write_checkpoint":
+            resolve((current.write_checkpoint_async if use_asyncio else current.write_checkpoint)(values[0]))
+            emit("written")
         elif command == "release":
             released.set()
         elif command == "watch":

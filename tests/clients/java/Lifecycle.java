@@ -10,6 +10,7 @@ import java.util.logging.Logger;
  * Interrupts, background failures, close() from the work, and threads after close().
  * Usage: java -ea Lifecycle URL
  */
+@SuppressWarnings("deprecation") // start must keep working
 final class Lifecycle {
   public static void main(String[] args) throws Exception {
     var builder = Election.builder("job").endpoints(args[0]).term(Duration.ofHours(1));

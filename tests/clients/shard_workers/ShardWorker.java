@@ -36,6 +36,10 @@ public final class ShardWorker {
     switch (words[0]) {
       case "start" -> start(words);
       case "close" -> shards.close();
+      case "supervise" -> shards.supervise();
+      case "failures" -> {
+        return fields("count", shards.status().consecutiveFailures());
+      }
       case "state" -> {
         var status = shards.status();
         return fields(

@@ -132,6 +132,10 @@ func execute(command string, words []string) fields {
 	switch command {
 	case "start":
 		return describe(start(words))
+	case "supervise":
+		return describe(shards.Supervise(nil, nil))
+	case "failures":
+		return fields{"count": shards.Status().ConsecutiveFailures}
 	case "close":
 		return describe(shards.Close())
 	case "state":

@@ -59,6 +59,10 @@ async function execute(command, ...words) {
       return start(words)
     case 'close':
       return await shards.close()
+    case 'supervise':
+      return shards.supervise()
+    case 'failures':
+      return { count: shards.status().consecutiveFailures }
     case 'state': {
       const { running, leading, lastContact, lastError } = shards.status()
       const history = { contact: Boolean(lastContact), last_error: lastError?.message ?? '' }

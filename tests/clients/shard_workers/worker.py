@@ -95,6 +95,10 @@ def execute(command, *words):
         start(*words)
     elif command == "close":
         call(shards.close)
+    elif command == "supervise":
+        call(shards.supervise)
+    elif command == "failures":
+        return {"count": shards.status().consecutive_failures}
     elif command == "state":
         status = shards.status()
         return {"held": shards.held(), "running": status.running, "leading": status.leading, "contact": status.last_contact is not None,

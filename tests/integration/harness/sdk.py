@@ -13,9 +13,14 @@ fencing token to the file `journal` every 20 ms. It reads commands on stdin and 
     block MS                  block the event loop: state
     jump_clock MS MS          set the offsets of the monotonic clock and the boot clock: state. A third word suppresses the query,
                               which makes the library read the clock
-    status                    status {running, leading, last_contact, last_error, last_error_time}, with times in ms since the epoch
-    job [fail]                call if_leader in the background: job_started {token}, then job_done {ran} or error. The job ignores
-                              cancellation and writes to the journal until `release`, or fails
+    status                    status {running, leading, last_contact, last_error, last_error_time, consecutive_failures}, with times in
+                              ms since the epoch
+    job [END]                 call if_leader in the background: job_started {token}, then job_done {ran} or error. The job ignores
+                              cancellation and writes to the journal until `release`. With END, it fails (fail), returns immediately
+                              (return), writes a checkpoint after `release` (write), or sleeps until it is aborted (sleep, TypeScript only)
+    supervise                 call supervise() on the existing election, and then immediately if_leader, as `job return` does
+    read_checkpoint           read the checkpoint through the work's latest lease: checkpoint {value} or error
+    write_checkpoint VALUE    write it: written or error
     release                   end the waiting job or on_stop
     watch                     watch in the background: watched {name, fencing_token, metadata} for each value, then watch_ended
     many N                    supervise N more elections, whose work waits for its cancellation: census

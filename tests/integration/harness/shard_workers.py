@@ -5,7 +5,9 @@ Every command ends with the event `reply`, which has `error` (config, auth or ot
 
     start KEY=VALUE...      create Shards and call run or supervise (`mode`). Durations are in milliseconds
     close                   close them
+    supervise               call supervise() on them again, without work
     state                   held(), and status() as running, leading, contact and last_error
+    failures                status().consecutive_failures as count
     threads                 the library's threads; goroutines in Go, timers and sockets in TypeScript
     owner SHARD             name, token and metadata, or nothing
     key COUNT xHEX          the shard of a key, which is given in UTF-16BE

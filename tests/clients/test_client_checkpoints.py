@@ -1,0 +1,52 @@
+"""A lease reads and writes the checkpoint of its election."""
+import pytest
+
+from fault_proxy import replace
+from scenario import ask, with_asyncio
+
+CHECKPOINT = "/elections/default/job/checkpoint"
+
+
+def read(adapter):
+    return ask(adapter, "read_checkpoint", "checkpoint")["value"]
+
+
+@with_asyncio
+def test_a_successor_resumes_and_the_former_leader_cannot_write(rig):
+    leader = rig.leader(mode="supervise", on_stop="wait", name="worker", exact_name=1)
+    assert not read(leader)
+    assert ask(leader, "write_checkpoint " + "x" * 1025, "error")["type"] == "config"
+    ask(leader, "write_checkpoint offset=1", "written")
+    ask(leader, "close 0", "on_stop")
+    ask(leader, "write_checkpoint offset=é", "written")  # while it is stopping
+    leader.send("release")
+
+    successor = rig.leader(name="worker", exact_name=1)  # only the fencing token tells them apart
+    assert read(successor) == "offset=é"
+    assert ask(leader, "write_checkpoint stale", "error")["type"] == "lost"
+    assert rig.agent.json("GET", CHECKPOINT)[1] == {"value": "offset=é"}
+
+
+@with_asyncio
+def test_a_rejected_checkpoint_cancels_the_lease_and_is_not_a_failure(rig, language):
+    leader = rig.leader(mode="supervise")
+    ask(leader, "job write", "job_started")
+    assert rig.agent.json("DELETE", rig.PATH, {"leader": rig.lease()["leader"]})[0] == 200
+    leader.send("release")
+    assert leader.expect("canceled")["reason"] == "lost"
+    assert leader.expect("error")["type"] == "lost" if language == "go" else leader.expect("job_done")["ran"]
+    leader.expect("started")
+    assert ask(leader, "status")["consecutive_failures"] == 0 and rig.agent.json("GET", CHECKPOINT)[0] == 404
+
+
+@pytest.mark.thorough
+def test_checkpoints_fail_over_and_an_outage_is_not_an_empty_checkpoint(rig):
+    leader = rig.leader(endpoints=f"{rig.proxy.url},{rig.proxy.url}/")
+    rig.proxy.faults["PUT"] = [replace(200, "<html>")]
+    ask(leader, "write_checkpoint first", "written")
+    rig.proxy.faults["GET"] = [replace(502, "")]
+    assert read(leader) == "first"
+    for method, command in ("GET", "read_checkpoint"), ("PUT", "write_checkpoint second"):
+        rig.proxy.faults[method] = [replace(404, "no such backend")] * 2
+        assert ask(leader, command, "error")["type"] == "unavailable"
+    rig.keeps_leading(leader)
