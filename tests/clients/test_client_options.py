@@ -95,11 +95,11 @@ def test_close_does_not_wait_for_a_long_poll(rig):
 
 @with_both_names
 @with_both_phases
-def test_close_releases_an_unreceived_grant_only_under_a_unique_name(rig, phase, exact_name):
-    """Under an exact name, the client cannot know whether the lease is its own."""
+def test_close_releases_an_unreceived_grant(rig, phase, exact_name):
+    """Under an exact name, only the campaign's ID shows that the lease is the client's own."""
     candidate, _ = interrupted_campaign(rig, phase, granted=True, exact_name=exact_name)
     candidate.close()
-    wait_for(lambda: bool(rig.lease()) == bool(exact_name), "only a unique name to be released")
+    wait_for(lambda: not rig.lease(), "the lease to be released")
     assert not candidate.all("started")
 
 

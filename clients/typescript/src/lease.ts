@@ -23,7 +23,7 @@ export class LeaseCanceledError extends ElectionError {
   }
 }
 
-/** @internal */
+/** Where a lease keeps its checkpoint. */
 export interface CheckpointStore {
   read(): Promise<string | undefined>
   /** Resolves to false if the lease has ended. */
