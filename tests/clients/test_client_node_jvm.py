@@ -78,7 +78,7 @@ def released(path):
 
 def test_the_java_lifecycle_of_the_previous_release_is_unchanged(bare_rig, tmp_path):
     (tmp_path / "Lifecycle.java").write_text(released("tests/clients/java/Lifecycle.java"))
-    sdk.execute(*compile_java(tmp_path, "Lifecycle.java"), "-ea", "Lifecycle", bare_rig.agent.url, cwd=tmp_path)
+    sdk.execute(*compile_java(tmp_path, "-Xlint:-deprecation", "Lifecycle.java"), "-ea", "Lifecycle", bare_rig.agent.url, cwd=tmp_path)
 
 
 @pytest.mark.parametrize("language", ["typescript", "java"])

@@ -313,7 +313,8 @@ def test_limits(agents):
     assert Member(agent, "ann").assign() == ann.assign() == [0, 1, 2, 3]
 
     waiting = ann.start_waiting()
-    assert bob.call(wait=1)[1]["message"] == "too many streams from one caller: limits.caller_streams is reached"
+    assert Member(agent, "cleo").call(wait=1)[1]["message"] == "too many streams from one caller: limits.caller_streams is reached"
+    assert bob.call(wait=1)[0] == 200
     assert bob.assign() == [4, 5, 6, 7]
     bob.resign_slot()
     assert waiting.result()[0] == 200
