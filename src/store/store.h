@@ -190,12 +190,20 @@ bool store_shard_is_up(struct store *store, unsigned worker, struct str kind, st
  */
 void store_count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg);
 
+#define STORE_SERVERS_MAX 15
+
 /* The destinations of store_metrics(). Members that are NULL are skipped. */
 struct store_metrics {
     /* Called for each node. `state` is 0 for up, 1 for recovering and 2 for down. */
     void (*node)(void *arg, const char *name, int state);
     void *arg;
     uint64_t *numbers; /* receives the store's counters and gauges, indexed by enum metrics_id */
+    /*
+     * Receives up to STORE_SERVERS_MAX IDs of the servers in use. Other entries are left unchanged or set to 0.
+     * Unlike the store ID, a server ID is not copied with the data, and it changes with a restart. Processes that
+     * share an available store have at least one in common.
+     */
+    uint64_t *server_ids;
 };
 
 /* Reports the state of each node and the store's own counters. Any thread can call this. */

@@ -144,6 +144,7 @@ struct postgres {
 
     _Atomic bool pooled; /* the connection goes through a pooler, which delivers no notifications */
     _Atomic uint64_t epoch_changes;
+    _Atomic uint64_t server_id; /* see struct store_metrics */
 };
 
 static inline struct postgres *postgres_of(struct store *store)

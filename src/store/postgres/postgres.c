@@ -96,6 +96,9 @@ static void metrics(struct store *store, const struct store_metrics *out)
                   : status.state == STORE_STARTING ? 1
                                                    : 2);
     }
+    if (out->server_ids != NULL) {
+        out->server_ids[0] = postgres_of(store)->server_id;
+    }
     if (out->numbers != NULL) {
         out->numbers[METRICS_ID_epoch_changes] = postgres_of(store)->epoch_changes;
         out->numbers[METRICS_ID_store_wait] = cas_holdoff_seconds(&postgres_of(store)->cas);

@@ -13,6 +13,7 @@
 #include <inttypes.h>
 
 #include "base/log.h"
+#include "base/map.h"
 #include "store/postgres/internal.h"
 
 #define YIELD_MAX_MS 30000
@@ -62,10 +63,16 @@ static const char new_epoch_sql[] =
     " ON CONFLICT (one) DO UPDATE SET id = excluded.id, xact = excluded.xact, began = excluded.began"
     " WHERE NOT " PG_EPOCH_IS_VALID " OR e.id::text = $1;";
 
+/*
+ * SERVER differs for every copy of the tables, even if the epoch row was copied too. The start time is read with
+ * each message, because a connection to a pooler can outlive the server.
+ */
+#define SERVER "concat(id, current_database(), " PG_SERVER_STARTED ")"
 static const char epoch_sql[] =
-    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot(), " PG_SERVER_STARTED " FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
+    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot(), " PG_SERVER_STARTED ", " SERVER
+    " FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
 /* clang-format on */
-enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT, EPOCH_SERVER_STARTED };
+enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT, EPOCH_SERVER_STARTED, EPOCH_SERVER };
 
 /*
  * True if the store is connected but its tables do not exist. This happens only to a read-only store, because
@@ -290,6 +297,7 @@ static void handle_poll(struct postgres *pg, const PGresult *rows, const PGresul
     struct mono now = loop_now(pg->cas.loop);
     bool load = pg->snapshot == NULL;
     pg->polled = true;
+    pg->server_id = str_hash(pg_field(epoch, 0, EPOCH_SERVER), 0);
     mem_free(pg->snapshot);
     pg->snapshot = mem_text(pg_field(epoch, 0, EPOCH_SNAPSHOT));
     if (load) {

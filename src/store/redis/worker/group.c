@@ -330,6 +330,13 @@ static void update_group(struct loop *loop, struct loop_task *task)
 
 /* --- Members --- */
 
+static void publish_server_id(const struct redis_member *member, uint64_t id)
+{
+    if (member->group->index == 0 && member->group->worker->index == 0) {
+        member->group->worker->store->server_ids[member->node] = id;
+    }
+}
+
 void member_up(struct redis_member *member)
 {
     struct redis_group *group = member->group;
@@ -344,6 +351,7 @@ void member_up(struct redis_member *member)
     if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
         member_down(member);
     }
+    publish_server_id(member, usable ? str_hash(str_of(conn->hello.run_id), 0) : 0);
     if (member->moving) {
         member->moving = false;
         quorum_node_moved(group->quorum, redis_now(group->worker), member->node, &conn->hello);
@@ -368,6 +376,7 @@ void member_down(struct redis_member *member)
 {
     if (member->up) {
         redirect_drop_all(member);
+        publish_server_id(member, 0);
         member->up = false;
         member->moving = false;
         quorum_node_down(member->group->quorum, redis_now(member->group->worker), member->node);

@@ -156,6 +156,7 @@ struct redis_store {
     bool closing;
     struct redis_catalog *catalog;
     struct redis_store_id *id;
+    _Atomic uint64_t server_ids[REDIS_NODES_MAX]; /* of the first shard or slot 0; see struct store_metrics */
 
     /* The next four components run on worker 0. Each pointer is NULL until the component is needed. */
     struct redis_resolver *resolvers[REDIS_NODES_MAX]; /* one for each Sentinel URL */
