@@ -71,7 +71,8 @@ static const char logged_sql[] =
     "  FROM pg_stat_replication HAVING count(*) > 0) s WHERE why IS NOT NULL";
 
 /*
- * Checks the size of the records table, the number of checkpoints and the epoch.
+ * Checks the size of the records table, the number of checkpoints, the epoch and row locks. The start of
+ * another role's transaction is hidden, so its locks may be brief, and get only a note.
  *
  * The table is reported as bloated only at 20 times the size of its rows, plus 16 MB. Even a healthy table
  * takes about three times the size of its rows. It also holds the old row versions that have accumulated
@@ -90,6 +91,9 @@ static const char tables_sql[] =
     "  " PG_AGE_US("began") " / 1000000) FROM $E e WHERE " PG_EPOCH_IS_VALID " AND began > now() - interval '1 h'"
     " UNION ALL SELECT 'note', 'the database crashed, failed over or was restored; a hold-off begins when the next client connects'"
     "  WHERE NOT EXISTS (SELECT FROM $E e WHERE " PG_EPOCH_IS_VALID ")"
+    " UNION ALL SELECT CASE WHEN xact_start IS NULL THEN 'note' ELSE 'wrong' END, format('an open transaction of process %s has locked %s"
+    " election rows, which blocks their campaigns and renewals; end it', pid, count(*)) FROM $R r JOIN pg_stat_activity ON backend_xid = r.xmax"
+    "  WHERE key LIKE 'election/%' AND coalesce(xact_start, written) < now() - interval '10 s' GROUP BY pid, xact_start"
     " UNION ALL SELECT 'term', min(nullif(substring(value FROM '\"term\":([0-9]{1,9}),'), '0')::int)::text FROM $R WHERE key LIKE 'election/%'";
 /* clang-format on */
 
