@@ -61,6 +61,9 @@ struct api {
     atomic_bool draining;
     atomic_int state; /* An enum readiness_state. */
     struct log_limit denials;
+    struct log_limit failed_campaigns;
+    struct log_limit count_mismatches;
+    atomic_uint leader_checks; /* Reads in progress for the vacancy metric (observe/report.c). */
     atomic_uint_fast64_t rate; /* Calls per second, or 0 for no limit. */
     struct quotas *quotas;
     /* This field and the next four hold the limits.* settings of the same names. 0 means no limit. */

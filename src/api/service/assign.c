@@ -22,6 +22,7 @@
 #include "api/service/group.h"
 #include "api/service/handlers.h"
 #include "base/hlc.h"
+#include "base/log.h"
 #include "base/map.h"
 #include "base/mem.h"
 
@@ -294,6 +295,14 @@ static void update_assignment(struct assign_call *state, const struct group_roun
 
 static void fail_count_mismatch(struct assign_call *state, int current_count)
 {
+    struct api_worker *worker = state->call->worker;
+    uint64_t suppressed = 0;
+    if (log_limit_allow(&worker->api->count_mismatches, loop_now(worker->loop), &suppressed)) {
+        log_warning("shards", "shard count mismatch; the member cannot join", LOG_STR("kind", state->kind),
+                    LOG_STR("group", state->group_name), LOG_STR("member", state->member),
+                    LOG_INT("shards", state->in->shards), LOG_INT("current", current_count),
+                    LOG_UINT("suppressed", suppressed));
+    }
     resign_and_fail(
         state, EA_HELD,
         arena_format(state->call->arena,
