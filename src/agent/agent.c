@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "agent/inventory.h"
+#include "agent/required.h"
 #include "agent/version.h"
 #include "api/observe/change_log.h"
 #include "base/flight.h"
@@ -16,6 +17,7 @@
 #include "base/mem.h"
 #include "base/notify.h"
 #include "metrics/elections.h"
+#include "metrics/groups.h"
 
 struct http_limits agent_limits(const struct config *config)
 {
@@ -74,6 +76,8 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
     metrics_leader_change(metrics_worker(agent->metrics, worker), event->kind, event->action);
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         metrics_elections_new_leader(metrics_elections(agent->metrics), event->kind, event->election, now);
+    } else {
+        metrics_groups_lease_ended(metrics_groups(agent->metrics), event->kind, event->election, now);
     }
     change_log_event(agent->change_log, event, now);
     if (agent->api != NULL) { /* The API does not exist yet while the store is opening. */
@@ -146,6 +150,14 @@ static void store_nodes(void *arg, void (*row)(void *row_arg, const char *node, 
     store_metrics(agent->store, &(struct store_metrics){.node = row, .arg = row_arg});
 }
 
+static void each_required(void *arg,
+                          void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+                          void *row_arg)
+{
+    const struct agent *agent = arg;
+    required_elections_each(agent->required, row, row_arg);
+}
+
 static bool is_on_redis(const struct agent *agent)
 {
     return strcmp(store_name(agent->store), "redis") == 0;
@@ -157,6 +169,7 @@ static void gather(void *user, struct metrics_gauges *gauges)
     struct store_status status;
     store_status(agent->store, &status);
     inventory_start(agent->inventory);
+    required_elections_start(agent->required, agent->store, agent->loops[0]);
     gauges->now = clock_mono(&clock_system);
     gauges->store = store_name(agent->store);
     (void)snprintf(gauges->store_id, sizeof gauges->store_id, "%s", status.id);
@@ -164,7 +177,15 @@ static void gather(void *user, struct metrics_gauges *gauges)
     count_connections(agent, gauges->connections);
     gauges->numbers[METRICS_ID_refused] = count_refused(agent);
     gauges->numbers[METRICS_ID_tls_expiry] = agent_tls_expiry(agent);
-    store_metrics(agent->store, &(struct store_metrics){.numbers = gauges->numbers});
+    _Static_assert(STORE_SERVERS_MAX <= METRICS_SERVERS_MAX, "server_ids is too short");
+    bool is_up = status.state == STORE_UP;
+    gauges->numbers[METRICS_ID_store_available] = is_up;
+    store_metrics(agent->store, &(struct store_metrics){.numbers = gauges->numbers,
+                                                        .server_ids = is_up ? gauges->server_ids : NULL});
+    if (is_up && !store_is_shared(agent->store)) {
+        gauges->server_ids[0] = agent->server_id;
+    }
+    gauges->required = is_up ? each_required : NULL;
     gauges->elections = count_elections;
     gauges->arg = agent;
     gauges->store_nodes = store_nodes;
@@ -250,9 +271,14 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
         .driver_options = settings,
         .on_operation = on_operation,
     };
-    enum err err = check ? store_check(&options, error) : store_open(&agent->store, &options, error);
+    const struct config_list *names = &agent->config->metric_required_elections;
+    enum err err = required_elections_new(&agent->required, names->items, names->n, error);
+    if (err == EA_OK) {
+        err = check ? store_check(&options, error) : store_open(&agent->store, &options, error);
+    }
     arena_reset(&arena);
     if (err == EA_OK && !check) {
+        agent->server_id = rng_next(loop_rng(agent->loops[0]));
         agent->inventory = inventory_new(agent->store, agent->loops[0], agent->metrics, is_on_redis(agent));
         /*
          * Subscribe to the store's events, so that the log and the metrics include lease expiries and leader
@@ -431,6 +457,7 @@ enum err agent_check(struct config *config, struct error *error)
     }
     if (err == EA_OK) {
         err = open_store(&agent, &hooks, true, error);
+        required_elections_free(agent.required);
     }
     if (err == EA_OK) {
         err = agent_open_kube(&agent, error);
@@ -453,6 +480,7 @@ void agent_free(struct agent *agent)
     }
     if (agent->store != NULL) {
         inventory_stop(agent->inventory);
+        required_elections_stop(agent->required);
         store_close(agent->store);
     }
     agent_close_kube(agent);
@@ -468,6 +496,7 @@ void agent_free(struct agent *agent)
     agent_close_tls(agent);
     auth_release(agent->auth);
     inventory_free(agent->inventory);
+    required_elections_free(agent->required);
     change_log_free(agent->change_log);
     metrics_free(agent->metrics);
     config_free(agent->config);

@@ -69,6 +69,8 @@ struct agent {
     struct metrics *metrics;
     struct change_log *change_log;
     struct inventory *inventory;
+    struct required_elections *required;
+    uint64_t server_id; /* Random. Distinguishes agents whose embedded stores are copies of one directory. */
     struct store *store;
     /* The store ID that was logged last. Only worker 0 accesses store_id, store_is_up and draining. */
     char store_id[STORE_ID_BYTES];

@@ -6,12 +6,14 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "core/election_map.h"
+#include "core/shards/name.h"
 
 struct tracked_election {
     struct election_key key;
     struct list link; /* In table->by_age. */
     struct mono first;
     struct mono last;
+    int64_t retention_us; /* The entry expires this long after `last`. */
     const char *reason;
     uint64_t leaders;
     /*
@@ -20,6 +22,7 @@ struct tracked_election {
      */
     uint32_t recent[2];
     bool is_job;
+    bool is_in_group; /* The election is named like a shard or slot. */
 };
 
 struct tracking_table {
@@ -27,7 +30,7 @@ struct tracking_table {
     struct election_map map;
     struct list by_age; /* Least recently updated first. */
     atomic_size_t n;
-    int64_t retention_us;
+    int64_t retention_us; /* The initial value for an entry. */
 };
 
 struct metrics_elections {
@@ -46,13 +49,20 @@ static void drop(struct tracking_table *table, struct tracked_election *entry)
     mem_free(entry);
 }
 
-/* Drops expired entries, then the oldest ones until at most max_entries remain. */
+static bool is_expired(const struct tracked_election *entry, struct mono now)
+{
+    return mono_sub(now, entry->last) >= entry->retention_us;
+}
+
+/*
+ * Drops the oldest entries while they are expired or more than max_entries remain. Expired entries can remain
+ * behind one with a longer retention.
+ */
 static void trim(struct tracking_table *table, struct mono now, size_t max_entries)
 {
     for (struct list *at = table->by_age.next; at != &table->by_age;) {
         struct tracked_election *entry = CONTAINER_OF(at, struct tracked_election, link);
-        if (election_map_size(&table->map) <= max_entries &&
-            mono_sub(now, entry->last) < table->retention_us) {
+        if (election_map_size(&table->map) <= max_entries && !is_expired(entry, now)) {
             return;
         }
         at = at->next;
@@ -69,12 +79,16 @@ static struct tracked_election *touch(struct tracking_table *table, struct str k
 {
     trim(table, now, METRICS_TRACKED_MAX);
     struct tracked_election *entry = election_map_find(&table->map, kind, election);
-    if (entry != NULL) {
+    if (entry != NULL && is_expired(entry, now)) {
+        drop(table, entry);
+    } else if (entry != NULL) {
         list_move(&table->by_age, &entry->link);
         return entry;
     }
     trim(table, now, METRICS_TRACKED_MAX - 1);
     entry = election_map_add(&table->map, sizeof *entry, kind, election);
+    entry->is_in_group = shard_name_parse(election, &(struct shard_name){.is_slot = false});
+    entry->retention_us = table->retention_us;
     entry->first = now;
     entry->last = now;
     list_insert(&table->by_age, &entry->link);
@@ -153,11 +167,14 @@ void metrics_elections_mark_job(struct metrics_elections *elections, struct str 
 }
 
 static void record_vacancy(struct tracking_table *table, struct str kind, struct str election,
-                           const char *reason, struct mono now)
+                           const char *reason, int64_t retention_us, struct mono now)
 {
     pthread_mutex_lock(&table->lock);
     struct tracked_election *entry = touch(table, kind, election, now);
     entry->last = now;
+    if (retention_us > entry->retention_us) {
+        entry->retention_us = retention_us;
+    }
     if (reason != NULL) {
         entry->reason = reason;
     }
@@ -178,9 +195,11 @@ static void forget_vacancy(struct tracking_table *table, struct str kind, struct
 }
 
 void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
-                              const char *reason, struct mono now)
+                              const char *reason, int32_t term_ms, struct mono now)
 {
-    record_vacancy(&elections->vacant, kind, election, reason, now);
+    int64_t term_us = (int64_t)term_ms * 1000;
+    record_vacancy(&elections->vacant, kind, election, reason,
+                   term_us < METRICS_WAITING_MAX_US ? term_us : METRICS_WAITING_MAX_US, now);
 }
 
 void metrics_elections_led(struct metrics_elections *elections, struct str kind, struct str election)
@@ -192,7 +211,7 @@ void metrics_elections_group(struct metrics_elections *elections, struct str kin
                              bool has_vacancy, struct mono now)
 {
     if (has_vacancy) {
-        record_vacancy(&elections->vacant_groups, kind, group, NULL, now);
+        record_vacancy(&elections->vacant_groups, kind, group, NULL, 0, now);
     } else {
         forget_vacancy(&elections->vacant_groups, kind, group);
     }
@@ -205,9 +224,15 @@ struct ranked {
     int64_t rank;
 };
 
-/* Ties are broken by hash, so that consecutive scrapes select the same elections. */
+/*
+ * Shards and slots come last, so that one large group cannot displace all other elections. Ties are broken by
+ * hash, so that consecutive scrapes select the same elections.
+ */
 static bool outranks(struct ranked a, struct ranked b)
 {
+    if (a.entry->is_in_group != b.entry->is_in_group) {
+        return b.entry->is_in_group;
+    }
     return a.rank != b.rank ? a.rank > b.rank : a.entry->key.node.hash > b.entry->key.node.hash;
 }
 
@@ -222,13 +247,14 @@ static void select_top(struct tracking_table *table, struct mono now,
 {
     struct ranked top[METRICS_NAMED_MAX + 1];
     size_t n = 0;
+    size_t outside_groups = 0;
     out->total = 0;
     pthread_mutex_lock(&table->lock);
     trim(table, now, METRICS_TRACKED_MAX);
     for (const struct list *at = table->by_age.next; at != &table->by_age; at = at->next) {
         const struct tracked_election *entry = CONTAINER_OF(at, struct tracked_election, link);
         struct ranked next = {entry, rank(entry, now)};
-        if (next.rank <= 0) {
+        if (next.rank <= 0 || is_expired(entry, now)) {
             continue;
         }
         size_t i = n;
@@ -238,6 +264,7 @@ static void select_top(struct tracking_table *table, struct mono now,
         top[i] = next;
         n += n < METRICS_NAMED_MAX;
         out->total++;
+        outside_groups += !entry->is_in_group;
     }
     for (size_t i = 0; i < n; i++) {
         const struct tracked_election *entry = top[i].entry;
@@ -247,6 +274,7 @@ static void select_top(struct tracking_table *table, struct mono now,
                                                  .value = value(entry, now)};
     }
     out->n = n;
+    out->dropped = outside_groups > n ? outside_groups - n : 0;
     pthread_mutex_unlock(&table->lock);
 }
 
@@ -279,10 +307,20 @@ static int64_t vacant_us(const struct tracked_election *entry, struct mono now)
     return us >= 1000000 ? us : 0;
 }
 
+static uint64_t attempted_seconds(const struct tracked_election *entry, struct mono now)
+{
+    return vacant_seconds(entry, mono_max(entry->first, entry->last));
+}
+
+static int64_t attempted_us(const struct tracked_election *entry, struct mono now)
+{
+    return vacant_us(entry, entry->last);
+}
+
 void metrics_elections_leaderless(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                   struct metrics_election_list *out)
 {
-    select_top(&elections->vacant, now, vacant_us, vacant_seconds, arena, out);
+    select_top(&elections->vacant, now, attempted_us, attempted_seconds, arena, out);
 }
 
 void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,

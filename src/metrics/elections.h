@@ -25,8 +25,13 @@
 #define METRICS_RECENT_MIN 5
 #define METRICS_WINDOW_US  INT64_C(300000000)
 
-/* An election or group stays listed as vacant for this long after its vacancy was last recorded. */
-#define METRICS_WAITING_US INT64_C(30000000)
+/*
+ * An election or group stays listed as vacant for this long after its vacancy was last recorded. A candidate's
+ * term extends that time up to METRICS_WAITING_MAX_US, because clients pause between attempts for a fraction of
+ * their term, and alternate between agents.
+ */
+#define METRICS_WAITING_US     INT64_C(30000000)
+#define METRICS_WAITING_MAX_US INT64_C(1800000000)
 
 struct metrics_elections;
 
@@ -47,10 +52,10 @@ void metrics_elections_mark_job(struct metrics_elections *elections, struct str 
 /*
  * Records that the election is vacant. Call it when a campaign fails although the election has no leader.
  * `reason` is the cause of the vacancy and must be a string literal. If `reason` is NULL, the previous reason
- * is kept.
+ * is kept. `term_ms` is the candidate's term, or 0 if it is unknown.
  */
 void metrics_elections_vacant(struct metrics_elections *elections, struct str kind, struct str election,
-                              const char *reason, struct mono now);
+                              const char *reason, int32_t term_ms, struct mono now);
 
 /*
  * Records that the election has a leader. Takes a lock only if at least one election is recorded as vacant.
@@ -78,6 +83,8 @@ struct metrics_election_list {
     struct metrics_election rows[METRICS_NAMED_MAX];
     size_t n;
     size_t total; /* The number of matching elections, including those beyond `rows`. */
+    size_t
+        dropped; /* The number beyond `rows`, without shards and slots, which their group's series cover. */
 };
 
 /*
@@ -90,11 +97,15 @@ void metrics_elections_changing(struct metrics_elections *elections, struct mono
 
 /*
  * Lists the elections that have been without a leader longest, ignoring vacancies under a second. A row's
- * value is the length of the vacancy in seconds.
+ * value is the time in seconds from the first failed attempt to the last. It does not grow after the
+ * candidates have left.
  */
 void metrics_elections_leaderless(struct metrics_elections *elections, struct mono now, struct arena *arena,
                                   struct metrics_election_list *out);
 
-/* Like metrics_elections_leaderless(), for shard groups. The group's name is in `election`. */
+/*
+ * Like metrics_elections_leaderless(), for shard groups. The group's name is in `election`, and the value is the
+ * time since the vacancy began.
+ */
 void metrics_elections_vacant_groups(struct metrics_elections *elections, struct mono now,
                                      struct arena *arena, struct metrics_election_list *out);

@@ -38,8 +38,6 @@ struct metrics_worker {
     worker_counter streams[METRICS_ACTION_COUNT]; /* Currently open streams. */
     worker_counter unavailable;
     worker_counter changes[METRICS_KINDS_MAX + 1][ACTION_COUNT];
-    worker_counter reassignments[METRICS_KINDS_MAX + 1];
-    atomic_bool has_groups[METRICS_KINDS_MAX + 1];
     /*
      * The latency histograms of store operations. Entries are only appended. n_series is incremented after an
      * entry is initialized, so a concurrent scrape never sees a partial one.
@@ -58,6 +56,7 @@ struct metrics {
     struct str labels; /* The constant labels, already escaped: agent="x",zone="y". */
     struct kinds kinds;
     struct metrics_elections *elections;
+    struct metrics_groups *groups;
     pthread_mutex_t jobs_lock;
     struct metrics_jobs *jobs; /* NULL while the jobs are unknown. */
     struct wall started;

@@ -58,6 +58,7 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
         job.failed_attempts = attempt->number - 1;
     }
     jobs->total[job.state]++;
+    jobs->unhealthy += !is_healthy(&job);
     struct metrics_job *row = row_for(jobs, &job);
     if (row != NULL) {
         job.kind = arena_str(&jobs->arena, kind);

@@ -30,6 +30,7 @@ struct metrics_jobs {
      * this index.
      */
     size_t healthy;
+    size_t unhealthy;                   /* Failing and overdue jobs, including those beyond `rows`. */
     uint64_t total[METRICS_JOB_STATES]; /* Jobs per state, including those beyond `rows`. */
 };
 

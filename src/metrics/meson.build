@@ -3,6 +3,7 @@ metrics_lib = static_library(
   files(
     'elections.c',
     'family.c',
+    'groups.c',
     'jobs.c',
     'kinds.c',
     'metrics.c',

@@ -5,6 +5,7 @@
 
 #include "base/mem.h"
 #include "metrics/elections.h"
+#include "metrics/groups.h"
 #include "metrics/internal.h"
 #include "metrics/jobs.h"
 
@@ -48,6 +49,7 @@ struct metrics *metrics_new(const struct metrics_options *options)
     set_bounds(metrics, options->buckets, options->n_buckets);
     kinds_init(&metrics->kinds);
     metrics->elections = metrics_elections_new(options->seed);
+    metrics->groups = metrics_groups_new(options->seed);
     pthread_mutex_init(&metrics->jobs_lock, NULL);
     metrics->started = options->started;
     metrics->version = copy(options->version);
@@ -85,6 +87,7 @@ void metrics_free(struct metrics *metrics)
     mem_free(metrics->workers);
     kinds_fini(&metrics->kinds);
     metrics_elections_free(metrics->elections);
+    metrics_groups_free(metrics->groups);
     metrics_jobs_free(metrics->jobs);
     pthread_mutex_destroy(&metrics->jobs_lock);
     mem_free((char *)metrics->labels.p);
@@ -102,6 +105,11 @@ struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker)
 struct metrics_elections *metrics_elections(struct metrics *metrics)
 {
     return metrics->elections;
+}
+
+struct metrics_groups *metrics_groups(struct metrics *metrics)
+{
+    return metrics->groups;
 }
 
 void metrics_set_jobs(struct metrics *metrics, struct metrics_jobs *jobs)
@@ -153,13 +161,6 @@ void metrics_unavailable(struct metrics_worker *worker)
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason)
 {
     count(&worker->changes[kinds_index(&worker->metrics->kinds, kind)][reason], 1);
-}
-
-void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n)
-{
-    unsigned index = kinds_index(&worker->metrics->kinds, kind);
-    count(&worker->reassignments[index], n);
-    atomic_store_explicit(&worker->has_groups[index], true, memory_order_relaxed);
 }
 
 static struct worker_series *add_series(struct metrics_worker *worker, unsigned n, const char *node,

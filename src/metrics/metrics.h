@@ -20,6 +20,7 @@
 
 struct metrics;
 struct metrics_elections;
+struct metrics_groups;
 struct metrics_jobs;
 struct metrics_worker;
 
@@ -70,6 +71,7 @@ struct metrics_options {
  */
 #define METRICS_KINDS_MAX        100
 #define METRICS_STORE_SERIES_MAX 64
+#define METRICS_SERVERS_MAX      15
 
 /*
  * Copies the options. Call metrics_free() only after all workers have stopped, because it frees their
@@ -79,8 +81,9 @@ struct metrics *metrics_new(const struct metrics_options *options);
 void metrics_free(struct metrics *metrics);
 struct metrics_worker *metrics_worker(struct metrics *metrics, unsigned worker);
 
-/* Any thread can call this. See elections.h. */
+/* Any thread can call these. See elections.h and groups.h. */
 struct metrics_elections *metrics_elections(struct metrics *metrics);
+struct metrics_groups *metrics_groups(struct metrics *metrics);
 /*
  * Replaces the list of jobs (jobs.h) and takes ownership of it. NULL means that the jobs are unknown. Any
  * thread can call this.
@@ -101,11 +104,6 @@ void metrics_unavailable(struct metrics_worker *worker);
  */
 void metrics_stream(struct metrics_worker *worker, enum metrics_action action, int change);
 void metrics_leader_change(struct metrics_worker *worker, struct str kind, enum election_action reason);
-/*
- * Adds `n` to the kind's count of reassigned shards. Passing 0 creates the series with the value 0.
- * Prometheus needs that earlier sample to detect the first increase.
- */
-void metrics_shard_reassignments(struct metrics_worker *worker, struct str kind, uint64_t n);
 /*
  * Records the latency of a store operation. `node` and `operation` are not copied and must outlive the
  * metrics. Each combination of `node`, `operation` and `success` is a series. Once a worker has
@@ -140,10 +138,15 @@ struct metrics_gauges {
     uint64_t numbers[METRICS_FAMILY_COUNT]; /* The values of the NUMBER rows in metrics.def. */
     /* Calls row() with each kind and its number of elections. */
     void (*elections)(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg);
+    /* Calls row() with each election in metric.required_elections whose state is known. */
+    void (*required)(void *arg,
+                     void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+                     void *row_arg);
     void *arg;
     struct mono now;
-    const char *store; /* The store's type, such as "redis". */
-    char store_id[32]; /* Empty until the ID is known. */
+    const char *store;                        /* The store's type, such as "redis". */
+    char store_id[32];                        /* Empty until the ID is known. */
+    uint64_t server_ids[METRICS_SERVERS_MAX]; /* See struct store_metrics. */
     /*
      * Returns true if the client that requests the metrics may see this election's name. If NULL, all names
      * are visible.

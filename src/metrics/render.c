@@ -11,6 +11,7 @@
 #include "core/shards/name.h"
 #include "metrics/elections.h"
 #include "metrics/family.h"
+#include "metrics/groups.h"
 #include "metrics/internal.h"
 #include "metrics/jobs.h"
 #include "metrics/process.h"
@@ -24,6 +25,7 @@ struct scrape {
     struct metrics_election_list changing;
     struct metrics_election_list leaderless;
     struct metrics_election_list vacant_groups;
+    struct metrics_group_list groups;
 };
 
 /* The sum of one histogram over all workers. */
@@ -354,58 +356,80 @@ static void samples_leaderless_elections(struct scrape *scrape)
     end_sample(scrape, scrape->leaderless.total);
 }
 
+static void has_leader_sample(void *arg, struct str kind, struct str election, bool has_leader)
+{
+    if (begin_named(arg, METRICS_ID_has_leader, kind, election)) {
+        end_sample(arg, has_leader);
+    }
+}
+
+static void samples_has_leader(struct scrape *scrape)
+{
+    if (scrape->gauges != NULL && scrape->gauges->required != NULL) {
+        scrape->gauges->required(scrape->gauges->arg, has_leader_sample, scrape);
+    }
+}
+
+/* Like begin_named(), with the labels `kind` and `group`. */
+static bool begin_group(struct scrape *scrape, enum metrics_id id, struct str kind, struct str group)
+{
+    char pattern[GROUP_BYTES_MAX + sizeof ".*"];
+    (void)snprintf(pattern, sizeof pattern, "%.*s.*", STR_ARG(group));
+    if (!may_view(scrape, kind, str_of(pattern))) {
+        return false;
+    }
+    begin_sample(scrape, id, "");
+    add_label(scrape, "kind", kind);
+    add_label(scrape, "group", group);
+    return true;
+}
+
 static void samples_shard_vacancy(struct scrape *scrape)
 {
     for (size_t i = 0; i < scrape->vacant_groups.n; i++) {
         const struct metrics_election *row = &scrape->vacant_groups.rows[i];
-        char pattern[GROUP_BYTES_MAX + sizeof ".*"];
-        (void)snprintf(pattern, sizeof pattern, "%.*s.*", STR_ARG(row->election));
-        if (may_view(scrape, row->kind, str_of(pattern))) {
-            begin_sample(scrape, METRICS_ID_shard_vacancy, "");
-            add_label(scrape, "kind", row->kind);
-            add_label(scrape, "group", row->election);
+        if (begin_group(scrape, METRICS_ID_shard_vacancy, row->kind, row->election)) {
             end_sample(scrape, row->value);
         }
     }
 }
 
-/*
- * Adds every worker's count of reassigned shards for this kind to *total. Returns true if any worker has ever
- * seen a shard group of this kind.
- */
-static bool add_reassignments(const struct scrape *scrape, unsigned kind, uint64_t *total)
+static void group_samples(struct scrape *scrape, enum metrics_id id)
 {
-    bool has_groups = false;
-    for (unsigned i = 0; i < scrape->metrics->n_workers; i++) {
-        const struct metrics_worker *worker = scrape->metrics->workers[i];
-        has_groups |= atomic_load_explicit(&worker->has_groups[kind], memory_order_relaxed);
-        *total += worker_read(&worker->reassignments[kind]);
+    for (size_t i = 0; i < scrape->groups.n; i++) {
+        const struct metrics_group *row = &scrape->groups.rows[i];
+        if (begin_group(scrape, id, row->kind, row->name)) {
+            end_sample(scrape, id == METRICS_ID_group_members    ? (uint64_t)row->members
+                               : id == METRICS_ID_shard_failures ? row->repeated_failures
+                                                                 : row->reassignments);
+        }
     }
-    return has_groups;
-}
-
-static void kind_reassignments(struct scrape *scrape, struct str kind, uint64_t total)
-{
-    begin_sample(scrape, METRICS_ID_shard_reassignments, "");
-    add_label(scrape, "kind", kind);
-    end_sample(scrape, total);
 }
 
 static void samples_shard_reassignments(struct scrape *scrape)
 {
-    uint64_t others = 0;
-    bool has_others = add_reassignments(scrape, KINDS_OTHER, &others);
-    unsigned known = kinds_count(&scrape->metrics->kinds);
-    for (unsigned i = 0; i < known; i++) {
-        uint64_t total = 0;
-        if (is_named_other(scrape, i)) {
-            has_others |= add_reassignments(scrape, i, &others);
-        } else if (add_reassignments(scrape, i, &total)) {
-            kind_reassignments(scrape, kind_label(scrape, i), total);
+    group_samples(scrape, METRICS_ID_shard_reassignments);
+}
+
+static void samples_shard_failures(struct scrape *scrape)
+{
+    group_samples(scrape, METRICS_ID_shard_failures);
+}
+
+static void samples_group_members(struct scrape *scrape)
+{
+    group_samples(scrape, METRICS_ID_group_members);
+}
+
+static void samples_group_shards(struct scrape *scrape)
+{
+    for (size_t i = 0; i < scrape->groups.n; i++) {
+        const struct metrics_group *row = &scrape->groups.rows[i];
+        for (int vacant = 0; vacant < 2 && begin_group(scrape, METRICS_ID_group_shards, row->kind, row->name);
+             vacant++) {
+            add_label(scrape, "state", str_of(vacant ? "vacant" : "owned"));
+            end_sample(scrape, (uint64_t)(vacant ? row->vacant : row->owned));
         }
-    }
-    if (has_others) {
-        kind_reassignments(scrape, STR("other"), others);
     }
 }
 
@@ -465,6 +489,49 @@ static void samples_job_failed(struct scrape *scrape)
 static void samples_job_due(struct scrape *scrape)
 {
     job_samples(scrape, METRICS_ID_job_due);
+}
+
+static void dropped_sample(struct scrape *scrape, const char *type, uint64_t n)
+{
+    begin_sample(scrape, METRICS_ID_dropped, "");
+    add_label(scrape, "type", str_of(type));
+    end_sample(scrape, n);
+}
+
+static void samples_dropped(struct scrape *scrape)
+{
+    const struct metrics_jobs *jobs = scrape->metrics->jobs;
+    uint64_t all_jobs = 0;
+    uint64_t failing_jobs = 0;
+    if (jobs != NULL) {
+        for (enum job_state state = 0; state < METRICS_JOB_STATES; state++) {
+            all_jobs += jobs->total[state];
+        }
+        all_jobs -= jobs->n;
+        failing_jobs = jobs->unhealthy > jobs->n ? jobs->unhealthy - jobs->n : 0;
+    }
+    dropped_sample(scrape, "leaderless_elections", scrape->leaderless.dropped);
+    dropped_sample(scrape, "changing_elections", scrape->changing.dropped);
+    dropped_sample(scrape, "groups", scrape->groups.dropped);
+    dropped_sample(scrape, "vacant_groups", scrape->vacant_groups.dropped);
+    dropped_sample(scrape, "failing_jobs", failing_jobs);
+    dropped_sample(scrape, "healthy_jobs", all_jobs - failing_jobs);
+}
+
+static void samples_store_server_info(struct scrape *scrape)
+{
+    for (size_t i = 0; scrape->gauges != NULL && i < METRICS_SERVERS_MAX; i++) {
+        const uint64_t *ids = scrape->gauges->server_ids;
+        size_t first = 0; /* Two configured addresses can lead to one server. */
+        while (ids[first] != ids[i]) {
+            first++;
+        }
+        if (ids[i] != 0 && first == i) {
+            begin_sample(scrape, METRICS_ID_store_server_info, "");
+            buf_format(scrape->out, ",server_id=\"%016" PRIx64 "\"", ids[i]);
+            end_sample(scrape, 1);
+        }
+    }
 }
 
 static void samples_store_info(struct scrape *scrape)
@@ -675,6 +742,7 @@ void metrics_render(struct metrics *metrics, const struct metrics_gauges *gauges
         metrics_elections_changing(metrics->elections, gauges->now, &names, &scrape.changing);
         metrics_elections_leaderless(metrics->elections, gauges->now, &names, &scrape.leaderless);
         metrics_elections_vacant_groups(metrics->elections, gauges->now, &names, &scrape.vacant_groups);
+        metrics_groups_list(metrics->groups, gauges->now, &names, &scrape.groups);
     }
     pthread_mutex_lock(&metrics->jobs_lock);
     for (enum metrics_id i = 0; i < METRICS_FAMILY_COUNT; i++) {

@@ -11,6 +11,7 @@ from harness.calls import Client
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.pairs import duration, eventually, postgres_for, skip
+from harness.shards import Member, settle
 
 
 @pytest.fixture(params=["embedded", "redis", pytest.param("postgres", marks=pytest.mark.thorough)])
@@ -107,6 +108,19 @@ def test_a_hold_off_is_reported_as_the_reason_of_a_vacancy(agents, request, cloc
     clock.wait_for(reported, "the vacancy")
 
 
+def test_a_hold_off_is_no_vacancy_while_the_leader_keeps_its_lease(agents, redis, clock):
+    first, second = (agents(name, DRIVER=None, STORE=redis.url).start() for name in ("first", "second"))
+    renewal = {"leader": "ann", "term": 300000, "token": campaign(first, "kept", "ann", 300000)["token"]}
+    redis.kill()
+    redis.start()
+    eventually(lambda: clock.call(first.json, "PATCH", "/election/kept", renewal)[0] == 200 and second.ready(), "the restored lease")
+
+    def vacancies():
+        return [campaign(second, name, "bob", 300000) and second.metric("election_agent_leaderless_seconds", election=name) for name in ("kept", "new")]
+    eventually(lambda: (vacancies()[1] or 0) >= 5, "the vacancy of the other election")
+    eventually(lambda: vacancies()[0] is None, "no vacancy")
+
+
 def test_requested_waiting_is_not_latency(agent, clock):
     for election, term in [("job", 30000), ("other", 60000), ("drained", 30000)]:
         assert campaign(agent, election, "ann", term)["elected"]
@@ -159,6 +173,54 @@ def test_a_hold_stream_is_logged_as_the_caller(agent):
 def check_config(agent):
     return subprocess.run([BUILD / "election-agent", "--check-config"], env=agent.environment(), cwd=agent.directory, capture_output=True,
                           text=True, timeout=60)
+
+
+def test_required_elections_are_read_from_the_store(agents, redis, clock):
+    first = agents("first", DRIVER=None, STORE=redis.url, METRIC_REQUIRED_ELECTIONS="job, default/job, billing/a/b").start()
+    second = agents("second", DRIVER=None, STORE=redis.url).start()
+
+    def series():
+        return re.findall(r'^election_agent_has_leader.*kind="(.*)",election="(.*)"} (.)', first.http("GET", "/metrics")[2], re.M)
+    assert campaign(second, "job", "ann", 600000)["elected"]
+    eventually(lambda: series() == [("default", "job", "1"), ("billing", "a/b", "0")], "both elections")
+    assert second.json("DELETE", "/election/job", {"leader": "ann"})[0] == 200
+    eventually(lambda: series() == [("default", "job", "0"), ("billing", "a/b", "0")], "the resignation")
+    redis.kill()
+    eventually(lambda: series() == [] and first.metric("election_agent_store_available") == 0, "the outage")
+    assert first.metric("election_agent_store_server_info") is None
+
+    invalid = check_config(agents(METRIC_REQUIRED_ELECTIONS="billing/"))
+    assert invalid.returncode == 78 and "metric.required_elections: election" in invalid.stderr
+
+
+def test_a_group_is_reported_with_its_failures_and_after_its_last_member(pair):
+    first, second = pair
+    ann = Member(second, "ann", shards=3, term=600000)
+    ann.assign()
+    ann.take([0, 1])
+    for _ in range(6):
+        ann.release([1])
+        ann.take([1])
+
+    def state():
+        return [second.metric("election_agent_group_members", group="orders"), second.metric("election_agent_shard_repeated_failures_total"),
+                *(second.metric("election_agent_group_shards", state=state) for state in ("owned", "vacant"))]
+    eventually(lambda: state() == [1, 2, 2, 1], "the group")
+    assert Member(first, "bob", shards=4).error() == (409, "HELD")
+    wait_for(lambda: [line["member"] for line in logged(first, "shard count mismatch; the member cannot join")] == ["bob"], "the warning")
+    ann.leave()
+    eventually(lambda: state()[0] == 0, "the departure")
+
+
+def test_rebalancing_is_not_a_shard_failure(agent):
+    ann, bob = Member(agent, "ann", shards=2, term=600000), Member(agent, "bob", shards=2, term=600000)
+    settle([ann])
+    for _ in range(4):  # shard 1 is released eight times, four of them by a member that leaves
+        bob.assign()
+        settle([ann, bob])
+        bob.leave()
+        settle([ann])
+    assert agent.metric("election_agent_shard_repeated_failures_total") == 0
 
 
 def test_a_lost_store_setting_is_reported(agents):

@@ -1,6 +1,6 @@
 /*
  * Passes the results of campaigns, handovers and resignations to the metrics and to the log of leader
- * changes. It keeps no state, and runs on the request's worker thread.
+ * changes. It runs on the request's worker thread.
  */
 #pragma once
 

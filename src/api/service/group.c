@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "core/election_map.h"
 #include "metrics/elections.h"
+#include "metrics/groups.h"
 
 #define ROUND_INTERVAL_MS 50
 #define ROUND_RETRY_MS    1000
@@ -115,7 +116,17 @@ static void report_vacancies(struct group *group, const struct shard_plan *plan,
     struct mono now = loop_now(worker->loop);
     struct metrics_elections *elections = metrics_elections(worker->api->options.metrics);
     metrics_elections_group(elections, group->kind, group->name, update->vacant > 0, now);
-    metrics_shard_reassignments(worker->metrics, group->kind, (uint64_t)update->reassigned);
+    struct metrics_group_update state = {.members = plan->n_members,
+                                         .shards = plan->n_shards,
+                                         .reassigned = update->reassigned,
+                                         .term_ms = group->term_ms};
+    for (int i = 0; i < plan->n_shards; i++) {
+        const struct plan_shard *shard = &plan->shards[i];
+        state.owned += shard->leader.n > 0;
+        state.moving[i] = shard->owner != NO_MEMBER && shard->owner != shard->assignee;
+    }
+    metrics_groups_update(metrics_groups(worker->api->options.metrics), group->kind, group->name, &state,
+                          now);
     uint64_t suppressed = 0;
     if (update->reassigned > 0 && log_limit_allow(&group->per_worker->groups->warnings, now, &suppressed)) {
         int shard = update->first_reassigned;
@@ -164,6 +175,11 @@ static void end_round(struct group *group, enum err err)
     group->rows = NULL;
     arena_reset(&group->arena);
     group->in_round = false;
+    if (group->calls == 0 && group->vacancies.n_shards == 0) {
+        /* The last member has left, so there are no vacancies to remember for its next call. */
+        loop_timer_start(group->worker->loop, &group->idle,
+                         mono_add_ms(loop_now(group->worker->loop), ROUND_INTERVAL_MS));
+    }
     bool retries = err != EA_OK && !list_is_empty(&group->waiting);
     request_round(group, retries ? mono_add_ms(loop_now(group->worker->loop), ROUND_RETRY_MS) : MONO_NEVER);
 }

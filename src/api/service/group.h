@@ -3,8 +3,9 @@
  * group for each shard group. The worker lists the group's leases once, and uses the result for all waiting
  * calls. One such listing is called a round (core/shards/DESIGN.md, A2).
  *
- * The API owns `struct groups`. A struct group is freed one term after the last group_close(). Functions run
- * on the worker thread that owns the struct group, except where noted.
+ * The API owns `struct groups`. A struct group is freed one term after the last group_close(), or when the
+ * group has no members left. Functions run on the worker thread that owns the struct group, except where
+ * noted.
  */
 #pragma once
 

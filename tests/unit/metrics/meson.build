@@ -1,5 +1,5 @@
 # One test program a source file; a test links only what its room may use.
-foreach name : ['elections', 'family', 'kinds', 'metrics', 'process', 'render']
+foreach name : ['elections', 'family', 'groups', 'kinds', 'metrics', 'process', 'render']
   exe = executable(
     'test_metrics_' + name,
     ['test_' + name + '.c', 'support.c'],

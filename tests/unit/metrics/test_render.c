@@ -9,6 +9,7 @@
 
 #include "metrics/elections.h"
 #include "metrics/family.h"
+#include "metrics/groups.h"
 #include "metrics/jobs.h"
 
 static void two_kinds(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg)
@@ -24,6 +25,13 @@ static void one_node(void *arg, void (*row)(void *row_arg, const char *node, int
     row(row_arg, "embedded", 1);
 }
 
+static void one_required(void *arg,
+                         void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+                         void *row_arg)
+{
+    row(row_arg, STR("default"), STR("scheduler"), false);
+}
+
 static const struct metrics_gauges gauges = {
     .connections = {{1, 2}, {3, 4}},
     .elections = two_kinds,
@@ -31,6 +39,8 @@ static const struct metrics_gauges gauges = {
     .now = {5000000},
     .store = "embedded",
     .store_id = "0123",
+    .server_ids = {7, 0, 7},
+    .required = one_required,
 };
 
 static const struct job_record failed_job = {
@@ -54,14 +64,18 @@ static struct metrics *make_full(void)
         }
         metrics_unavailable(worker);
         metrics_leader_change(worker, STR("default"), ACTION_ELECTED);
-        metrics_shard_reassignments(worker, STR("default"), 1);
         metrics_store_operation(worker, "embedded", "commit", true, 10);
         metrics_store_operation(worker, "embedded", "commit", false, 10);
     }
     for (int i = 0; i < METRICS_RECENT_MIN; i++) {
         metrics_elections_new_leader(metrics_elections(m), STR("default"), STR("flapping"), (struct mono){1});
     }
-    metrics_elections_vacant(metrics_elections(m), STR("default"), STR("\"\\"), "hold_off", (struct mono){0});
+    metrics_elections_vacant(metrics_elections(m), STR("default"), STR("\"\\"), "hold_off", 0,
+                             (struct mono){0});
+    metrics_elections_vacant(metrics_elections(m), STR("default"), STR("\"\\"), NULL, 0, gauges.now);
+    metrics_groups_update(
+        metrics_groups(m), STR("default"), STR("orders"),
+        &(struct metrics_group_update){.members = 1, .shards = 3, .owned = 2, .term_ms = 60000}, gauges.now);
     metrics_elections_group(metrics_elections(m), STR("default"), STR("orders"), true, (struct mono){0});
     struct metrics_jobs *jobs = metrics_jobs_new();
     metrics_jobs_add(jobs, STR("default"), STR("job"), &failed_job, false, (struct wall){INT64_C(300000000)});
@@ -131,6 +145,8 @@ static void a_job_that_is_being_retried_keeps_its_series_among_too_many_healthy_
     struct buf page = render(m, NULL, false);
     assert_sample(&page, "election_agent_job_failed_attempts" JOB "}", "1");
     assert_sample(&page, "election_agent_jobs{agent=\"a\",state=\"ok\"}", "2010");
+    assert_sample(&page, "election_agent_dropped_series{agent=\"a\",type=\"healthy_jobs\"}", "12");
+    assert_sample(&page, "election_agent_dropped_series{agent=\"a\",type=\"failing_jobs\"}", "0");
     buf_fini(&page);
     metrics_free(m);
 }
