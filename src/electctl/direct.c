@@ -383,6 +383,11 @@ bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES])
     return direct->status.state == STORE_UP;
 }
 
+void direct_server_ids(struct direct *direct, uint64_t out[STORE_SERVERS_MAX])
+{
+    store_metrics(direct->store, &(struct store_metrics){.server_ids = out});
+}
+
 void direct_close(struct direct *direct)
 {
     if (direct->store != NULL) {

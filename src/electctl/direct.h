@@ -29,6 +29,9 @@ void direct_close(struct direct *direct);
 /* Waits briefly for the store's ID. Returns false if the store is unavailable. The ID is empty if the store has none yet. */
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
+/* Copies the IDs of the servers in use (see struct store_metrics). The caller zeroes `out`. */
+void direct_server_ids(struct direct *direct, uint64_t out[STORE_SERVERS_MAX]);
+
 /*
  * Executes an election request directly on the store. This is the counterpart of request_election(), which
  * sends the request to an agent. All members of `fields` except drain_ms are ignored. OP_LIST_CHECKPOINTS

@@ -13,6 +13,7 @@
 #define REQUEST_TIMEOUT_MS INT64_C(5000)
 #define EVENT_MS           INT64_C(3000) /* how long to wait for an event */
 #define SILENCE_MS         INT64_C(40000)
+#define FAILING_S          10 /* campaigns that fail for less time may be due to a store restart */
 #define FILES_USED_MAX     0.9
 #define ABOUT_BYTES        300
 #define TEST_NAME          "electctl-doctor" /* name of the test election and its candidate */
@@ -72,6 +73,39 @@ static void check_nodes(struct agent_check *check)
     }
 }
 
+static void read_server_ids(struct agent_check *check)
+{
+    struct str rest = buf_str(&check->response.text);
+    struct sample sample;
+    char id[SAMPLE_LABEL_BYTES];
+    json_t *ids = json_object();
+    while (metrics_parser_next(&rest, "election_agent_store_server_info", &sample)) {
+        (void)json_object_set_new(ids, metrics_parser_label(&sample, "server_id", id), json_true());
+    }
+    (void)json_object_set_new_nocheck(check->doctor->server_ids, check->about, ids);
+}
+
+/* Reports elections whose campaigns the store fails. The test election can succeed while they do. */
+static void check_vacancies(struct agent_check *check)
+{
+    struct str rest = buf_str(&check->response.text);
+    struct sample sample;
+    char kind[SAMPLE_LABEL_BYTES];
+    char election[SAMPLE_LABEL_BYTES];
+    char reason[SAMPLE_LABEL_BYTES];
+    while (metrics_parser_next(&rest, "election_agent_leaderless_seconds", &sample)) {
+        (void)metrics_parser_label(&sample, "reason", reason);
+        if (sample.value >= FAILING_S &&
+            (strcmp(reason, "store_error") == 0 || strcmp(reason, "store_full") == 0)) {
+            report(check, GRADE_WRONG,
+                   "campaigns for %s/%s have failed for %.0f s (%s); run electctl elect info, or check the "
+                   "agent's log",
+                   metrics_parser_label(&sample, "kind", kind),
+                   metrics_parser_label(&sample, "election", election), sample.value, reason);
+        }
+    }
+}
+
 /*
  * Reports problems that /metrics shows, and copies the agent's version. Returns true if the agent is in
  * standby.
@@ -95,6 +129,8 @@ static bool check_metrics(struct agent_check *check, char version[SAMPLE_LABEL_B
                                   json_true());
     }
     check_nodes(check);
+    check_vacancies(check);
+    read_server_ids(check);
     double files = sum_of(&check->response, "process_open_fds");
     double files_max = sum_of(&check->response, "process_max_fds");
     if (files_max > 0 && files > files_max * FILES_USED_MAX) {

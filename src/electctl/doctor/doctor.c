@@ -1,6 +1,7 @@
 /* electctl doctor: collects and prints findings about agents (agent.c) and about the store. */
 #include "electctl/doctor/doctor.h"
 
+#include <inttypes.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -126,11 +127,27 @@ static enum err examine_store(struct doctor *doctor, const struct election_confi
     return err;
 }
 
+/* Returns true if both sides report the IDs of their servers, and have none in common. */
+static bool uses_other_servers(const json_t *agents_ids, const uint64_t ids[STORE_SERVERS_MAX])
+{
+    bool any = false;
+    for (size_t i = 0; i < STORE_SERVERS_MAX; i++) {
+        char text[STORE_ID_BYTES];
+        (void)snprintf(text, sizeof text, "%016" PRIx64, ids[i]);
+        if (json_object_get(agents_ids, text) != NULL) {
+            return false;
+        }
+        any = any || ids[i] != 0;
+    }
+    return any && json_object_size(agents_ids) > 0;
+}
+
 static void compare_store_ids(struct doctor *doctor, const struct invocation *invocation,
                               const struct election_config *config)
 {
     struct direct *direct;
     char id[STORE_ID_BYTES];
+    uint64_t server_ids[STORE_SERVERS_MAX] = {0};
     char text[300];
     const char *host;
     json_t *agents_id;
@@ -138,6 +155,7 @@ static void compare_store_ids(struct doctor *doctor, const struct invocation *in
         return; /* examine_store() has reported the cause */
     }
     bool available = direct_store_id(direct, id);
+    direct_server_ids(direct, server_ids);
     direct_close(direct);
     json_object_foreach(doctor->store_ids, host, agents_id)
     {
@@ -148,6 +166,10 @@ static void compare_store_ids(struct doctor *doctor, const struct invocation *in
                            "leader, so configure the same store and key prefix everywhere",
                            json_string_value(agents_id), id[0] != '\0' ? "ID " : "no ID", id);
             doctor_report(doctor, GRADE_WRONG, host, text);
+        } else if (available && uses_other_servers(json_object_get(doctor->server_ids, host), server_ids)) {
+            doctor_report(doctor, GRADE_WRONG, host,
+                          "split brain: this agent uses another copy of the store that you specified; both "
+                          "can elect a leader, so configure the same server and database everywhere");
         }
     }
 }
@@ -182,6 +204,7 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
     json_array_clear(doctor->findings);
     json_object_clear(doctor->versions);
     json_object_clear(doctor->store_ids);
+    json_object_clear(doctor->server_ids);
     doctor->healthy = true;
     doctor->is_quorum_complete = true;
     struct election_config config;
@@ -212,7 +235,8 @@ int command_doctor(const struct invocation *invocation)
     struct doctor doctor = {.global = invocation->global,
                             .findings = json_array(),
                             .versions = json_object(),
-                            .store_ids = json_object()};
+                            .store_ids = json_object(),
+                            .server_ids = json_object()};
     struct error error = ERROR_NONE;
     struct mono until = mono_add_us(clock_mono(&clock_system), options->wait_us);
     int code;
@@ -234,5 +258,6 @@ int command_doctor(const struct invocation *invocation)
     json_decref(doctor.findings);
     json_decref(doctor.versions);
     json_decref(doctor.store_ids);
+    json_decref(doctor.server_ids);
     return code;
 }
