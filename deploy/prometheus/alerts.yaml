@@ -1,4 +1,6 @@
 # These rules expect a scrape job named election-agent. alerts_test.yaml tests them.
+#
+# In a rule with a range such as [2m], `for` must exceed the range. Otherwise a single event fires it.
 groups:
   - name: election-agent
     rules:
@@ -8,20 +10,54 @@ groups:
         expr: vector(0)
 
       # Elections and jobs. All agents of a store report the same ones, so these rules aggregate.
+      # The first two rules omit the shards and slots of a group, which has its own alerts.
       - alert: ElectionHasNoLeader
-        expr: max by (job, agent, kind, election, reason) (election_agent_leaderless_seconds) > 60
+        expr: >-
+          max by (job, agent, kind, election, reason) (
+            label_replace(election_agent_leaderless_seconds > 60, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)`)
+            unless on (job, agent, kind, group) election_agent_group_members)
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Election {{ $labels.kind }}/{{ $labels.election }} has waiting candidates but no leader ({{ $labels.reason }})"
           action: "Run `electctl elect info` or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts"
       - alert: ElectionFlapping
-        expr: max by (job, agent, kind, election) (increase(election_agent_new_leaders_total[5m])) > 8
+        expr: >-
+          max by (job, agent, kind, election) (
+            label_replace(increase(election_agent_new_leaders_total[5m]) > 8, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)`)
+            unless on (job, agent, kind, group) election_agent_group_members)
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.kind }}/{{ $labels.election }} keeps changing"
           action: "Search the agents' logs for `leader changed` to find the reason and the caller. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
+      - alert: ElectionRequiredLeaderMissing
+        expr: >-
+          max by (job, agent, kind, election) (election_agent_has_leader unless on (job, instance) election_agent_standby == 1) == 0
+          unless on (job, agent, kind, election) ALERTS{alertname="ElectionHasNoLeader", alertstate="firing"}
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "Election {{ $labels.kind }}/{{ $labels.election }} must always have a leader, but has none"
+          action: "Check that its candidates are running, and search their logs for connection and authentication errors. See docs/operations/monitoring.md#required-elections-and-groups"
+      # An agent reports 0 if the members use other agents, so the rule needs the series of all agents.
+      - alert: ElectionGroupHasNoMembers
+        expr: >-
+          max by (job, agent, kind, group) (election_agent_group_members) == 0
+          and on (job, agent) (election_agent_store_available == 1 unless on (job, instance) election_agent_standby == 1)
+          unless on (job, agent) election_agent_dropped_series{type="groups"} > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Group {{ $labels.kind }}/{{ $labels.group }} has no members, so none of its shards is processed"
+          action: "Check that the members are running, and read their logs. If the group is retired, silence this alert, which ends after an hour."
+      - alert: ElectionShardKeepsFailing
+        expr: max by (job, agent, kind, group) (increase(election_agent_shard_repeated_failures_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A shard of group {{ $labels.kind }}/{{ $labels.group }} keeps losing its owner"
+          action: "Find the shard on the status page, and check its owners' logs for failed work or crashes. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
       - alert: ElectionShardHasNoOwner
         expr: max by (job, agent, kind, group) (election_agent_shard_vacancy_seconds) > 60
         for: 1m
@@ -29,13 +65,14 @@ groups:
         annotations:
           summary: "Group {{ $labels.kind }}/{{ $labels.group }} has members, but a shard has no owner"
           action: "Run `electctl elect shards` to find the vacant shards, and check the logs of the members. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
-      # `for` exceeds the window, because a single crash can cause one reassignment.
       - alert: ElectionShardsReassigned
-        expr: sum by (job, agent, kind) (increase(election_agent_shard_reassignments_total[10m])) > 0
+        expr: >-
+          sum by (job, agent, kind, group) (increase(election_agent_shard_reassignments_total[10m])) > 0
+          unless on (job, agent, kind, group) ALERTS{alertname="ElectionShardKeepsFailing"}
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Members of kind {{ $labels.kind }} repeatedly fail to take their shards"
+          summary: "Members of group {{ $labels.kind }}/{{ $labels.group }} repeatedly fail to take their shards"
           action: "Search the agents' logs for `shard was not taken` to find the member, which may be hung or in a crash loop. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
       - alert: ElectionJobFailed
         expr: >-
@@ -60,16 +97,29 @@ groups:
         annotations:
           summary: "No agent of {{ $labels.agent }} can list the jobs, so the job alerts cannot fire"
           action: "Search the agent's log for `cannot list jobs`, and fix the cause that it reports."
-      # A standby site may have its own store.
+      - alert: ElectionSeriesDropped
+        expr: max by (job, agent, type) (election_agent_dropped_series{type!="healthy_jobs"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $value }} {{ $labels.type }} of {{ $labels.agent }} have no series, so their alerts cannot fire"
+          action: "Find them on the status page or with `electctl jobs`, and fix or retire them. See docs/operations/monitoring.md#series-limits"
+      # Copies of a store have the same ID, so the second part checks that all agents have a server in
+      # common. A standby site may have its own store.
       - alert: ElectionAgentsUseDifferentStores
         expr: >-
           count by (job, agent) (count by (job, agent, store_id) (
             election_agent_store_info unless on (job, instance) election_agent_standby == 1)) > 1
+          or
+          count by (job, agent) (count by (job, agent, instance) (
+            election_agent_store_server_info unless on (job, instance) election_agent_standby == 1))
+          > max by (job, agent) (count by (job, agent, server_id) (
+            election_agent_store_server_info unless on (job, instance) election_agent_standby == 1))
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The agents of {{ $labels.agent }} use {{ $value }} different stores, so an election can have several leaders"
-          action: "Compare the store_id labels of election_agent_store_info, and correct store.url or key_prefix. Give independent deployments different names (EA_NAME)."
+          summary: "The agents of {{ $labels.agent }} use different stores or copies of one, so an election can have several leaders"
+          action: "Compare the labels of election_agent_store_info and election_agent_store_server_info, and correct store.url or key_prefix. Give independent deployments different names (EA_NAME)."
 
       # Agents and their store.
       - alert: ElectionAgentDown
@@ -79,20 +129,23 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           action: "Check `systemctl status election-agent` and the log. If the agent is running, check the bearer token and CA that Prometheus uses. See docs/operations/troubleshooting.md#the-agent-does-not-start"
+      # A hold-off also fails requests. It is an incident only for an election that has no leader.
       - alert: ElectionAgentStoreUnavailable
         expr: >-
-          sum by (instance) (rate(election_agent_unavailable_total[5m])) > 0
+          sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
+          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1)
           and on () election_agent:current_alert_names == 1
-        for: 1m
+        for: 3m
         labels: {severity: critical}
         annotations: &unavailable
           summary: "The store is unavailable to {{ $labels.instance }}, so campaigns and renewals fail"
           action: "Read the cause from /readyz and restore access to the store. See docs/operations/troubleshooting.md#requests-fail-with-412"
       - alert: ElectionAgentCannotDecide
         expr: >-
-          sum by (instance) (rate(election_agent_unavailable_total[5m])) > 0
+          sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
+          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1)
           unless on () election_agent:current_alert_names == 1
-        for: 1m
+        for: 3m
         labels: {severity: critical}
         annotations: *unavailable
       - alert: ElectionAgentStoreDown
@@ -126,7 +179,7 @@ groups:
           summary: "All agents are in standby, so no leader can be elected"
           action: "Activate one site with `electctl control set-status active`. See docs/operations/high-availability.md#standby-agents"
       - alert: ElectionAgentSlow
-        expr: histogram_quantile(0.99, sum by (instance, action, le) (rate(election_agent_request_duration_seconds_bucket[5m]))) > 0.1
+        expr: histogram_quantile(0.99, sum by (instance, action, le) (rate(election_agent_request_duration_seconds_bucket[3m]))) > 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -134,15 +187,15 @@ groups:
           action: "If store latency is also high, check that server's disk, swap and slow log. Otherwise check the agent's CPU usage and search its log for `event loop stalled`."
       - alert: ElectionLeadersExpire
         expr: >-
-          sum by (instance, kind) (rate(election_agent_leader_changes_total{reason="expired"}[10m])) > 0.1
-          unless on (kind) ALERTS{alertname="ElectionFlapping"}
+          sum by (instance, kind) (rate(election_agent_leader_changes_total{reason="expired"}[5m])) > 0.1
+          unless on (kind) ALERTS{alertname=~"ElectionFlapping|ElectionShardKeepsFailing"}
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Leases of kind {{ $labels.kind }} expire frequently"
           action: "Find the elections on the status page, and check whether their leaders crash or renew too late. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
       - alert: ElectionAgentRefuses
-        expr: sum by (instance, limit) (rate(election_agent_limited_total[5m])) > 1
+        expr: sum by (instance, limit) (rate(election_agent_limited_total[3m])) > 1
         for: 5m
         labels: {severity: warning}
         annotations:

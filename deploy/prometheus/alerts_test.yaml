@@ -162,20 +162,20 @@ tests:
               action: "Run `electctl elect shards` to find the vacant shards, and check the logs of the members. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
       - {eval_time: 6m, alertname: ElectionShardHasNoOwner, exp_alerts: []}
 
-  - name: shards of one kind are reassigned every few minutes, and those of another once
+  - name: shards of one group are reassigned every few minutes, and those of another once
     interval: 1m
     input_series:
-      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="looping"}'
+      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="default",group="looping"}'
         values: "0 8x4 16x4 24x4 32x30"
-      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="once"}'
+      - series: 'election_agent_shard_reassignments_total{job="election-agent",agent="prod",instance="a",kind="default",group="once"}'
         values: "0 8x45"
     alert_rule_test:
       - {eval_time: 10m, alertname: ElectionShardsReassigned, exp_alerts: []}
       - eval_time: 17m
         alertname: ElectionShardsReassigned
         exp_alerts:
-          - exp_labels: {severity: warning, job: election-agent, agent: prod, kind: looping}
+          - exp_labels: {severity: warning, job: election-agent, agent: prod, kind: default, group: looping}
             exp_annotations:
-              summary: "Members of kind looping repeatedly fail to take their shards"
+              summary: "Members of group default/looping repeatedly fail to take their shards"
               action: "Search the agents' logs for `shard was not taken` to find the member, which may be hung or in a crash loop. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
       - {eval_time: 30m, alertname: ElectionShardsReassigned, exp_alerts: []}

@@ -25,7 +25,7 @@ def shortened(rules):
     """Minutes become seconds. The latency limit rises to just below the last bucket, which only a long poll exceeds on a busy machine."""
     rules = re.sub(r"\[\d+m\]", f"[{WINDOW_S}s]", rules)
     rules = re.sub(r"for: (\d+)m", lambda match: f"for: {min(2 * int(match[1]), WINDOW_S + 2)}s", rules)
-    for old, new in [("leaderless_seconds) > 60", "leaderless_seconds) > 2"), ("s]))) > 0.1", "s]))) > 0.99"),
+    for old, new in [("leaderless_seconds > 60", "leaderless_seconds > 2"), ("s]))) > 0.1", "s]))) > 0.99"),
                      (f'"expired"}}[{WINDOW_S}s]', '"expired"}[1m]')]:
         assert rules.count(old) == 1
         rules = rules.replace(old, new)

@@ -25,7 +25,7 @@ def queries():
 
 
 def test_an_agent_that_runs_writes_every_metric(agents, redis, clock):
-    agent = agents(DRIVER="redis", REDIS_URLS=redis.url, ZONE_NAME="east").start()
+    agent = agents(DRIVER="redis", REDIS_URLS=redis.url, ZONE_NAME="east", METRIC_REQUIRED_ELECTIONS="job").start()
     assert agent.json("POST", "/election/job", {"candidate": "a", "term": 5000})[1]["elected"]
     for i in range(5):
         assert agent.json("PUT", "/election/job", {"leader": f"c{i}", "term": 60000})[0] == 200
@@ -59,6 +59,12 @@ def test_each_alert_says_what_is_wrong_and_what_to_do():
     for rule in filter(lambda rule: "alert" in rule, group["rules"]):
         assert rule["labels"]["severity"] in ("critical", "warning")
         assert set(rule["annotations"]) == {"summary", "action"} and all(len(words) > 20 for words in rule["annotations"].values()), rule["alert"]
+
+
+def test_no_rule_fires_for_a_single_event():
+    (group,) = yaml.safe_load(ALERTS.read_text())["groups"]
+    ranges = [(rule, int(minutes)) for rule in group["rules"] for minutes in re.findall(r"\[(\d+)m\]", rule["expr"])]
+    assert ranges and [rule["alert"] for rule, minutes in ranges if int(rule["for"].removesuffix("m")) <= minutes] == []
 
 
 @pytest.mark.thorough
