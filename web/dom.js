@@ -41,11 +41,14 @@ const CLOCK = new Intl.DateTimeFormat(undefined, { hour: '2-digit', minute: '2-d
 const DAY = new Intl.DateTimeFormat(undefined, { month: 'short', day: 'numeric', hour: '2-digit', minute: '2-digit' });
 export const clock = (time) => (Math.abs(Date.now() - time) > 20 * 3600e3 ? DAY : CLOCK).format(time);
 
-// The same leader has the same colour everywhere; its name stands beside it.
+// Spreads consecutive numbers from yellow to violet. Red and its neighbors are reserved for problems.
+export const nthHue = (n) => 55 + 220 * ((0.7 + n * 0.618034) % 1);
+
+// A leader has the same color everywhere.
 export function hue(name) {
   let hash = 7;
   for (const c of name) hash = (hash * 31 + c.codePointAt(0)) >>> 0;
-  return (hash * 137.508) % 360;
+  return nthHue(hash);
 }
 
 export function dot(name) {

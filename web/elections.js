@@ -9,6 +9,9 @@ const ENDS = new Set(['resigned', 'expired', 'stepped_down']);
 const BEGINS = new Set(['elected', 'handed_over']);
 
 const BLOCKS = { hold_off: 'Hold-off', lock_delay: 'Lock delay', standby: 'Standby' };
+const ERRORS = { store_error: 'The store fails its campaigns; see the log of the agent', store_full: 'The store is full' };
+
+const WAITING = 12e3; // how long a report of waiting candidates counts: two readings of the metrics
 
 export class Elections {
   all = new Map();
@@ -69,12 +72,12 @@ export class Elections {
       return null;
     }
     if (event.action === 'vacant') {
-      Object.assign(election, { leader: '', token: '', ends: 0, read: false });
+      Object.assign(election, { leader: '', token: '', ends: 0, read: false, waitingUntil: Date.now() + WAITING });
       return null;
     }
     this.change(election, event);
     if (BEGINS.has(event.action)) {
-      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '' });
+      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', waitingUntil: 0 });
     } else if (ENDS.has(event.action) && election.token === event.token) {
       Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false });
     }
@@ -97,6 +100,7 @@ export class Elections {
     const election = this.at(info.kind, info.election);
     for (const event of info.events) this.change(election, event);
     if (election.taken > taken) return info;
+    if (info.blocked === 'hold_off' && !info.leader && info.candidates.length) election.waitingUntil = Date.now() + WAITING;
     Object.assign(election, {
       read: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
       blocked: info.blocked, blockedUntil: Number(info.blocked_for) ? this.now() + Number(info.blocked_for) : 0,
@@ -112,21 +116,31 @@ export class Elections {
   }
 
   // What keeps the election from having a leader, and until when. Empty if nothing does.
-  block({ leader, blocked, blockedUntil }) {
-    if (leader || !blocked) return '';
+  block({ leader, blocked, blockedUntil, waitingUntil, error }) {
+    if (leader) return '';
+    if (!blocked) return (waitingUntil > Date.now() && error) || '';
     const left = blockedUntil - this.now();
     return (BLOCKS[blocked] || blocked) + (left > 0 ? ` until ${clock(blockedUntil)} (${seconds(left)})` : '');
   }
 
   // Candidates are waiting in vain. The stream does not report that if the election has never had a leader.
-  waiting(kind, name, milliseconds) {
+  waiting(kind, name, milliseconds, reason) {
     const election = this.at(kind, name);
-    if (!election.leader) election.since ||= this.now() - milliseconds;
+    if (election.leader) return;
+    election.since ||= this.now() - milliseconds;
+    Object.assign(election, { waitingUntil: Date.now() + WAITING, error: ERRORS[reason] });
+  }
+
+  // A missing leader is a problem for a shard, while candidates wait, and for an hour after a lease has expired.
+  // An election that its leader has resigned, and that has no candidates, is merely unused.
+  lacksLeader({ leader, group, waitingUntil, changes }) {
+    const last = changes.at(-1);
+    return !leader && (!!group || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR));
   }
 
   // A job has no leader between its runs, which is not a vacancy.
   idle(election) {
-    return this.jobs.has(election.key) && !election.leader && !election.blocked;
+    return this.jobs.has(election.key) && !election.leader && !election.blocked && !(election.waitingUntil > Date.now());
   }
 
   active() {
@@ -139,22 +153,10 @@ export class Elections {
     return [...new Set(elections.map((election) => election.group || election))];
   }
 
-  // How often the leader has changed within the last hour.
-  restless(election) {
-    const from = this.now() - HOUR;
+  // How often the leader has changed recently.
+  restless(election, period = HOUR) {
+    const from = this.now() - period;
     return election.changes.filter((c) => BEGINS.has(c.action) && c.time > from).length;
-  }
-
-  // Times without a leader that were seen to end, in ms, shortest first.
-  vacancies() {
-    const found = [];
-    for (const { key, changes, unlisted } of this.all.values()) {
-      if (this.jobs.has(key) || unlisted) continue;
-      for (let i = 1; i < changes.length; i++) {
-        if (BEGINS.has(changes[i].action) && ENDS.has(changes[i - 1].action)) found.push(changes[i].time - changes[i - 1].time);
-      }
-    }
-    return found.sort((a, b) => a - b);
   }
 
   // Who led when, between `from` and now: [{from, to, leader}]. An empty leader: nobody, or not known.
@@ -188,7 +190,7 @@ export class Elections {
       name: byName,
       recent: (a, b) => last(b) - last(a) || byName(a, b),
       restless: (a, b) => this.restless(b) - this.restless(a) || byName(a, b),
-      vacant: (a, b) => !!a.leader - !!b.leader || byName(a, b),
+      vacant: (a, b) => this.lacksLeader(b) - this.lacksLeader(a) || !!a.leader - !!b.leader || byName(a, b),
       leader: (a, b) => (a.leader === b.leader ? byName(a, b) : a.leader < b.leader ? -1 : 1),
     };
     return this.rows(found.sort(orders[order] || byName));

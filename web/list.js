@@ -6,6 +6,7 @@ import { GroupRow } from './shards.js';
 const PAGE = 100;
 const MINUTE = 60e3;
 const WINDOWS = [5, 10, 20, 30, 60]; // minutes that the bars may show: as few as have all that is known
+const FLAPPING = 8; // changes in 5 minutes, as in the alert ElectionFlapping
 const AT_ONCE = 3;
 const PAUSE = 2e3; // between two questions about an election, whatever came of the first
 
@@ -64,14 +65,15 @@ export class List {
       if (body.children[i] === row) return;
       const isNew = !row.parentNode;
       body.insertBefore(row, body.children[i] || null);
-      if (isNew && !row.view) this.sight.observe(row);
+      if (isNew) this.sight.observe(row);
     });
     const total = this.elections.rows().length;
     say(by('count'), found.length === total ? `${total}` : `${found.length} of ${total}`);
     by('more').hidden = found.length <= this.shown;
     by('empty').hidden = found.length > 0;
+    by('try').hidden = total > 0 || this.elections.jobs.size > 0;
     say(by('empty'), total ? 'No elections match the filter.'
-      : this.elections.jobs.size ? 'No elections other than the idle jobs.' : 'No elections yet. The first campaign creates one.');
+      : this.elections.jobs.size ? 'No elections other than the idle jobs.' : 'No elections yet.');
     by('table').hidden = found.length === 0;
     this.kinds();
     this.tick();
@@ -81,9 +83,9 @@ export class List {
     const { leader } = row.election;
     const metadata = (leader && row.election.metadata) || '';
     const block = this.elections.block(row.election);
+    row.classList.toggle('vacant', this.elections.lacksLeader(row.election));
     if (row.leader === leader && row.metadata === metadata && row.block === block) return;
     Object.assign(row, { leader, metadata, block });
-    row.classList.toggle('vacant', !leader);
     row.cells[1].replaceChildren(dot(leader), h('span', {}, leader || 'No leader'),
       metadata && h('span', { className: 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block));
   }
@@ -100,13 +102,14 @@ export class List {
   // Once a second, and after changes.
   tick() {
     const now = this.elections.now();
-    const first = Math.min(now, ...[...this.visible].map((e) => e.changes[0]?.time ?? now));
+    const first = Math.min(now, ...[...this.visible].flatMap((e) => e.shards || e).map((e) => e.changes[0]?.time ?? now));
     const minutes = WINDOWS.find((m) => now - m * MINUTE < first) ?? WINDOWS.at(-1);
     const from = now - minutes * MINUTE;
     say(by('window'), `Last ${minutes} minutes`);
     for (const election of this.visible) {
       const row = this.rows.get(election.key);
-      if (!row) continue;
+      row?.view?.drawHistory(from, now);
+      if (!row || row.view) continue;
       this.name(row);
       const left = election.ends - now;
       row.left.hidden = !election.ends;
@@ -118,17 +121,20 @@ export class List {
       if (row.bar !== version) {
         row.bar = version;
         const changes = this.elections.restless(election);
+        const flaps = this.elections.restless(election, 5 * MINUTE) > FLAPPING && !this.elections.jobs.has(election.key);
         row.cells[4].replaceChildren(reignBar(this.elections.reigns(election, from), from, now, changes),
-          changes > 10 && !this.elections.jobs.has(election.key) ? h('em', { title: 'The leader changes often' }, `${changes} changes`) : '');
+          flaps ? h('em', { title: 'The leader changes often' }, `${changes} changes`) : '');
       }
     }
   }
 
   // Asks for the rows in sight: once for all there is, then for what is left of the term. A vacant election is
   // read again, because a block begins and ends without an event.
+  // A shard is read only once, for its history.
   async refresh() {
     const now = this.elections.now();
-    for (const election of this.visible) {
+    const unread = ({ shards, members }) => shards.filter((shard) => !shard.hasHistory && (shard.leader || !members.length));
+    for (const election of [...this.visible].flatMap((e) => (e.shards ? unread(e) : e))) {
       if (this.asking >= AT_ONCE) return;
       const pause = election.read ? Math.max(PAUSE, Math.min(10e3, election.leader ? election.term / 4 : Infinity)) : PAUSE;
       const due = now - (election.asked || 0) > pause;
@@ -146,8 +152,9 @@ export class List {
 
   async ask(election) {
     try {
-      if (!election.read || !election.leader) {
+      if (!election.read || !election.leader || election.group) {
         await this.elections.read(readElection(election.kind, election.name));
+        election.hasHistory = true;
         return;
       }
       const answer = await json('GET', electionPath(election.kind, election.name));
@@ -155,7 +162,7 @@ export class List {
       election.metadata = answer.metadata;
       this.elections.left(election, answer.expires_in);
     } catch (error) {
-      if (error.code === 'NOT_FOUND') Object.assign(election, { read: true, blocked: '' }); // nothing is known of it any more
+      if (error.code === 'NOT_FOUND') Object.assign(election, { read: true, hasHistory: true, blocked: '' }); // nothing is known of it any more
     }
   }
 }

@@ -4,6 +4,7 @@ import { Elections } from './elections.js';
 import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
+import { groupKey, keepGroup } from './shards.js';
 
 const elections = new Elections();
 const list = new List(elections);
@@ -113,26 +114,24 @@ const sum = (samples = [], wanted = {}) => samples.reduce((total, { labels, valu
   total + (Object.entries(wanted).every(([key, is]) => labels[key] === is) ? value : 0), 0);
 const short = new Intl.NumberFormat(undefined, { maximumSignificantDigits: 3, notation: 'compact' });
 
-function figure(name, value, title = '') {
-  return h('div', { title }, h('dt', {}, name), h('dd', {}, value));
+function figure(name, value, title = '', isProblem = false) {
+  return h('div', { title, className: isProblem ? 'problem' : '' }, h('dt', {}, name), h('dd', {}, value));
 }
 
 let load = []; // figures from the metrics
 
 function summary() {
-  const gaps = elections.vacancies();
-  const at = (part) => span(gaps[Math.min(gaps.length - 1, Math.floor(gaps.length * part))]);
   const active = elections.active();
-  const vacant = active.filter((e) => !e.leader);
+  const vacant = active.filter((e) => elections.lacksLeader(e));
   const since = vacant.reduce((first, e) => Math.min(first, e.since || Infinity), Infinity);
   const longest = since < Infinity ? span(Math.max(1e3, elections.now() - since)) : 'Unknown';
   const troubled = [...elections.jobs.values()].filter(({ state }) => state === 'failed' || state === 'overdue').length;
   by('figures').replaceChildren(
-    figure('With leader', live ? short.format(active.length - vacant.length) : 'Unknown'),
-    figure('Without leader', live ? short.format(vacant.length) : 'Unknown', 'Elections that lost their leader or have waiting candidates'),
-    ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy')] : []),
-    figure('Failover time', gaps.length ? `${at(0.5)} · p99 ${at(0.99)}` : 'No data', `Median and p99 of ${gaps.length} leader changes`),
-    ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) : 'Unknown')] : []),
+    figure('With leader', live ? short.format(active.filter((e) => e.leader).length) : 'Unknown'),
+    figure('Without leader', live ? short.format(vacant.length) : 'Unknown',
+      'Vacant shards, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
+    ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy', true)] : []),
+    ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) : 'Unknown', '', live && troubled > 0)] : []),
     ...load);
 }
 
@@ -146,7 +145,19 @@ function figures(now) {
     figure('Requests', requests === null ? '…' : `${short.format(requests)}/s`),
     figure('Connections', `${short.format(sum(now.found.get(`${of}connections`)))} · ${short.format(sum(streams))} streaming`,
       `${sum(streams, { type: 'hold' })} Hold and ${sum(streams, { type: 'observe' })} Observe streams`)] : [];
-  for (const { labels, value } of now.found.get(`${of}leaderless_seconds`) || []) elections.waiting(labels.kind, labels.election, value * 1e3);
+  for (const { labels, value } of now.found.get(`${of}leaderless_seconds`) || []) {
+    elections.waiting(labels.kind, labels.election, value * 1e3, labels.reason);
+  }
+  // A group without members has no leases, so the stream does not report it.
+  const shards = now.found.get(`${of}group_shards`) || [];
+  shards.forEach(({ labels: { kind, group, state }, value }, i) => {
+    const count = state === 'vacant' ? shards[i - 1].value + value : 0; // the sample for owned shards comes first
+    if (count && live) keepGroup(elections, kind, group, count, 15e3);
+  });
+  for (const { labels, value } of now.found.get(`${of}shard_repeated_failures_total`) || []) {
+    const group = elections.groups.get(groupKey(labels.kind, labels.group));
+    if (group) Object.assign(group, { failures: value }, value > (group.failures || 0) && { failedAt: Date.now() });
+  }
   summary();
   if (live) draw();
   const states = now.found.get(`${of}store_node_state`) || [];
@@ -201,6 +212,9 @@ setInterval(() => {
   if (live) list.refresh();
 }, 1e3);
 setInterval(() => { if (live && !document.hidden) one.refresh(); }, 1e3);
+
+const authorization = signedIn() ? ' -H "Authorization: Bearer $TOKEN"' : '';
+say(by('command'), `curl -N ${new URL('election/demo/hold', location.href)}${authorization} -d '{"candidate":"shell-'$$'","term":5000}'`);
 
 one.follow();
 follow();

@@ -150,19 +150,22 @@ export class One {
     const election = this.elections.at(info.kind, info.election);
     const block = this.elections.block(election);
     const elected = Date.parse(info.elected_at);
+    const isIdleJob = !info.leader && this.elections.idle(election);
+    const isProblem = !isIdleJob && this.elections.lacksLeader(election);
+    this.now.classList.toggle('vacant', isProblem);
     this.now.replaceChildren(h('dl', { className: 'figures' },
-      !info.leader && this.elections.idle(election) ? fact('Leader', 'Idle: the job is not running') : fact('Leader', dot(info.leader), info.leader || 'No leader'),
+      isIdleJob ? fact('Leader', 'Idle: the job is not running') : fact('Leader', dot(info.leader), info.leader || 'No leader'),
       ...(info.leader ? [
         fact('Fencing token', info.token), fact('Term', span(info.term)), fact('Expires in', span(Number(info.expires_in))),
         ...(elected ? [fact('Elected', `${clock(elected)}, ${span(now - elected)} ago`)] : [])] : []),
       ...(info.metadata ? [fact('Metadata', info.metadata)] : []),
       ...(block ? [fact('Blocked by', block)] : []),
       ...OPTIONS.filter(([, key]) => info[key]).map(([title, key]) => fact(title, span(info[key])))),
-    block && h('p', { className: 'bad' }, BLOCKS[election.blocked]));
+    block && election.blocked && h('p', { className: isProblem ? 'bad' : '' }, BLOCKS[election.blocked]));
     const from = Math.min(now - 60e3, election.changes[0]?.time ?? now);
     this.course.replaceChildren(reignBar(this.elections.reigns(election, from), from, now, election.changes.length),
       h('small', {}, h('span', {}, clock(from)), h('span', {}, 'now')));
-    this.form.hidden = false;
+    this.form.hidden = isIdleJob;
     this.force.hidden = !info.leader;
     this.step.hidden = !info.leader || !this.successor();
     this.names.replaceChildren(...info.candidates.filter((c) => !c.leading).map((c) => h('option', { value: c.name })));

@@ -2,6 +2,7 @@
 import json
 import re
 import signal
+import subprocess
 
 import pytest
 
@@ -12,6 +13,7 @@ from harness.callers import Callers
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.postgres import Postgres
+from harness.shards import Member, settle
 
 pytestmark = [pytest.mark.thorough, pytest.mark.xdist_group("page")]
 
@@ -239,7 +241,47 @@ def test_jobs_are_listed_as_text_and_an_idle_job_is_not_a_vacancy(agent, chromiu
     page.until(lambda: "Without leader\n0" in page.text("#figures") and "Failed or overdue jobs\n1" in page.text("#figures"), "the summary")
     page.all("#job-rows a")[1].click()
     page.until(lambda: "Last success" in page.text("#one .job") and "Idle" in page.text("#one .now"), "the job's details")
+    assert not page.all("#one .actions")[0].is_displayed()
     assert not page.all("main img") and page.words() == []
+
+
+def red_texts(chromium):
+    """The text of every visible element that is drawn in a red hue. An element without text is named by its class."""
+    return chromium.execute_script("""
+        const isRed = (color) => { const [r, g, b, a] = color.match(/[\\d.]+/g).map(Number); return a !== 0 && r > 1.25 * g && r > b; };
+        return [...document.querySelectorAll('body *')].filter((node) => {
+            const { color, backgroundColor } = getComputedStyle(node);
+            return node.checkVisibility() && !node.children.length && (isRed(backgroundColor) || (node.textContent && isRed(color)));
+        }).map((node) => node.textContent || node.className);""")
+
+
+def test_only_problems_are_red(agent, chromium):
+    for i in range(40):
+        campaign(agent, f"healthy-{i}", f"host-{i}")
+    settle([Member(agent, f"member-{i}", term=600000) for i in range(8)])
+    campaign(agent, "finished", "ann")
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: page.leaders().get("finished") == "ann" and page.all(".reigns i"), "the elections")
+    page.all(".group summary")[0].click()
+    assert agent.json("DELETE", "/election/finished", {"leader": "ann"})[0] == 200
+    page.until(lambda: page.leaders()["finished"] == "No leader", "the resignation")
+    assert red_texts(chromium) == [] and "Without leader\n0" in page.text("#figures") and "Failover" not in page.text("#figures")
+
+    campaign(agent, "crashed", "ann", 1000)
+    assert Electctl(agent).run("run", "--once-per", "168h", "backup", "--", "false")[0] == 1
+    page.until(lambda: {"Without leader", "No leader", "Failed or overdue jobs", "failed"} <= set(red_texts(chromium)), "the problems")
+    page.until(lambda: "Without leader\n1" in page.text("#figures"), "the count")
+
+
+def test_the_command_on_the_empty_page_elects_a_leader(agent, chromium):
+    page = Page(chromium, agent.url + "/")
+    command = page.until(lambda: page.text("#command"), "the command")
+    with subprocess.Popen(["sh", "-c", f"exec {command}"], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL) as shell:
+        try:
+            page.shows(demo=f"shell-{shell.pid}")
+            assert not page.all("#command")[0].is_displayed()
+        finally:
+            shell.kill()
 
 
 def test_jobs_beyond_the_first_page_are_counted(agents, chromium):

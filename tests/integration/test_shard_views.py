@@ -101,3 +101,19 @@ def test_the_status_page_shows_a_group_as_one_row_with_a_grid(agent, chromium): 
     page.all("#search")[0].send_keys("new")
     page.until(lambda: rows() == ["orders"], "the search by owner")
     assert page.words() == []
+
+
+@pytest.mark.thorough
+def test_the_status_page_shows_the_history_of_a_group_and_keeps_it_after_its_last_member(agent, chromium):  # noqa: F811
+    ann = Member(agent, "ann", shards=4, term=10 * TERM_MS)
+    settle([ann])
+    for _ in range(5):
+        ann.release([2])
+        ann.take([2])
+    page = Page(chromium, agent.url + "/")
+    page.until(lambda: page.text(".group em") == "Shard 2 keeps failing" and page.all(".slices .moved, .slices .gap"), "the history")
+
+    ann.leave()
+    for _ in range(2):
+        page.until(lambda: page.text(".group.vacant summary") == "4 shards, no members, 4 without owner" and page.all(".slices .gap"), "the empty group")
+        page = Page(chromium, agent.url + "/")
