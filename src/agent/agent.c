@@ -77,7 +77,8 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         metrics_elections_new_leader(metrics_elections(agent->metrics), event->kind, event->election, now);
     } else {
-        metrics_groups_lease_ended(metrics_groups(agent->metrics), event->kind, event->election, now);
+        metrics_groups_lease_ended(metrics_groups(agent->metrics), event->kind, event->election, event->token,
+                                   now);
     }
     change_log_event(agent->change_log, event, now);
     if (agent->api != NULL) { /* The API does not exist yet while the store is opening. */

@@ -9,6 +9,7 @@
 
 struct shard_failures {
     struct mono last;
+    uint64_t token; /* Of the lease that ended last. */
     unsigned in_a_row;
 };
 
@@ -100,7 +101,7 @@ static bool is_current(const struct tracked_group *entry, struct mono now)
 }
 
 void metrics_groups_lease_ended(struct metrics_groups *groups, struct str kind, struct str election,
-                                struct mono now)
+                                uint64_t token, struct mono now)
 {
     struct shard_name name;
     if (!shard_name_parse(election, &name) || name.is_slot) {
@@ -114,9 +115,12 @@ void metrics_groups_lease_ended(struct metrics_groups *groups, struct str kind, 
             entry->failures = mem_zalloc((size_t)name.shards * sizeof *entry->failures);
         }
         struct shard_failures *shard = &entry->failures[name.index];
-        shard->in_a_row = mono_sub(now, shard->last) < METRICS_FAILURE_GAP_US ? shard->in_a_row + 1 : 1;
-        shard->last = now;
-        entry->repeated_failures += shard->in_a_row >= METRICS_FAILURES_MIN;
+        if (token != shard->token) {
+            shard->token = token;
+            shard->in_a_row = mono_sub(now, shard->last) < METRICS_FAILURE_GAP_US ? shard->in_a_row + 1 : 1;
+            shard->last = now;
+            entry->repeated_failures += shard->in_a_row >= METRICS_FAILURES_MIN;
+        }
     }
     pthread_mutex_unlock(&groups->lock);
 }

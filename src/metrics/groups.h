@@ -49,9 +49,9 @@ struct metrics_group_update {
 void metrics_groups_update(struct metrics_groups *groups, struct str kind, struct str group,
                            const struct metrics_group_update *update, struct mono now);
 
-/* Records that a lease was resigned or has expired. Ignores elections that are not shards of a known group. */
+/* Records that a lease was resigned or has expired. Ignores elections that are not shards of a known group, and a repeated event for one fencing token. */
 void metrics_groups_lease_ended(struct metrics_groups *groups, struct str kind, struct str election,
-                                struct mono now);
+                                uint64_t token, struct mono now);
 
 struct metrics_group {
     struct str kind;

@@ -8,6 +8,7 @@
 
 struct groups_fixture {
     struct metrics_groups *groups;
+    uint64_t token;
     struct arena arena;
     struct metrics_group_list list;
 };
@@ -46,11 +47,12 @@ static size_t listed(int64_t seconds)
     return fx.list.n;
 }
 
-/* Ends a lease `times` times, and returns the repeated failures of the first group. */
+/* Ends a lease `times` times, reporting each end twice, and returns the repeated failures of the first group. */
 static uint64_t end_lease(const char *election, int times, int64_t seconds)
 {
     for (int i = 0; i < times; i++) {
-        metrics_groups_lease_ended(fx.groups, KIND, str_of(election), at(seconds));
+        metrics_groups_lease_ended(fx.groups, KIND, str_of(election), ++fx.token, at(seconds));
+        metrics_groups_lease_ended(fx.groups, KIND, str_of(election), fx.token, at(seconds));
     }
     assert_int_equal(listed(seconds), 1);
     return fx.list.rows[0].repeated_failures;
