@@ -12,8 +12,10 @@ from harness.electctl import NO, YES, Electctl
 from harness.pairs import postgres_for
 from harness.postgres import Postgres, program
 from harness.redis import Server
+from harness.redis_setup import make_cluster, servers  # noqa: F401
 from harness.replicated import synchronize
 from harness.shards import Member, settle
+from test_redis_cluster import move_slot
 
 pytestmark = pytest.mark.thorough
 TERM_MS = 300000
@@ -116,6 +118,18 @@ def test_agents_that_reach_different_majorities_of_a_quorum_use_one_store(agents
     recording = Recording(clock, tmp_path, first, second)
     recording.repeat(180)
     assert recording.fired() == ["ElectionAgentStoreDown"]
+
+
+def test_agents_on_one_cluster_report_the_same_server_after_a_slot_has_moved(agents, servers, clock):  # noqa: F811
+    nodes = make_cluster(servers, 3, "--cluster-node-timeout", "600000")
+
+    def server_ids(agent):
+        return re.findall(r'server_id="(\w+)"', agent.http("GET", "/metrics")[2])
+    (first,) = identified(*on_store(agents, nodes[0].url, REDIS_MODE="cluster"))
+    before = server_ids(first)
+    move_slot(nodes, 0, nodes[0], nodes[1])
+    (second,) = identified(agents("second", DRIVER=None, STORE=nodes[2].url, REDIS_MODE="cluster").start(clock=clock))
+    clock.wait_for(lambda: server_ids(first) == server_ids(second) not in (before, []), "the new owner of the slot")
 
 
 def test_clean_restarts_of_the_store_are_silent_and_an_outage_alerts(agents, clock, request, tmp_path):
