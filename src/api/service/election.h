@@ -36,7 +36,7 @@ struct election_call {
     bool exclusive;
     bool preemptible; /* True for a renewal that specifies a priority. Its response may name a successor. */
     struct str successor;
-    struct str prefix; /* ListLeaders returns only the names that start with this text. */
+    struct str prefix;    /* ListLeaders returns only the names that start with this text. */
     uint64_t campaign_id; /* A campaign's ID, or the ID that a resignation withdraws. 0 if there is none. */
     struct waiting_call *waiting;
 };

@@ -60,7 +60,8 @@ static void a_version_goes_with_it(void **state)
 static void every_word_is_read(void **state)
 {
     (void)state;
-    static const char *const words[] = {"move", "who", "take", "give", "here", "done", "wait", "gone", "drop"};
+    static const char *const words[] = {"move", "who",  "take", "give", "here",
+                                        "done", "wait", "gone", "drop"};
     for (unsigned i = 0; i < sizeof words / sizeof words[0]; i++) {
         struct buf text = BUF_EMPTY;
         struct peer_message out;
