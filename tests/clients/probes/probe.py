@@ -13,5 +13,5 @@ for command in map(str.strip, sys.stdin):
         values = [_timing.Flag().wait(0.12)]
     else:
         config = Election("job", endpoints="unused.invalid")._config
-        values = [_session.Session(config, _connections.pool, _session.Health()).failed(UnavailableError()) for _ in range(200)]
+        values = [_session.Session(config, _connections.pool, _session.Health(config.term)).failed(UnavailableError()) for _ in range(200)]
     print(*(value * 1000 for value in values), flush=True)
