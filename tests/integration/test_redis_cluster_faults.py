@@ -87,6 +87,21 @@ def test_a_primary_that_loses_its_data_holds_off_slots_that_the_agent_never_used
         leader.wait_for_successor()
 
 
+@pytest.mark.thorough
+def test_a_flush_is_detected_while_a_slot_waits_for_its_first_use(agents, servers, clock):  # noqa: F811
+    """The rival's agent starts to use the slot before the flush, but can read it only afterward."""
+    primary, = nodes = make_cluster(servers, 1)
+    first, second = (agents(name, **on_clusters([nodes], THREADS=1)).start() for name in ("first", "second"))
+    leader = Leader(clock, first, "job")
+    first.kill()
+    primary.call("ACL", "SETUSER", "default", "-eval")  # like CLUSTERDOWN, but without a refresh of the slot map
+    assert not clock.call(campaign, second, "job", "y", TERM)[1].get("elected")
+    primary.call("FLUSHALL")
+    primary.call("ACL", "SETUSER", "default", "+eval")
+    leader.agent = second
+    leader.wait_for_successor()
+
+
 # --- the slot map ---
 
 def subscribers(node):

@@ -344,9 +344,6 @@ void member_up(struct redis_member *member)
     const struct redis_conn *conn = &member->server->conn;
     wire_node_init(&member->wire, conn->edition, &conn->hello,
                    deployment_slot_tag(&store->deployment, group->index));
-    if (!group->was_up) {
-        store->topology->on_use(member->server);
-    }
     bool usable = conn->hello.master && (!conn->hello.evicts || store->redis.allow_eviction);
     if (member->moving && (!usable || member->state == QUORUM_NODE_UNFIT)) {
         member_down(member);

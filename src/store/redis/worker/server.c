@@ -492,6 +492,18 @@ static bool has_node_command(const struct redis_queue *queue)
     return command != NULL;
 }
 
+/* Returns true if the queue contains a NODE_READ for a group that has never had a quorum. */
+static bool has_first_read(const struct redis_queue *queue)
+{
+    for (const struct quorum_command *command = queue->head; command != NULL; command = command->next) {
+        const struct redis_member *member = command->user;
+        if (command->verb == QUORUM_NODE_READ && !member->group->was_up) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void send_queue(struct redis_server *server)
 {
     const struct redis_hooks *hooks = &server->worker->store->hooks;
@@ -500,6 +512,9 @@ static void send_queue(struct redis_server *server)
     drop_queued(server, false);
     if (has_node_command(&server->queue)) {
         conn_recheck_first(&server->conn);
+        if (has_first_read(&server->queue)) {
+            server->worker->store->topology->on_use(server);
+        }
     }
     struct quorum_command *command = queue_take(&server->queue);
     while (command != NULL) {

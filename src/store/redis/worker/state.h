@@ -50,7 +50,10 @@ struct redis_topology_ops {
     /* Called when a connection has closed or a connection attempt has failed. */
     void (*on_down)(struct redis_server *server);
     void (*on_error)(struct redis_server *server, const struct redis_error *error);
-    /* Called before a group that has never had a quorum sends its first command to the server. */
+    /*
+     * Called before every write to the server that includes a NODE_READ of a group that has never had a quorum.
+     * Once per group is not enough, because the server can lose data while the group's reads are failing.
+     */
     void (*on_use)(struct redis_server *server);
     /* Cluster only. Finds or connects to another server of the same cluster. Returns NULL for an invalid address. */
     struct redis_server *(*find_server)(struct redis_server *server, struct str host, uint64_t port);
