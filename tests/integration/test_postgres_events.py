@@ -89,6 +89,8 @@ def test_revoked_catalogs_do_not_prevent_startup(postgres, on, prefix, revoked):
     once = "--key-prefix", prefix, "--once-per", "24h"
     assert job_runs(url, *once) and not job_runs(url, *once)
     assert job_runs(url + "?options=-csearch_path%3Dstaging", *once), "an explicit search path selects a separate store"
+    postgres.sql(f"ALTER TABLE public.{prefix}_epoch SET LOGGED", prefix)
+    assert "starts no hold-off" in findings(url, "--key-prefix", prefix)
 
 
 def test_the_script_grants_a_revoked_public_schema(postgres, prefix):  # noqa: F811

@@ -55,15 +55,17 @@ static const char catalog_sql[] =
 static const char unlogged_sql[] =
     "SELECT 'ok', format('a crash or failover starts a hold-off, because table %s is unlogged', $e)";
 
+static const char logged_sql[] =
+    "SELECT 'ok', format('a crash or failover starts no hold-off, because table %s is logged; the database must not lose"
+    " an acknowledged commit', $e)";
+
 /*
  * Asynchronous standbys are not proof of a mistake, because a service that replicates its disks can also have
  * read replicas. sync_state is NULL unless the role has pg_read_all_stats.
  */
-static const char logged_sql[] =
+static const char asynchronous_sql[] =
     PG_OWN_ROLE
-    "SELECT 'ok', format('a crash or failover starts no hold-off, because table %s is logged; the database must not lose"
-    " an acknowledged commit', $e)"
-    " UNION ALL SELECT 'note', format('all standbys are asynchronous (%s), so promoting one can cause split brain; use"
+    "SELECT 'note', format('all standbys are asynchronous (%s), so promoting one can cause split brain; use"
     " synchronous replication, or run ALTER TABLE %s SET UNLOGGED', why, $e) FROM (SELECT CASE"
     "  WHEN current_setting('synchronous_standby_names') = '' THEN 'synchronous_standby_names is empty'"
     "  WHEN current_setting('synchronous_commit') = 'local' THEN 'synchronous_commit is local'"
@@ -71,8 +73,7 @@ static const char logged_sql[] =
     "  FROM pg_stat_replication HAVING count(*) > 0) s WHERE why IS NOT NULL";
 
 /*
- * Checks the size of the records table, the number of checkpoints, the epoch and row locks. The start of
- * another role's transaction is hidden, so its locks may be brief, and get only a note.
+ * Checks the size of the records table, the number of checkpoints and the epoch.
  *
  * The table is reported as bloated only at 20 times the size of its rows, plus 16 MB. Even a healthy table
  * takes about three times the size of its rows. It also holds the old row versions that have accumulated
@@ -91,10 +92,14 @@ static const char tables_sql[] =
     "  " PG_AGE_US("began") " / 1000000) FROM $E e WHERE " PG_EPOCH_IS_VALID " AND began > now() - interval '1 h'"
     " UNION ALL SELECT 'note', 'the database crashed, failed over or was restored; a hold-off begins when the next client connects'"
     "  WHERE NOT EXISTS (SELECT FROM $E e WHERE " PG_EPOCH_IS_VALID ")"
-    " UNION ALL SELECT CASE WHEN xact_start IS NULL THEN 'note' ELSE 'wrong' END, format('an open transaction of process %s has locked %s"
-    " election rows, which blocks their campaigns and renewals; end it', pid, count(*)) FROM $R r JOIN pg_stat_activity ON backend_xid = r.xmax"
-    "  WHERE key LIKE 'election/%' AND coalesce(xact_start, written) < now() - interval '10 s' GROUP BY pid, xact_start"
     " UNION ALL SELECT 'term', min(nullif(substring(value FROM '\"term\":([0-9]{1,9}),'), '0')::int)::text FROM $R WHERE key LIKE 'election/%'";
+
+/* The start of another role's transaction is hidden, so its locks may be brief, and get only a note. */
+static const char row_locks_sql[] =
+    PG_OWN_ROLE "SET LOCAL statement_timeout = 9000;"
+    "SELECT CASE WHEN xact_start IS NULL THEN 'note' ELSE 'wrong' END, format('an open transaction of process %s has locked %s"
+    " election rows, which blocks their campaigns and renewals; end it', pid, count(*)) FROM $R r JOIN pg_stat_activity ON backend_xid = r.xmax"
+    "  WHERE key LIKE 'election/%' AND coalesce(xact_start, written) < now() - interval '10 s' GROUP BY pid, xact_start";
 /* clang-format on */
 
 struct pg_examination {
@@ -323,8 +328,9 @@ static void examine_primary(struct pg_examination *x)
                 pg_sql_base(&x->sql));
         }
         ok = check_catalogs(x, catalog_sql) &&
-             check_catalogs(x, x->server.epoch_is_logged ? logged_sql : unlogged_sql) &&
-             query(x, tables_sql, handle_findings);
+             query(x, x->server.epoch_is_logged ? logged_sql : unlogged_sql, handle_findings) &&
+             (!x->server.epoch_is_logged || check_catalogs(x, asynchronous_sql)) &&
+             query(x, tables_sql, handle_findings) && check_catalogs(x, row_locks_sql);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
         report_finding(x, POSTGRES_WRONG, "%s", failure.text);
     } else if (ok) {
