@@ -11,10 +11,11 @@ groups:
 
       # Elections and jobs. All agents of a store report the same ones, so these rules aggregate.
       # The first two rules omit the shards and slots of a group, which has its own alerts.
+      # `|.*` clears `group` for other elections, where it can be a label of the scrape target.
       - alert: ElectionHasNoLeader
         expr: >-
           max by (job, agent, kind, election, reason) (
-            label_replace(election_agent_leaderless_seconds > 60, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)`)
+            label_replace(election_agent_leaderless_seconds > 60, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)|.*`)
             unless on (job, agent, kind, group) election_agent_group_members)
         for: 1m
         labels: {severity: critical}
@@ -24,7 +25,7 @@ groups:
       - alert: ElectionFlapping
         expr: >-
           max by (job, agent, kind, election) (
-            label_replace(increase(election_agent_new_leaders_total[5m]) > 8, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)`)
+            label_replace(increase(election_agent_new_leaders_total[5m]) > 8, "group", "$1", "election", `(.+)\.(\d+-of-\d+|member-\d+)|.*`)
             unless on (job, agent, kind, group) election_agent_group_members)
         for: 10m
         labels: {severity: warning}

@@ -48,6 +48,22 @@ tests:
               summary: "Leases of kind cron expire frequently"
               action: "Find the elections on the status page, and check whether their leaders crash or renew too late. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
 
+  - name: a target label named group does not hide an election without a leader
+    interval: 1m
+    input_series:
+      - series: 'election_agent_leaderless_seconds{job="election-agent",agent="ea",instance="a",group="production",kind="default",election="mailer",reason="hold_off"}'
+        values: "0+60x5"
+      - series: 'election_agent_group_members{job="election-agent",agent="ea",instance="a",group="production",kind="default",exported_group="orders"}'
+        values: "2x5"
+    alert_rule_test:
+      - eval_time: 4m
+        alertname: ElectionHasNoLeader
+        exp_alerts:
+          - exp_labels: {severity: critical, job: election-agent, agent: ea, kind: default, election: mailer, reason: hold_off}
+            exp_annotations:
+              summary: "Election default/mailer has waiting candidates but no leader (hold_off)"
+              action: "Run `electctl elect info` or open the status page to see what blocks the election and until when. See docs/operations/monitoring.md#alerts"
+
   - name: a certificate expires in just over a week, then in less, and there is none
     interval: 1m
     input_series:
