@@ -78,6 +78,17 @@ def test_token_of_a_group_shows_only_that_group(agents, tmp_path):
             assert {client.call("ListLeaders", kind="default", prefix=prefix).code for prefix in ("", "orders", "payments.")} == {"DENIED"}
 
 
+def test_doctor_skips_the_test_election_for_a_limited_token(agents, tmp_path):
+    callers = Callers(tmp_path / "tokens", orders="candidate default orders.*", viewer="observer *")
+    agent = agents(AUTH_TOKENS_FILE=callers.path).start()
+    for token in callers.tokens.values():
+        code, out, _ = Electctl(agent).run("doctor", ELECTCTL_BEARER=token)
+        assert code == YES and out.count("test election skipped: permission denied") == 1, out
+    for env in ({}, {"ELECTCTL_BEARER": "x" * 40}):
+        code, out, _ = Electctl(agent).run("doctor", **env)
+        assert code == NO and "HTTP 401" in out, out
+
+
 def test_groups_are_listed_without_an_argument(pair):
     electctl = Electctl(pair[1])
     assert electctl.json("elect", "shards") == (YES, {"groups": []})

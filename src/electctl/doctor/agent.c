@@ -205,6 +205,15 @@ static bool wait_for_events(struct event_test *test, unsigned wanted)
     return test->n_events >= wanted;
 }
 
+/* A token that is limited to other elections is no fault of the agent. */
+static void report_denied(struct agent_check *check)
+{
+    report(check, GRADE_NOTE,
+           "test election skipped: permission denied, so campaigns and event delivery were not checked; use "
+           "a token with the role \"candidate\" for election \"%s/" TEST_NAME "\"",
+           check->doctor->global->kind);
+}
+
 /* Sends a campaign or a resignation for the test election. */
 static bool submit(struct agent_check *check, enum election_op op)
 {
@@ -215,7 +224,9 @@ static bool submit(struct agent_check *check, enum election_op op)
                                        .term_ms = TEST_TERM_MS,
                                        .priority = PRIORITY_DEFAULT};
     request_election(&check->agent, &request, &(struct agent_request_fields){0}, &check->response);
-    if (op == OP_CAMPAIGN && check->response.result != EA_OK) {
+    if (op == OP_CAMPAIGN && check->response.status == 403) {
+        report_denied(check);
+    } else if (op == OP_CAMPAIGN && check->response.result != EA_OK) {
         report(check, GRADE_WRONG, "test election failed: %s",
                check->response.err != EA_OK ? check->response.error.text
                                             : response_text(&check->response, "message"));
@@ -269,9 +280,11 @@ static void check_event_delivery(struct agent_check *check)
     http_cancel(&test.events);
     if (test.has_ended && test.events.err != EA_OK) {
         report(check, GRADE_WRONG, "event stream failed: %s", test.events.error.text);
+    } else if (test.has_ended && test.events.status == 403) {
+        report_denied(check);
     } else if (test.has_ended) {
         report(check, GRADE_WRONG, "event stream rejected with HTTP %d%s", test.events.status,
-               test.events.status == 401 || test.events.status == 403 ? "; check --bearer and --kind" : "");
+               test.events.status == 401 ? "; check --bearer" : "");
     } else if (!delivered && (!opened || check->can_elect)) {
         report(check, GRADE_WRONG,
                "no event received within 3 s; if a proxy is in the path, disable response buffering (nginx: "
