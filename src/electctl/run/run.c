@@ -40,6 +40,7 @@
  * Two minutes lets a running job survive a database failover.
  */
 #define SCHEDULE_TERM_MS INT64_C(120000)
+#define ON_TIME_S        60 /* cron starts a job within the scheduled minute */
 
 static const struct config_choice signal_choices[] = {{"TERM", SIGTERM, false},
                                                       {"INT", SIGINT, false},
@@ -210,7 +211,8 @@ static enum err check_job_options(const struct run_state *run, struct error *err
 }
 
 struct scheduling {
-    struct run_state *run;
+    struct job_plan *plan;
+    const char *expression;
     struct wall now;
     struct cron cron;
     bool planned;
@@ -219,20 +221,56 @@ struct scheduling {
 static void plan_in_zone(void *arg)
 {
     struct scheduling *s = arg;
-    s->planned = plan_schedule(&s->run->plan, s->now, &s->cron, s->run->options->schedule);
+    s->planned = plan_schedule(s->plan, s->now, &s->cron, s->expression);
+}
+
+/*
+ * Returns the variable CRON_TZ, or NULL if it is unset or unusable. Earlier releases ignored it, so an error
+ * would break existing jobs.
+ */
+static const char *zone_variable(const struct run_state *run)
+{
+    const char *zone = getenv("CRON_TZ");
+    struct error error = ERROR_NONE;
+    if (zone == NULL || zone[0] == '\0') {
+        return NULL;
+    }
+    if (zone_check(zone, &error) != EA_OK) {
+        run_log(run, RUN_ALWAYS, "ignoring CRON_TZ: %s", error.text);
+        return NULL;
+    }
+    return zone;
+}
+
+static bool is_on_time(const struct job_plan *plan)
+{
+    return plan->invoked.us / CONFIG_SECOND_US < plan->current.expected + ON_TIME_S;
+}
+
+/* Debian's cron passes CRON_TZ to the job but does not use it. Two starts can then fall into one period. */
+static void check_zone_variable(const struct run_state *run, struct scheduling s)
+{
+    struct job_plan without;
+    s.plan = &without;
+    zone_call(getenv("TZ"), plan_in_zone, &s);
+    if (s.planned && is_on_time(&without) && !is_on_time(&run->plan)) {
+        run_log(run, RUN_ALWAYS,
+                "job \"%s\" started at a time that matches --schedule only without CRON_TZ; if your cron "
+                "ignores that variable, remove it, or runs may be skipped",
+                run->invocation->args[0]);
+    }
 }
 
 /* Plans a --schedule job. Also sets *term_ms from the schedule, unless --term was specified. */
 static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, struct error *error)
 {
-    struct scheduling s = {.run = run, .now = clock_wall(&clock_system)};
+    struct scheduling s = {
+        .plan = &run->plan, .expression = run->options->schedule, .now = clock_wall(&clock_system)};
     if (cron_parse(str_of(run->options->schedule), &s.cron, error) != EA_OK) {
         return error_wrap(error, "--schedule");
     }
-    const char *zone = s.cron.zone[0] != '\0' ? s.cron.zone : getenv("CRON_TZ");
-    if (zone == NULL || zone[0] == '\0') {
-        zone = getenv("TZ");
-    }
+    const char *variable = s.cron.zone[0] == '\0' ? zone_variable(run) : NULL;
+    const char *zone = s.cron.zone[0] != '\0' ? s.cron.zone : variable != NULL ? variable : getenv("TZ");
     if (zone_check(zone, error) != EA_OK) {
         return error_wrap(error, "--schedule");
     }
@@ -240,6 +278,9 @@ static enum err plan_scheduled_job(struct run_state *run, int64_t *term_ms, stru
     if (!s.planned) {
         return error_set(error, EA_CONFIG,
                          "--schedule: the expression matches too rarely or never in this time zone");
+    }
+    if (variable != NULL) {
+        check_zone_variable(run, s);
     }
     if (!is_given(run, "term")) {
         int64_t quarter_ms = cron_shortest_interval_s(&s.cron) * 1000 / 4;
