@@ -159,3 +159,13 @@ def test_a_backlog_does_not_starve_other_shards_and_sigterm_repeats_nothing(bare
     relay.interrupt(signal.SIGTERM)
     remaining = set(map(int, outbox.sql("SELECT id FROM outbox").split()))
     assert sorted([*remaining, *(message["id"] for message in published(relay))]) == list(range(1, 60002))
+
+
+def test_a_failed_publication_does_not_repeat_the_messages_before_it(bare_rig, outbox):
+    outbox.sql("INSERT INTO outbox (key, payload) SELECT 'acme', n FROM generate_series(1, 5) n")
+    source, count = re.subn(r"(def publish\(.*\n)", r"\1    assert payload != '4', 'message rejected'\n", block("relay.py"))
+    assert count == 1
+    relay = spawn(bare_rig, source, DATABASE=outbox.url())
+    relay.wait_for(lambda: relay.output.count("AssertionError: message rejected") >= 2, "two failures", 30)
+    assert outbox.sql("SELECT id FROM outbox ORDER BY id").split() == ["4", "5"]
+    assert [message["id"] for message in published(relay)] == [1, 2, 3]
