@@ -81,12 +81,13 @@ def test_asyncio_accepts_plain_functions(bare_rig):
 
 def test_python_rejects_if_leader_as_a_decorator_and_deprecates_start(bare_rig):
     program = python_program(bare_rig, """
-        import functools
+        import functools, xmlrpc.client
         election = Election("job")
 
         def job(lease):
             pass
         assert election.if_leader(job) is False
+        assert election.if_leader(xmlrpc.client.ServerProxy("http://unused.invalid").job) is False
 
         for other in (lambda function: function), functools.cache:
             try:

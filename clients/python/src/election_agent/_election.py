@@ -307,7 +307,10 @@ def run_in_thread(candidate: Candidate, target: Callable[[], T]) -> Future[T]:
 
 def _is_being_decorated(function: Callable[..., object], caller: FrameType | None) -> bool:
     """Return whether the caller is still executing the statement that defines the function."""
-    code = getattr(inspect.unwrap(function), "__code__", None)
+    try:
+        code = getattr(inspect.unwrap(function), "__code__", None)
+    except ValueError:  # a proxy that has every attribute, such as a method of an XML-RPC client
+        return False
     if not caller or not code or code.co_name == "<lambda>" or code not in caller.f_code.co_consts:
         return False
     last_line = max(line or 0 for _, line in dis.findlinestarts(code))
