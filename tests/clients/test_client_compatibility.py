@@ -63,3 +63,14 @@ def test_the_released_shard_worker_works(bare_rig, variant, tmp_path):
         group.balanced(worker.join())
         assert worker.call("state")["held"] == list(range(6)) and worker.call("owner", 0)["token"]
         worker.leave()
+
+
+def test_typescript_code_can_construct_a_released_status(tmp_path):
+    sdk.require_toolchain("typescript")
+    (tmp_path / "node_modules").symlink_to(sdk.project("typescript") / "node_modules")
+    (tmp_path / "status.mts").write_text("""
+        import { Election, Shards, type Status } from 'election-agent-client'
+        export const statuses: Status[] = [{ running: false, leading: false }, new Election('job').status()]
+        export const failures: number[] = [new Election('job'), new Shards('job', 1)].map((one) => one.status().consecutiveFailures)
+    """)
+    sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "--target", "es2022", "status.mts", cwd=tmp_path)

@@ -21,8 +21,11 @@ export interface Status {
   /** The most recent failure of a request, the work or `onStop`. It is never cleared. */
   lastError?: Error
   lastErrorTime?: Date
-  /** How many calls of the supervised work have failed in a row. 0 once it works again. */
-  consecutiveFailures: number
+  /**
+   * How many calls of the supervised work have failed in a row. 0 once it works again.
+   * `status()` always sets it. It is optional so that code that constructs a status can omit it.
+   */
+  consecutiveFailures?: number
 }
 
 /** A candidate in one election. */
@@ -112,7 +115,7 @@ export class Election {
   }
 
   /** Returns the state of this election, for health checks. Sends no request. */
-  status(): Status {
+  status(): Status & { consecutiveFailures: number } {
     return { running: Boolean(this.#running), leading: this.isLeader(), ...this.#monitor.history() }
   }
 

@@ -100,7 +100,7 @@ export class Shards {
   }
 
   /** Returns the state for health checks. `leading` is whether any shard is held. */
-  status(): Status {
+  status(): Status & { consecutiveFailures: number } {
     const running = Boolean(this.#running)
     return { running, leading: this.held().length > 0, ...this.#monitor.history() }
   }
