@@ -127,12 +127,12 @@ def test_schedule_accepts_tabs_and_uses_cron_tz(run_at, agent, monkeypatch):
     assert (row["schedule"], row["due_at"]) == ("0 2 * * *", "2026-01-06T17:00:00.000Z")
 
 
-def test_cron_tz_that_cron_ignores_is_reported(run_at, monkeypatch):
+def test_cron_tz_that_cron_ignores_skips_no_run(run_at, monkeypatch):
     monkeypatch.setenv("CRON_TZ", "JST-9")
-    for hour in (9, 17):  # both belong to 17:00 in Japan, so the second start is skipped
+    for hour in (9, 17):  # in Japan, both would belong to 17:00
         code, output = run_at(january(5, hour), "--schedule=0 9,17 * * *", *WORK)
-        assert code == 0 and "matches --schedule only without CRON_TZ" in output
-    assert run_at(january(6, 0), "--schedule=0 9,17 * * *", *WORK) == (0, "") and read("work") == "xx"
+        assert code == 0 and "ignoring CRON_TZ" in output
+    assert read("work") == "xx"
 
 
 def test_job_runs_although_cron_tz_cannot_be_loaded(run_at, monkeypatch):

@@ -247,16 +247,20 @@ static bool is_on_time(const struct job_plan *plan)
     return plan->invoked.us / CONFIG_SECOND_US < plan->current.expected + ON_TIME_S;
 }
 
-/* Debian's cron passes CRON_TZ to the job but does not use it. Two starts can then fall into one period. */
-static void check_zone_variable(const struct run_state *run, struct scheduling s)
+/*
+ * Debian's cron passes CRON_TZ to the job but does not use it, so two starts could fall into one period. If the
+ * time of the start shows that, the job is planned without the variable.
+ */
+static void check_zone_variable(struct run_state *run, struct scheduling s)
 {
     struct job_plan without;
     s.plan = &without;
     zone_call(getenv("TZ"), plan_in_zone, &s);
     if (s.planned && is_on_time(&without) && !is_on_time(&run->plan)) {
+        run->plan = without;
         run_log(run, RUN_ALWAYS,
-                "job \"%s\" started at a time that matches --schedule only without CRON_TZ; if your cron "
-                "ignores that variable, remove it, or runs may be skipped",
+                "ignoring CRON_TZ: the start of job \"%s\" matches --schedule only without it; if your cron "
+                "ignores that variable, remove it",
                 run->invocation->args[0]);
     }
 }

@@ -126,6 +126,7 @@ static void send_message(struct postgres *pg, enum pg_message message)
 
 static void send_inspect(struct postgres *pg)
 {
+    buf_clear(&pg->sql.text); /* a kept session can resume while a failed pg_send() is still returning */
     /* The failed message may have prepared only some of its statements. */
     pg_add(pg, pg->connection.resumed && !pg->pooled ? "DEALLOCATE ALL;" : "", STR(""));
     pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
