@@ -72,6 +72,7 @@ def test_failovers_to_a_synchronous_standby_cause_no_holdoff(primary, on, prefix
                 assert new.sql("SELECT pg_promote()") == "t"
                 assert renews(agents[1], token) and renews(agents[0], token)
                 assert clock.wait_for(lambda: campaign(agents[0], f"new-{number}", "b", LONG)[1].get("elected"), "a grant", 10)
+                wait_for(lambda: [agent.output.count("has restarted or failed over") for agent in agents] == [number + 1] * 2, "the warning")
                 old, port = new, old.port
         assert [agent.metric(EPOCHS) for agent in agents] == [0, 0]
 

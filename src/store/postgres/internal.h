@@ -103,8 +103,9 @@ struct postgres {
     struct loop_task send_task;
     struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
-    unsigned denied_catalogs; /* see pg_inspect_omit() */
-    bool session_is_shared;   /* a pooler that the inspection cannot detect, such as Pgpool-II, was noticed */
+    char last_started[sizeof((struct pg_server *)NULL)->started]; /* of the last server that worked */
+    unsigned denied_catalogs;                                     /* see pg_inspect_omit() */
+    bool session_is_shared; /* a pooler that the inspection cannot detect, such as Pgpool-II, was noticed */
     bool upgrade_tried;
     bool polled;   /* a poll has succeeded on this connection in the current epoch */
     bool verified; /* a write and a poll have succeeded on this connection */

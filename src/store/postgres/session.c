@@ -267,6 +267,12 @@ static void mark_available(struct postgres *pg)
         const struct pg_host *host = pg->connection.host;
         pg->verified = true;
         pg_close_kept(&pg->connection);
+        /* Without a new epoch, a quick failover would cause no other warning. */
+        if (pg->was_ever_up && pg->server.epoch_is_logged &&
+            strcmp(pg->last_started, pg->server.started) != 0) {
+            log_warning("postgres", "PostgreSQL has restarted or failed over", LOG_TEXT("host", host->label));
+        }
+        memcpy(pg->last_started, pg->server.started, sizeof pg->last_started);
         pg_reconnect_succeeded(pg);
         log_info("postgres", "connected to PostgreSQL", LOG_TEXT("host", host->name),
                  LOG_TEXT("port", host->port), LOG_TEXT("schema", pg->sql.schema),
