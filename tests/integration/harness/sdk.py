@@ -76,7 +76,8 @@ def environment(**variables):
     inherited = {key: value for key, value in os.environ.items() if not key.startswith(NOT_INHERITED)}
     offline = {"GOPROXY": "off", "GOSUMDB": "off", "GOTOOLCHAIN": "local", "GOFLAGS": "-modcacherw -buildvcs=false", "GOWORK": "off",
                "PIP_DISABLE_PIP_VERSION_CHECK": "1"}
-    return {**inherited, **offline, "LC_ALL": "C.UTF-8", **{key: str(value) for key, value in variables.items()}}
+    # Go remembers the files of a downloaded module by its path, but the tests install changed code under one version.
+    return {**inherited, **offline, "GODEBUG": "goindex=0", "LC_ALL": "C.UTF-8", **{key: str(value) for key, value in variables.items()}}
 
 
 def execute(*command, cwd, **variables):
