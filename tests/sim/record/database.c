@@ -302,6 +302,8 @@ void process_start(struct process *process)
 {
     static const struct store_ops ops = {.name = "simulated", .status = cas_status};
     static struct cas_backend backend = {.format = &pg_format,
+                                         .timeout_text = "timeout",
+                                         .contention_text = "too many conflicts",
                                          .key = pg_key_write,
                                          .read = queue_read,
                                          .write = queue_write,
