@@ -21,7 +21,6 @@ struct pg_connection {
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
     int64_t response_ms; /* a message times out after this long without any data sent or received */
-    bool keeps_session;  /* see `kept` */
     /*
      * Called when the connection is established, or when a whole message has succeeded. The results are freed
      * afterward.
@@ -58,7 +57,9 @@ struct pg_connection {
     size_t n_results;
     /* the first error of the message in flight; the text is empty if there is none */
     struct pg_failure failure;
-    bool will_keep; /* that error leaves the session usable */
+    bool will_keep;     /* that error leaves the session usable */
+    bool resumed;       /* `conn` is a kept session, and may have prepared statements */
+    bool keeps_session; /* the caller sets this to enable `kept` */
 
     /*
      * After an SQL error the session is set aside instead of closed, because the server may have no free slot
@@ -71,7 +72,6 @@ struct pg_connection {
         char address[PG_ADDRESS_BYTES];
         struct mono preferred_until;
     } kept;
-    bool resumed; /* `conn` is a kept session, and may have prepared statements */
 };
 
 /* Resolves the host and connects to its first address. */

@@ -31,7 +31,8 @@ struct state {
 struct commit {
     struct cas_record before;
     struct cas_record after;
-    bool inherited; /* `before` is from an earlier epoch */
+    bool inherited;     /* `before` is from an earlier epoch */
+    bool inserts_again; /* the row was lost, and a new row starts with a token from the clock */
     struct mono decided;
     unsigned process;
     const struct exchange *cause;    /* NULL: no request */
@@ -232,7 +233,8 @@ static void check_lease(const struct commit *c)
     check(c->after.token >= c->before.token, "T1", "the stored token decreased");
     struct lease *lease = find_lease((uint64_t)c->after.token);
     if (c->after.holder[0] == '\0') {
-        check(c->inherited || c->before.token == 0 || c->after.token == c->before.token || lease != NULL,
+        check(c->inherited || c->inserts_again || c->before.token == 0 || c->after.token == c->before.token ||
+                  lease != NULL,
               "T3", "the token changed without a grant");
         if (c->before.holder[0] != '\0' && lease != NULL) {
             check_end(c, lease, c->after.last);
@@ -298,6 +300,7 @@ size_t check_commit(const struct row *before, const struct message *write)
     struct commit c = {.before = write->cached != NULL ? *write->cached : *before->record,
                        .after = *write->row.record,
                        .inherited = states[n_states - 1].after_loss,
+                       .inserts_again = write->cached != NULL,
                        .decided = write->decided,
                        .process = write->process,
                        .cause = cause,
@@ -386,6 +389,17 @@ void check_response(const struct exchange *exchange)
     }
 }
 
+/* A lost lease that was never confirmed can have the same token as the next one. */
+static bool was_stored(const struct election_event *event)
+{
+    for (size_t i = n_leases; i-- > 0;) {
+        if (leases[i].facts.token == event->token && leases[i].facts.leader == name_index(event->leader)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void check_event(struct process *process, const struct election_event *event)
 {
     uint64_t leader = process->last_event_leader;
@@ -393,10 +407,8 @@ void check_event(struct process *process, const struct election_event *event)
     bool follows = event->action == ACTION_ELECTED ? leader == 0
                    : begins                        ? leader != 0
                                                    : leader == event->token;
-    const struct lease *lease = find_lease(event->token);
     check(leader == UINT64_MAX || follows, "V1",
           "an event does not apply to the state after the previous one");
-    check(lease != NULL && lease->facts.leader == name_index(event->leader), "V1",
-          "an event reports a lease that was never stored");
+    check(was_stored(event), "V1", "an event reports a lease that was never stored");
     process->last_event_leader = begins ? event->token : 0;
 }
