@@ -8,7 +8,7 @@
 name: elections
 
 x-agent: &agent
-  image: election-agent:0.1.0
+  image: election-agent:0.2.0
   build: {context: .., dockerfile: deploy/Dockerfile, target: election-agent} # includes the health check
   restart: unless-stopped
   stop_grace_period: 30s # more than EA_SHUTDOWN_TIMEOUT

@@ -50,8 +50,8 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
     write_archive(work / "pause", output, ["pause:1"], "/pause")
 
     agent = assemble("election-agent", work / "bin/election-agent", "/usr/bin/sleep")
-    write_archive(agent, output, ["registry.example/election-agent:0.1.0"], "/usr/bin/election-agent")
-    write_archive(assemble("elector", work / "bin/elector"), output, ["registry.example/elector:0.1.0", "elector:0.1.0"], "/usr/bin/elector")
+    write_archive(agent, output, ["registry.example/election-agent:0.2.0"], "/usr/bin/election-agent")
+    write_archive(assemble("elector", work / "bin/elector"), output, ["registry.example/elector:0.2.0", "elector:0.2.0"], "/usr/bin/elector")
 
     jobs = assemble("jobs", work / "bin/electctl", "/usr/bin/sh", "/usr/bin/sleep")
     shutil.copytree("/usr/share/zoneinfo/Europe", jobs / "usr/share/zoneinfo/Europe")

@@ -54,7 +54,7 @@ def test_the_usual_values_take_effect(render):
     pod, container, _ = the_agent(objects)
     deployment = first["Deployment"]["spec"]
     assert {o["metadata"]["name"] for o in objects} == {"leader", "leader-headless", "account"}
-    assert deployment["replicas"] == 5 and container["image"] == "registry.example/agent:0.1.0"
+    assert deployment["replicas"] == 5 and container["image"] == "registry.example/agent:0.2.0"
     assert deployment["template"]["metadata"] == {"annotations": {"example.com/port": "9090"}, "labels": {
         "team": "a", "app.kubernetes.io/name": "agent", "app.kubernetes.io/instance": "elections"}}
     for name in ("imagePullSecrets", "volumes", "affinity", "topologySpreadConstraints", "priorityClassName"):

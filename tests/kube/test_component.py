@@ -95,7 +95,7 @@ def test_labeled_workloads_get_the_sidecar_and_keep_their_own_settings(tmp_path)
     for workload in workloads:
         spec = pod_of(workload)
         assert workload["spec"]["template"]["metadata"]["annotations"] == {"election-agent/election": "my-app"}
-        assert spec["initContainers"][0]["image"] == "registry.example/elector:0.1.0"
+        assert spec["initContainers"][0]["image"] == "registry.example/elector:0.2.0"
         for container in spec["containers"]:
             assert {variable["name"] for variable in container["env"]} >= {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
         if workload["metadata"]["name"] != "my-app":
@@ -153,7 +153,7 @@ def test_manifests_that_use_the_released_component_keep_working(tmp_path):
     spec = pod_of(deployment)
     assert deployment["spec"]["template"]["metadata"]["annotations"] == {
         "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
-    assert spec["initContainers"][0]["image"] == "registry.example/elector:0.1.0" and "serviceAccountName" not in spec
+    assert spec["initContainers"][0]["image"] == "registry.example/elector:0.2.0" and "serviceAccountName" not in spec
     assert {variable["name"] for variable in spec["containers"][0]["env"]} == {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
     assert spec["volumes"][0]["secret"]["secretName"] == secret["metadata"]["name"]
     assert secret["metadata"]["annotations"] == {"kubernetes.io/service-account.name": "blue-elector"}
