@@ -326,6 +326,7 @@ static struct api *make_api(struct agent *agent)
         .auth = agent->auth,
         .bind = config->auth_bind_candidate,
         .client_cert_required = config->tls_client_ca != NULL && !config->tls_client_optional,
+        .public_admin_port = agent->private_port != NULL && config->auth_tokens_file == NULL,
         .kube = agent->kube,
         .kube_cache = agent->kube_cache,
         .metrics_page = config->metric_enable,
@@ -371,6 +372,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     agent->config = options->config;
     agent->reload = options->reload;
     agent->reload_user = options->user;
+    agent->private_port = options->private_port;
     agent->n_workers = options->config->threads;
     agent->workers = mem_zalloc(agent->n_workers * sizeof *agent->workers);
     agent->loops = mem_zalloc(agent->n_workers * sizeof(struct loop *));
@@ -407,7 +409,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     if (err == EA_OK) {
         agent->api = make_api(agent);
         set_limits(agent);
-        err = signals_open(agent, error);
+        err = agent->private_port == NULL ? signals_open(agent, error) : EA_OK;
     }
     if (err == EA_OK) {
         err = listen_all(agent, error);

@@ -17,12 +17,21 @@ struct agent_test_hooks {
     void (*store)(void *own); /* Optional. Modifies the store's settings before the store opens. */
 };
 
+/* The loopback port on which the private agent of `election-agent exec` serves its command. */
+struct private_port {
+    int fd; /* A listening socket. It replaces grpc.port and http.port, and never uses TLS. */
+    int number;
+    struct str rule; /* The access rule for the command's token, in the format of auth.tokens_file. */
+};
+
 struct agent_options {
     struct config *config; /* The agent takes ownership, even if agent_new() fails. */
     /* Reads the configuration again on SIGHUP. Returns NULL and sets `error` if it is invalid. */
     struct config *(*reload)(void *user, struct error *error);
     void *user;
     struct agent_test_hooks hooks;
+    /* Optional. If set, the agent handles no signals. Must outlive the agent. */
+    const struct private_port *private_port;
 };
 
 /*

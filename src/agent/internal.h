@@ -66,6 +66,7 @@ struct agent {
     struct config *config;
     struct config *(*reload)(void *user, struct error *error);
     void *reload_user;
+    const struct private_port *private_port; /* NULL unless `election-agent exec` started the agent. */
     struct metrics *metrics;
     struct change_log *change_log;
     struct inventory *inventory;
@@ -159,8 +160,8 @@ int agent_probe(const struct config *config);
 /* --- systemd.c --- */
 
 /*
- * Adopts the sockets that systemd passed (LISTEN_FDS). Returns EA_CONFIG if there are too many, or if one is
- * not listening.
+ * Adopts the private port, or else the sockets that systemd passed (LISTEN_FDS). Returns EA_CONFIG if there
+ * are too many, or if one is not listening.
  */
 enum err agent_adopt_sockets(struct agent *agent, struct error *error) EA_MUST_CHECK;
 /*

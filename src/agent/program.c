@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "agent/exec.h"
 #include "agent/internal.h"
 #include "agent/version.h"
 #include "base/fd.h"
@@ -104,6 +105,24 @@ static int serve(struct config *config, struct program_state *startup)
     return 0;
 }
 
+/*
+ * Restricts `io` to the flags between "exec" and "--". Returns the command after them, or NULL if there is
+ * none.
+ */
+static char **split_command(struct config_io *io)
+{
+    int argc = --io->argc;
+    io->argv++;
+    io->dotenv = NULL; /* The file in the working directory belongs to the application. */
+    for (int i = 1; i < argc; i++) {
+        if (strcmp(io->argv[i], "--") == 0) {
+            io->argc = i;
+            return i + 1 < argc ? io->argv + i + 1 : NULL;
+        }
+    }
+    return NULL;
+}
+
 int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
 {
     (void)fd_hold_standard();
@@ -121,8 +140,19 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
     };
     startup.io.warn = warn;
     startup.io.arg = &startup;
-    if (config_load(&config, &startup.io, &action, &error) != EA_OK) {
+    bool is_exec = argc > 1 && strcmp(argv[1], "exec") == 0;
+    char **command = is_exec ? split_command(&startup.io) : NULL;
+    enum err err = config_load(&config, &startup.io, &action, &error);
+    if (is_exec && command == NULL && action == CONFIG_RUN) {
+        err = error_set(
+            &error, EA_CONFIG,
+            "exec requires -- and a command: election-agent exec --store=URL -- COMMAND [ARGUMENT ...]");
+    } else if (is_exec && config != NULL) {
+        err = exec_configure(config, &startup.io, &error);
+    }
+    if (err != EA_OK) {
         int code = print_error(&error);
+        config_free(config);
         buf_fini(&startup.warnings);
         return action == CONFIG_PROBE ? 1 : code;
     }
@@ -150,12 +180,18 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
     }
     set_up_log(&startup, config, action == CONFIG_CHECK ? LOG_WARNING : config->log_level);
     if (action == CONFIG_CHECK) {
-        enum err err = agent_check(config, &error);
+        err = agent_check(config, &error);
         config_free(config);
         if (err != EA_OK) {
             return print_error(&error);
         }
         return puts("the configuration is valid") < 0 ? err_exit(EA_IO) : 0;
+    }
+    if (is_exec) {
+        int code = exec_command((struct agent_options){.config = config, .hooks = *hooks}, command, &error);
+        (void)print_error(&error);
+        config_free(config);
+        return code;
     }
     return serve(config, &startup);
 }

@@ -51,6 +51,11 @@ static int port_of(int fd)
 
 enum err agent_adopt_sockets(struct agent *agent, struct error *error)
 {
+    if (agent->private_port != NULL) {
+        agent->passed[agent->n_passed++] =
+            (struct passed_socket){.fd = agent->private_port->fd, .port = agent->private_port->number};
+        return EA_OK;
+    }
     int64_t count = env_number("LISTEN_PID") == getpid() ? env_number("LISTEN_FDS") : 0;
     (void)unsetenv("LISTEN_PID"); /* Child processes must not inherit these variables. */
     (void)unsetenv("LISTEN_FDS");

@@ -28,7 +28,9 @@ enum err agent_open_tls(struct agent *agent, struct error *error)
     if (config->tls_cert == NULL) {
         return EA_OK;
     }
-    err = open_identity(&agent->tls, config, false, error);
+    if (agent->private_port == NULL) {
+        err = open_identity(&agent->tls, config, false, error);
+    }
     if (err == EA_OK && config->admin_port != CONFIG_NO_PORT && config->admin_tls) {
         err = open_identity(&agent->admin_tls, config, true, error);
     }
@@ -55,10 +57,11 @@ void agent_reload_tls(struct agent *agent)
 
 uint64_t agent_tls_expiry(const struct agent *agent)
 {
-    if (agent->tls == NULL) {
+    struct tls_identity *identity = agent->tls != NULL ? agent->tls : agent->admin_tls;
+    if (identity == NULL) {
         return 0;
     }
-    struct tls_context *context = tls_identity_acquire(agent->tls);
+    struct tls_context *context = tls_identity_acquire(identity);
     int64_t expiry = tls_context_expiry(context);
     tls_context_release(context);
     return expiry > 0 ? (uint64_t)expiry : 0;
@@ -107,7 +110,8 @@ void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port
             continue;
         }
         buf_format(&hosts, "%s%s", hosts.n > 0 ? "," : "", host);
-        if (!listener_is_local(worker->listeners[i])) {
+        /* The only other listener of a private agent is the admin port, which is read-only. */
+        if (!listener_is_local(worker->listeners[i]) && agent->private_port == NULL) {
             warn_about_exposure(agent, host);
         }
     }

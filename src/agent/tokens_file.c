@@ -30,8 +30,9 @@ static void warn_about_rule(void *arg, unsigned line, const char *problem)
     }
 }
 
-static enum err read_rules(struct auth **out, const struct config *config, struct error *error)
+static enum err read_rules(struct auth **out, const struct agent *agent, struct error *error)
 {
+    const struct config *config = agent->config;
     const char *file = config->auth_tokens_file;
     unsigned warnings = 0;
     char shown[CONFIG_SHOWN_PATH_BYTES];
@@ -39,6 +40,9 @@ static enum err read_rules(struct auth **out, const struct config *config, struc
     *out = NULL;
     config_file_format_path(file, shown);
     enum err err = config_file_read(file, &text, error);
+    if (err == EA_OK && agent->private_port != NULL) {
+        buf_format(&text, "\n%.*s", STR_ARG(agent->private_port->rule));
+    }
     if (err == EA_OK) {
         err = auth_new(out, buf_str(&text), shown, error);
     }
@@ -60,7 +64,11 @@ enum err agent_open_auth(struct agent *agent, struct error *error)
 {
     const char *file = agent->config->auth_tokens_file;
     agent->auth_stamp = stamp_of(file);
-    return file != NULL ? read_rules(&agent->auth, agent->config, error) : EA_OK;
+    if (file != NULL) {
+        return read_rules(&agent->auth, agent, error);
+    }
+    return agent->private_port != NULL ? auth_new(&agent->auth, agent->private_port->rule, "exec", error)
+                                       : EA_OK;
 }
 
 void agent_reload_auth(struct agent *agent)
@@ -73,7 +81,7 @@ void agent_reload_auth(struct agent *agent)
     }
     agent->auth_stamp = stamp_of(file);
     agent->auth_polls = 0;
-    if (read_rules(&auth, agent->config, &error) != EA_OK) {
+    if (read_rules(&auth, agent, &error) != EA_OK) {
         log_error("auth", "cannot reload tokens file; the previous rules remain in use",
                   LOG_TEXT("why", error.text));
         return;

@@ -259,6 +259,7 @@ static enum http_intake on_admin_head(struct exchange *ex, void *user)
 static void on_admin_request(struct exchange *ex, void *user)
 {
     struct api_worker *worker = user;
+    ex->is_public = worker->api->options.public_admin_port;
     rest_request(worker->api->admin, ex, worker);
 }
 

@@ -144,7 +144,8 @@ struct exchange {
     void *user;
     /* The authenticated caller's name, allocated in the arena. It survives exchange_discard_request(). */
     struct str caller;
-    bool no_date; /* Omit the Date header from the response, as gRPC does. */
+    bool is_public; /* The request needs no credentials, although the server has access rules. */
+    bool no_date;   /* Omit the Date header from the response, as gRPC does. */
     /*
      * True if the response may stay open indefinitely, like an event stream. It is not aborted when the
      * connection reaches its maximum age. If the client closes its sending side, that counts as a disconnect.

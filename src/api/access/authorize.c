@@ -136,10 +136,16 @@ static const char *unauthenticated_reason(const struct exchange *ex, bool has_to
                : "authentication required: bearer token is missing; send Authorization: Bearer TOKEN";
 }
 
+/* Returns false if the request needs no credentials. */
+static bool has_rules(const struct api_worker *worker, const struct exchange *ex)
+{
+    return worker->auth != NULL && !ex->is_public;
+}
+
 bool authorize_caller(struct api_worker *worker, struct exchange *ex)
 {
     struct auth_caller caller = {.names = ex->names};
-    if (worker->auth == NULL) {
+    if (!has_rules(worker, ex)) {
         return true;
     }
     bool has_token = auth_read_token(&caller, ex->header[HTTP_AUTHORIZATION]);
@@ -271,7 +277,7 @@ void authorize_identity(const struct api_call *call, char out[AUTH_SHOWN_BYTES])
 {
     struct str names = call->ex->names;
     struct str name;
-    if (call->worker->auth != NULL) {
+    if (has_rules(call->worker, call->ex)) {
         struct auth_caller caller = caller_of(call->ex);
         struct auth_action permission = required_permission(call);
         auth_format_caller(call->worker->auth, &caller, &permission, out);
@@ -308,7 +314,7 @@ bool authorize_call(struct api_call *call)
 {
     enum auth_role role = AUTH_NOBODY;
     struct str reason = STR("");
-    enum err err = call->worker->auth != NULL ? check_permission(call, &role, &reason) : EA_OK;
+    enum err err = has_rules(call->worker, call->ex) ? check_permission(call, &role, &reason) : EA_OK;
     if (err != EA_OK) {
         call_fail(call, err, reason);
         return false;
@@ -325,7 +331,7 @@ static bool has_role(const struct api_worker *worker, const struct exchange *ex,
     enum auth_role role;
     struct auth_caller caller = caller_of(ex);
     const struct auth_action permission = {.role = required, .kind = kind, .election = election};
-    return worker->auth == NULL ||
+    return !has_rules(worker, ex) ||
            auth_authorize(worker->auth, &caller, &permission, false, &role) == AUTH_ALLOWED;
 }
 

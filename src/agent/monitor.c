@@ -1,0 +1,207 @@
+#include "agent/monitor.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "agent/internal.h"
+#include "base/flight.h"
+#include "base/log.h"
+#include "base/mem.h"
+
+/* An agent that ran for less than STABLE_MS is restarted after a delay, which doubles each time. */
+#define STABLE_MS    1000
+#define DELAY_MIN_MS 50
+#define DELAY_MAX_MS 2000
+
+/* How long after shutdown_timeout a hung agent is killed. */
+#define KILL_MARGIN_S 5
+
+struct monitor {
+    struct agent_options options;
+    struct private_port port;
+    struct exit_watch command;
+    int report_fd; /* The pipe that takes the result of the first start. -1 afterward. */
+};
+
+/* --- the agent's process --- */
+
+struct command_watcher {
+    struct loop_message exited;
+    struct agent *agent;
+    const struct exit_watch *command;
+    unsigned kill_after_s;
+};
+
+static void on_command_exited(struct loop *loop, struct loop_message *message)
+{
+    agent_shutdown(CONTAINER_OF(message, struct command_watcher, exited)->agent);
+}
+
+static void watch_command(void *arg)
+{
+    struct command_watcher *watcher = arg;
+    (void)exit_watch_wait(watcher->command, -1);
+    (void)alarm(watcher->kill_after_s);
+    watcher->exited.deliver = on_command_exited;
+    loop_post(watcher->agent->workers[0].loop, &watcher->exited);
+}
+
+static int run_agent(const struct monitor *monitor)
+{
+    struct error error = ERROR_NONE;
+    struct command_watcher watcher = {
+        .command = &monitor->command,
+        .kill_after_s =
+            (unsigned)(monitor->options.config->shutdown_timeout_us / CONFIG_SECOND_US) + KILL_MARGIN_S,
+    };
+    uv_thread_t thread;
+    (void)prctl(PR_SET_NAME, "election-agent");
+    flight_install();
+    enum err err = agent_new(&watcher.agent, &monitor->options, &error);
+    if (err == EA_OK && uv_thread_create(&thread, watch_command, &watcher) != 0) {
+        agent_free(watcher.agent);
+        err = error_set(&error, EA_IO, "cannot start a thread");
+    }
+    if (monitor->report_fd >= 0) {
+        error.code = err;
+        (void)!write(monitor->report_fd, &error, sizeof error);
+        (void)close(monitor->report_fd);
+    } else if (err != EA_OK) {
+        log_error("agent", "cannot start", LOG_TEXT("why", error.text));
+    }
+    if (err != EA_OK) {
+        return err_exit(err);
+    }
+    agent_run(watcher.agent);
+    (void)uv_thread_join(&thread);
+    agent_free(watcher.agent);
+    return 0;
+}
+
+/* --- the monitor's process --- */
+
+/* Runs an agent until it exits. Returns its wait status, or 0 if no process could be created. */
+static int run_child(struct monitor *monitor)
+{
+    int status = 0;
+    pid_t child = fork();
+    if (child == 0) {
+        exit(run_agent(monitor));
+    }
+    if (child < 0) {
+        log_error("exec", "cannot create a process for the election agent",
+                  LOG_TEXT("why", uv_strerror(-errno)));
+    }
+    if (monitor->report_fd >= 0) {
+        (void)close(monitor->report_fd);
+        monitor->report_fd = -1;
+    }
+    if (child > 0) {
+        (void)TEMP_FAILURE_RETRY(waitpid(child, &status, 0));
+    }
+    return status;
+}
+
+static void run_monitor(struct monitor *monitor)
+{
+    int delay_ms = 0;
+    for (bool is_first = true; !exit_watch_wait(&monitor->command, delay_ms); is_first = false) {
+        struct mono stable_at = mono_add_ms(clock_mono(&clock_system), STABLE_MS);
+        int status = run_child(monitor);
+        if ((is_first && WIFEXITED(status)) || exit_watch_wait(&monitor->command, 0)) {
+            return;
+        }
+        if (WIFSIGNALED(status)) {
+            log_warning("exec", "the election agent died; starting it again",
+                        LOG_INT("signal", WTERMSIG(status)));
+        }
+        delay_ms = mono_before(clock_mono(&clock_system), stable_at) ? 2 * delay_ms + DELAY_MIN_MS : 0;
+        delay_ms = delay_ms < DELAY_MAX_MS ? delay_ms : DELAY_MAX_MS;
+    }
+}
+
+/*
+ * Closes everything but stderr and the monitor's own descriptors. Otherwise a pipe, lock or socket that the
+ * command closes would stay open.
+ */
+static void close_inherited(struct monitor *monitor)
+{
+    int *kept[] = {&monitor->port.fd, &monitor->command.fd, &monitor->report_fd};
+    const int end = STDERR_FILENO + 1 + (int)ARRAY_LENGTH(kept);
+    int null = open("/dev/null", O_RDWR | O_CLOEXEC);
+    for (int fd = STDIN_FILENO; fd <= STDOUT_FILENO && null >= 0; fd++) {
+        (void)dup2(null, fd);
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(kept); i++) { /* Out of the way of the numbers assigned below. */
+        *kept[i] = fcntl(*kept[i], F_DUPFD_CLOEXEC, end);
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(kept); i++) {
+        *kept[i] = dup3(*kept[i], STDERR_FILENO + 1 + (int)i, O_CLOEXEC);
+    }
+    closefrom(end);
+}
+
+/* Forks once more, so that the command has no child that it did not start, unless it is PID 1. */
+static _Noreturn void detach(struct monitor *monitor)
+{
+    static const char *const systemd_variables[] = {"NOTIFY_SOCKET", "WATCHDOG_USEC"};
+    (void)setsid();
+    if (fork() == 0) {
+        (void)prctl(PR_SET_NAME, "agent-monitor");
+        (void)signal(SIGCHLD, SIG_DFL);
+        (void)signal(SIGALRM, SIG_DFL);
+        for (size_t i = 0; i < ARRAY_LENGTH(systemd_variables); i++) { /* They are meant for the command. */
+            (void)unsetenv(systemd_variables[i]);
+        }
+        close_inherited(monitor);
+        run_monitor(monitor);
+    }
+    _exit(0);
+}
+
+/* --- the command's process --- */
+
+static void block_signals(sigset_t *before)
+{
+    static const int needed[] = {SIGABRT, SIGALRM, SIGBUS, SIGCHLD, SIGFPE, SIGILL, SIGSEGV};
+    sigset_t blocked;
+    (void)sigfillset(&blocked);
+    for (size_t i = 0; i < ARRAY_LENGTH(needed); i++) {
+        (void)sigdelset(&blocked, needed[i]);
+    }
+    (void)pthread_sigmask(SIG_SETMASK, &blocked, before);
+}
+
+enum err monitor_start(const struct agent_options *options, struct exit_watch command, struct error *error)
+{
+    int report[2];
+    if (pipe2(report, O_CLOEXEC) != 0) {
+        return error_set_errno(error, EA_IO, errno, "cannot create a pipe");
+    }
+    struct monitor monitor = {*options, *options->private_port, command, report[1]};
+    monitor.options.private_port = &monitor.port;
+    sigset_t before;
+    block_signals(&before);
+    pid_t child = fork();
+    if (child == 0) {
+        detach(&monitor);
+    }
+    int errnum = errno;
+    (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
+    (void)close(report[1]);
+    if (child < 0) {
+        (void)error_set_errno(error, EA_IO, errnum, "cannot create a process for the agent");
+    } else {
+        (void)TEMP_FAILURE_RETRY(waitpid(child, NULL, 0));
+        if (TEMP_FAILURE_RETRY(read(report[0], error, sizeof *error)) != sizeof *error) {
+            (void)error_set(error, EA_IO,
+                            "the agent exited during startup, or the process limit was reached");
+        }
+    }
+    (void)close(report[0]);
+    return error->code;
+}
