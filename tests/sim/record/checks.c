@@ -168,7 +168,9 @@ static void check_waited(const struct commit *c)
 
     const struct lease *last = find_lease((uint64_t)c->before.token);
     bool expired = last != NULL && (c->before.holder[0] != '\0' || c->before.last == ACTION_EXPIRED);
-    if (expired && !c->inherited && is_op(c, OP_CAMPAIGN) && c->question->candidate != last->facts.leader) {
+    /* After a failover has lost a grant, the former leader is not the one that the record names. */
+    if (expired && !c->inherited && is_op(c, OP_CAMPAIGN) && c->question->candidate != last->facts.leader &&
+        c->question->candidate != leases[n_leases - 1].facts.leader) {
         check(!mono_before(c->decided, mono_add_ms(last->facts.expires, c->before.options.lock_delay_ms)),
               "E10", "another candidate was elected before the lease and its lock delay had ended");
     }
