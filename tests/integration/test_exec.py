@@ -356,7 +356,9 @@ def test_an_admin_port_that_stays_in_use_is_reported():
     assert (result.returncode, result.stdout) == (75, "") and result.stderr.count("in use by another process") == 1
 
 
-def test_an_immediate_restart_gets_the_same_admin_port(kernel):
-    once = [*kernel, AGENT, "exec", "--store=memory", f"--admin.port={free_port()}", "--", "echo", "ran"]
-    result = subprocess.run(["sh", "-c", '"$@" && "$@" && "$@"', "sh", *once], capture_output=True, text=True, timeout=60 * PATIENCE, env=environment())
-    assert result.stdout == "ran\n" * 3, result.stderr
+def test_startup_waits_for_the_previous_agent_to_release_the_admin_port(tmp_path):
+    with socket.create_server(("127.0.0.1", 0)) as previous:
+        command = Program().run(AGENT, "exec", f"--store=embedded:{tmp_path}", f"--admin.port={previous.getsockname()[1]}", "--log_level=info",
+                                "--", "echo", "ran", env=environment())
+        command.wait_for(lambda: command.output.count('"opened"') >= 2, "a second attempt")
+    assert command.ended() == 0 and "ran" in command.log
