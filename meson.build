@@ -226,6 +226,7 @@ gen_docs = executable(
   'gen_docs',
   [
     'tools/docgen/main.c',
+    'tools/docgen/elector.c',
     'tools/docgen/file.c',
     'tools/docgen/man.c',
     'tools/docgen/wrap.c',

@@ -1,4 +1,4 @@
-"""docs/guides/sidecar.md tells the truth: its examples against real electors, its list of flags against --help."""
+"""Runs the examples of docs/guides/sidecar.md against real electors, and compares docs/reference/elector.md with --help."""
 import os
 import pathlib
 import re
@@ -110,7 +110,7 @@ def test_the_document_lists_every_flag_with_its_variable_and_its_default():
     told = subprocess.run([str(BUILD / "elector"), "--help"], capture_output=True, text=True, check=True).stdout
     flags = re.findall(r"^  --([a-z-]+)=.*\n      .*\n      (ELECTOR_[A-Z_]+)(?: \(default: (\S+)\))?$", told, re.M)
     assert len(flags) >= 10
-    document = (ROOT / "docs/guides/sidecar.md").read_text()
+    document = (ROOT / "docs/reference/elector.md").read_text()
     items = dict(re.findall(r"^\| `--([a-z-]+)` \|(.*?)\|", document, re.M))
     assert set(items) == {flag for flag, _, _ in flags}
     for flag, variable, default in flags:

@@ -11,6 +11,9 @@ void gen_docs_notice(struct buf *out, const char *title, const char *table);
 /* The page, its lines broken where they are too long for a screen; in wrap.c. */
 void gen_docs_wrap(struct str page, struct buf *out);
 
+/* docs/reference/elector.md, in elector.c. */
+enum err gen_docs_elector(struct buf *out);
+
 /* The flags of docs/man/elector.1 and the settings of docs/man/election-agent.yaml.5, in man.c. */
 enum err gen_docs_man_elector(struct buf *out);
 enum err gen_docs_man_settings(struct buf *out);

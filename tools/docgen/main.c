@@ -1,5 +1,5 @@
 /*
- * Writes the configuration, metrics and errors pages in docs/reference, and the lists in two manual pages, from
+ * Writes the configuration, metrics, errors and elector pages in docs/reference, and the lists in two manual pages, from
  * the tables the code is made of. electctl.c does so for electctl, file.c has what both do.
  */
 #include <stdio.h>
@@ -55,8 +55,8 @@ static const char configuration_head[] =
     "\n"
     "An unknown key or flag, an invalid value or a conflict between settings stops the agent with exit\n"
     "status 78. An unknown `EA_` variable only causes a warning, because Kubernetes adds variables named\n"
-    "after services. Settings of other election agents also cause a warning, except `zone.enable`, which\n"
-    "is rejected.\n"
+    "after services. The [migration guide](../operations/migration.md#configuration-differences) lists\n"
+    "the settings of arloliu/election-agent that cause a warning or are rejected.\n"
     "\n"
     "## Syntax\n"
     "\n"
@@ -269,25 +269,26 @@ static void errors_wire(struct buf *out)
         "  HTTP with 400 and the code `STANDBY`.\n");
 }
 
+/* Most rows of error.def are API errors, which never end a server. These are the ones that can. */
 static void errors_exit(struct buf *out)
 {
+    static const struct {
+        enum err error;
+        const char *cause;
+    } exits[] = {
+        {EA_OK, "Graceful shutdown"},
+        {EA_CORRUPT, "The embedded database is damaged. It was not modified."},
+        {EA_IO, "I/O error, such as too few file descriptors"},
+        {EA_BUSY, "Another process is using a port or the embedded database."},
+        {EA_CONFIG, "Invalid setting, or a file or port that cannot be used as configured"},
+    };
     add(out, "\n## Exit codes\n\n"
-             "These apply to `election-agent` and `elector`. [electctl](electctl.md) has its own.\n\n");
-    for (int code = 0; code < 256; code++) {
-        bool any = false;
-        for (int e = 0; e < EA_COUNT; e++) {
-            if (err_exit((enum err)e) != code) {
-                continue;
-            }
-            if (any) {
-                add(out, "; ");
-            } else {
-                buf_format(out, "- **%d**: ", code);
-            }
-            any = true;
-            add(out, err_text((enum err)e));
-        }
-        add(out, any ? "\n" : "");
+             "These apply to `election-agent` and `elector`. [electctl](electctl.md#output-and-exit-status) "
+             "and [`election-agent exec`](../guides/exec.md) have their own.\n\n"
+             "| Status | Cause |\n"
+             "| --- | --- |\n");
+    for (size_t i = 0; i < ARRAY_LENGTH(exits); i++) {
+        buf_format(out, "| %d | %s |\n", err_exit(exits[i].error), exits[i].cause);
     }
 }
 
@@ -303,6 +304,7 @@ static const struct gen_document documents[] = {
     {"reference/configuration.md", write_configuration},
     {"reference/metrics.md", write_metrics},
     {"reference/errors.md", write_errors},
+    {"reference/elector.md", gen_docs_elector},
     {NULL, NULL},
 };
 
