@@ -223,6 +223,13 @@ paths:
         should stop its work before it hands over. Any other caller should set `drain`: without it, the old
         leader may keep acting as leader until its lease deadline.
 
+        A new leader that waits at another agent can receive a higher token than this call returns. The
+        leader's own token is the valid one.
+
+        A new leader that uses Hold is not preempted by the old leader or by candidates that were already
+        waiting. One that renews by request can be preempted immediately, unless `min_tenure` is set or the
+        preferred candidate is stopped.
+
         Required role: `candidate`.
       parameters:
       - name: kind
@@ -455,6 +462,13 @@ paths:
         The new leader gets a new fencing token, and no other candidate is elected in between. A leader
         should stop its work before it hands over. Any other caller should set `drain`: without it, the old
         leader may keep acting as leader until its lease deadline.
+
+        A new leader that waits at another agent can receive a higher token than this call returns. The
+        leader's own token is the valid one.
+
+        A new leader that uses Hold is not preempted by the old leader or by candidates that were already
+        waiting. One that renews by request can be preempted immediately, unless `min_tenure` is set or the
+        preferred candidate is stopped.
 
         Required role: `candidate`.
       parameters:
@@ -941,7 +955,7 @@ paths:
       summary: Replace the options of an election
       description: |-
         An omitted option becomes 0. If all three are 0, the election has no options, and the next campaign
-        that specifies any sets them.
+        that specifies any sets them. A new `lock_delay` also applies to a delay in progress.
 
         Required role: `admin`.
       parameters:

@@ -61,7 +61,7 @@ def table(head: list[str], body: list[list[str]]) -> str:
 def field_row(field: Field, in_request: bool) -> list[str]:
     row = [f"`{field.name}`", "list of " * field.repeated + link(field.type), field.unit]
     if not in_request:
-        return [*row, field.text + " Omitted from JSON if empty or zero." * field.sparse]
+        return [*row, field.text + " Optional." * field.sparse]
     default = "required" if field.required else "unset" if field.default is None else f"`{json.dumps(field.default)}`"
     return [*row, default, field.text + (" Range: {} to {}.".format(*field.range) if field.range else "")]
 
@@ -116,7 +116,7 @@ def markdown(api: Api) -> str:
                for p in api.pages]),
         fill("The agent also implements gRPC health checking (`grpc.health.v1.Health`, no credentials) and server reflection "
              "(`v1` and `v1alpha`, any role)."),
-        "## Response types",
+        "## Response types", "An optional field is omitted from JSON if it is empty or zero.",
     ]
     for name in sorted(nested_messages(api) | {m.response for m in api.methods}):
         blocks += [f"### {name}", *(message_blocks(api, name, False) or ["No fields."])]

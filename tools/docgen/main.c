@@ -2,7 +2,6 @@
  * Writes the configuration, metrics, errors and elector pages in docs/reference, and the lists in two manual pages, from
  * the tables the code is made of. electctl.c does so for electctl, file.c has what both do.
  */
-#include <stdio.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -16,8 +15,6 @@
 
 /* The first error that never goes over the wire under its own name (base/error.def). */
 #define FIRST_INTERNAL_ERROR EA_NOMEM
-/* In the example of a whole file. */
-#define EXAMPLE_PROCESSORS 4
 
 static void add(struct buf *out, const char *text)
 {
@@ -47,7 +44,7 @@ static const char configuration_head[] =
     "\n"
     "```sh\n"
     "election-agent --check-config   # exit status 0 if valid, otherwise 78\n"
-    "election-agent --print-config   # effective settings and their sources, secrets masked\n"
+    "election-agent --print-config   # effective settings as YAML, with their sources; secrets masked\n"
     "```\n"
     "\n"
     "`--check-config` also parses URLs, reads the TLS files and the kubeconfig, and checks the embedded\n"
@@ -95,28 +92,6 @@ static void configuration_row(const struct config_row *row, struct buf *out)
     buf_fini(&words);
 }
 
-/* All settings with their defaults of production, as --print-config shows them. */
-static enum err configuration_example(struct buf *out)
-{
-    char program[] = "election-agent";
-    char *argv[] = {program, NULL};
-    const struct config_io io = {.argc = 1, .argv = argv, .processors = EXAMPLE_PROCESSORS};
-    struct config *config;
-    enum config_action action;
-    struct error error = ERROR_NONE;
-    enum err e = config_load(&config, &io, &action, &error);
-    if (e != EA_OK) {
-        fprintf(stderr, "gen_docs: %s\n", error.text);
-        return e;
-    }
-    add(out,
-        "\n## Example file\n\nThese are the production defaults on a machine with four CPUs:\n\n```yaml\n");
-    config_print(config, out);
-    add(out, "```\n");
-    config_free(config);
-    return EA_OK;
-}
-
 static enum err write_configuration(struct buf *out)
 {
     gen_docs_notice(out, "Configuration", "src/config/config.def");
@@ -129,7 +104,7 @@ static enum err write_configuration(struct buf *out)
         }
         configuration_row(&config_rows[i], out);
     }
-    return configuration_example(out);
+    return EA_OK;
 }
 
 static const char metrics_foot[] =
@@ -153,18 +128,7 @@ static const char metrics_examples[] =
     "- **`state`**: `up`, `recovering` or `down` for a store node; `ok`, `running`, `failed` or `overdue`\n"
     "  for a job; `owned` or `vacant` for shards\n"
     "\n"
-    "## Examples\n"
-    "\n"
-    "Scrape configuration:\n"
-    "\n"
-    "```yaml\n"
-    "scrape_configs:\n"
-    "  - job_name: election-agent\n"
-    "    static_configs:\n"
-    "      - targets: [\"127.0.0.1:8080\"]\n"
-    "```\n"
-    "\n"
-    "Queries:\n"
+    "## Example queries\n"
     "\n"
     "```\n"
     "# p99 campaign latency over the last five minutes\n"
