@@ -10,7 +10,7 @@ cd "$(dirname "$0")/.."
 PATH=$PATH:/usr/sbin
 
 # The packages of the build are in check_requirements.sh. "a|b" is a if the release has it, otherwise b.
-build=(curl) # not to build, but to try what `make run` started
+build=(curl python3-venv) # not to build, but for the README's examples
 test=(
     git libcmocka-dev python3-pytest python3-pytest-xdist python3-grpcio python3-yaml python3-protobuf protobuf-compiler-grpc
     python3-psycopg2 python3-requests nodejs npm nginx-light haproxy redis-server redis-tools postgresql pgbouncer procps openssl g++ tzdata
