@@ -1,16 +1,17 @@
-"""Runs the commands in the README and the quickstart, and checks the manual's references. test_operate.py runs the production guide."""
+"""Runs the README's demo and the quickstart, and checks the manual's references.
+
+test_readme.py runs the rest of the README, and test_operate.py the production guide.
+"""
 import functools
 import os
 import pathlib
 import re
-import shlex
 import signal
 import subprocess
-import time
 
 import pytest
 
-from harness.postgres import Postgres
+from harness.agent import free_port
 from harness.program import BUILD, Program, wait_for
 from test_tour import ROOT
 
@@ -45,15 +46,15 @@ def command(document, start):
 
 
 def pointed_at(agent, text):
-    return text.replace("localhost:8080", f"127.0.0.1:{agent.http_port}").replace("build/", f"{BUILD}/")
+    return text.replace("localhost:8080", f"127.0.0.1:{agent.http_port}")
 
 
 @pytest.fixture
 def terminal(agent):
     started = []
 
-    def run(line, **env):
-        started.append(Program().run("bash", "-c", "exec " + pointed_at(agent, line), env={**os.environ, **env}, start_new_session=True))
+    def run(line):
+        started.append(Program().run("bash", "-c", "exec " + pointed_at(agent, line), cwd=BUILD, start_new_session=True))
         return started[-1]
 
     yield run
@@ -62,7 +63,7 @@ def terminal(agent):
 
 
 def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
-    line = command("README.md", "curl").replace('"term":5000', '"term":600000')  # so that expiry cannot explain the failover
+    line = command("README.md", "curl").replace('"term":15000', '"term":600000')  # so that expiry cannot explain the failover
     first = terminal(line)
     wait_for(lambda: "event: elected" in first.output, "the first candidate to lead")
     second = terminal(line)
@@ -72,17 +73,16 @@ def test_readme_demo_fails_over_on_ctrl_c(agent, terminal):
     wait_for(lambda: "event: elected" in second.output, "the failover")
 
 
-@pytest.mark.thorough
-def test_readme_cron_job_runs_once(terminal):
-    (entry,) = blocks("README.md", "crontab")
-    *fields, line = entry.split(maxsplit=5)
-    assert f"--schedule '{' '.join(fields)}'" in line
-    with Postgres() as database:
-        line = "build/" + line.replace("postgres://app@db/app", shlex.quote(database.start().url())).replace("./backup.sh", "echo backing up")
-        zone = f"NOON{time.gmtime().tm_hour - 12:+}"  # keeps the next scheduled time away from the test
-        hosts = [terminal(line, TZ=zone) for _ in range(2)]
-        assert [host.ended() for host in hosts] == [0, 0], [host.output for host in hosts]
-        assert sum(host.log.count("backing up") for host in hosts) == 1
+def test_quickstart_agent_starts_in_a_directory_that_has_only_the_program(tmp_path):
+    (tmp_path / "election-agent").symlink_to(BUILD / "election-agent")
+    port = free_port()
+    env = {**os.environ, "EA_BIND": "127.0.0.1", "EA_HTTP_PORT": str(port), "EA_GRPC_PORT": "0"}
+    agent = Program().run("bash", "-c", "exec " + command("docs/quickstart.md", "./election-agent"), cwd=tmp_path, env=env)
+    try:
+        agent.wait_for(lambda: subprocess.run(["curl", "-fs", f"127.0.0.1:{port}/readyz"], capture_output=True).returncode == 0, "the agent")
+        assert (tmp_path / "election-agent.db").is_dir()
+    finally:
+        agent.stop()
 
 
 def test_quickstart_requests_return_the_documented_responses(agent):
@@ -98,7 +98,7 @@ def test_quickstart_requests_return_the_documented_responses(agent):
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGKILL])
 def test_quickstart_command_fails_over(agent, terminal, number):
-    line = command("docs/quickstart.md", "build/electctl")
+    line = command("docs/quickstart.md", "./electctl")
     first = terminal(line)
     wait_for(lambda: "working" in first.log, "the command to start")
     second = terminal(line)
