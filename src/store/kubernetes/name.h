@@ -1,5 +1,5 @@
 /*
- * Maps elections to Lease names and back (docs/stores/kubernetes.md, "Lease format"). Pure logic, usable on
+ * Maps elections to Lease names and back (store/record/DESIGN.md, "Lease format"). Pure logic, usable on
  * any thread. The caller provides the output buffers.
  *
  * A Lease name is a DNS name: at most 253 lowercase letters, digits, '-' and '.'. An election of the kind
