@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "config/suggest.h"
 #include "electctl/variables.h"
+#include "electctl/version.h"
 #include "election.h"
 
 #define SHOWN_BYTES 80
@@ -273,7 +274,7 @@ static int run(struct invocation *invocation, char **argv, char **env)
         return command_fail(&error);
     }
     if (intent == INTENT_VERSION) {
-        buf_format(&text, "electctl %s\n", election_version());
+        buf_format(&text, "electctl %s (%s)\n", election_version(), ELECTCTL_COMMIT);
         return command_print(&text, OUTCOME_SUCCESS);
     }
     if (intent == INTENT_HELP && invocation->command == NULL && invocation->n_args > 0) {

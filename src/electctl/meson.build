@@ -1,10 +1,18 @@
 # The command line. All but main is a library, so that its parts have unit tests; the program itself is declared in the top meson.build.
 # libelection is inside it, so that the program can be copied into an image by itself.
 electctl_deps = [client_dep, ssl_dep, store_redis_dep, agent_client_dep, http_dep, net_dep, config_dep, jobs_dep, core_dep, base_dep, jansson_dep]
+electctl_version_h = vcs_tag(
+  command: [meson.project_source_root() / 'tools/commit.sh'],
+  fallback: 'unknown',
+  input: 'version.h.in',
+  output: 'version.h',
+  replace_string: '@COMMIT@',
+)
 electctl_load = files('bench/histogram.c', 'bench/load.c', 'bench/load_grpc.c', 'bench/load_http.c') # also in bench/
 electctl_lib = static_library(
   'electctl',
   electctl_load,
+  electctl_version_h,
   files(
     'bench/bench.c',
     'bench/candidate.c',
