@@ -1,0 +1,56 @@
+# Runs .ci/run. For a tag, it also builds the release and attaches it to the run. It publishes nothing.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  ci:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 180
+    container:
+      image: debian:12
+      # The tests create namespaces and Debian roots, and need a PID 1 that reaps orphans.
+      options: --privileged --init
+    steps:
+      - name: Install Git and make
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates git make
+          git config --system --add safe.directory '*' # the runner's user owns the workspace
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility tests build earlier commits
+          persist-credentials: false
+      - name: Compare the tag with the version
+        if: github.ref_type == 'tag'
+        run: |
+          version=$(sed -n "s/^  version: '\(.*\)',$/\1/p" meson.build)
+          if [ "$GITHUB_REF_NAME" != "v$version" ]; then
+            echo "tag $GITHUB_REF_NAME does not match the version in meson.build; expected v$version" >&2
+            exit 1
+          fi
+      # tools/deps.sh uses micromamba for the programs that Debian 12 lacks.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          micromamba-binary-path: /usr/local/bin/micromamba
+          init-shell: none
+      - name: Install kubectl
+        run: |
+          micromamba create -y -q -p /opt/kubectl -c conda-forge --override-channels kubernetes-client=1.34
+          ln -s /opt/kubectl/bin/kubectl /usr/local/bin/
+      - run: .ci/run
+      - if: github.ref_type == 'tag'
+        run: make release
+      - if: github.ref_type == 'tag'
+        uses: actions/upload-artifact@v4
+        with:
+          name: election-agent-${{ github.ref_name }}
+          path: build/release
+          if-no-files-found: error
