@@ -157,7 +157,7 @@ case $sets in *" all "*)
         grpcurl python=3.13)
     ;;
 esac
-case $sets in *" all "* | *" lint "*) programs+=(go-nocgo golangci-lint ruff) ;; esac
+case $sets in *" all "* | *" lint "*) programs+=(go-nocgo golangci-lint ruff actionlint) ;; esac
 case $sets in *" optional "*) programs+=(go-nocgo) ;; esac
 case $sets in *" cluster "*) programs+=(kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm coredns) ;; esac
 for program in "${programs[@]}"; do

@@ -71,7 +71,7 @@ fi
 check "layout (make format)" clang-format-19 --dry-run -Werror "${files[@]}"
 check "every gate bites" bash tests/lint_selftest.sh
 # Nothing of it is run but what checks the documents: to read the sources, generated headers suffice.
-check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/elector/version.h" \
+check "what the analysers read" env CC=clang BUILD_TARGETS="gen_docs gen_docs_electctl src/agent/version.h src/electctl/version.h src/elector/version.h" \
     tools/build.sh build-lint -Dbuildtype=debugoptimized
 check "clang-tidy" tidy
 check "new C tests, shell scripts, Lua and JavaScript" tools/lint_added.sh build-lint
@@ -83,6 +83,7 @@ check "Python (pyflakes)" pyflakes3 "${pythons[@]}"
 check "Python tests (flake8)" flake8 --select=E9,F --extend-ignore=F811 --extend-exclude=node_modules tests
 check "Python (mypy)" types "${pythons[@]}"
 check "client libraries" tools/lint_clients.sh
+check "GitHub workflows" env PATH="$PATH:$PWD/.deps/actionlint/bin" actionlint .github/workflows/*.yml
 check "manual pages" manuals
 check "generated documents" meson test -C build-lint --no-rebuild --suite lint --quiet
 finish
