@@ -12,8 +12,9 @@ import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/kube"))
+sys.path[:0] = [str(ROOT / "tests/kube"), str(ROOT / "tests/integration")]
 
+from harness.version import VERSION  # noqa: E402
 from manifests import guide_files  # noqa: E402
 
 WORKER = '#!/bin/sh\ntrap exit TERM\nwhile :; do echo "worker is running"; sleep 1; done\n'
@@ -50,8 +51,8 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
     write_archive(work / "pause", output, ["pause:1"], "/pause")
 
     agent = assemble("election-agent", work / "bin/election-agent", "/usr/bin/sleep")
-    write_archive(agent, output, ["registry.example/election-agent:0.2.0"], "/usr/bin/election-agent")
-    write_archive(assemble("elector", work / "bin/elector"), output, ["registry.example/elector:0.2.0", "elector:0.2.0"], "/usr/bin/elector")
+    write_archive(agent, output, [f"registry.example/election-agent:{VERSION}"], "/usr/bin/election-agent")
+    write_archive(assemble("elector", work / "bin/elector"), output, [f"registry.example/elector:{VERSION}", f"elector:{VERSION}"], "/usr/bin/elector")
 
     jobs = assemble("jobs", work / "bin/electctl", "/usr/bin/sh", "/usr/bin/sleep")
     shutil.copytree("/usr/share/zoneinfo/Europe", jobs / "usr/share/zoneinfo/Europe")

@@ -8,6 +8,7 @@ import subprocess
 import pytest
 
 from harness.agent import SLOW
+from harness.version import VERSION
 from test_tour import ROOT
 
 
@@ -87,11 +88,11 @@ def test_a_package_is_newer_than_that_of_the_commit_before(tmp_path):
     for tool in ("deb.sh", "dist.sh"):
         shutil.copy(ROOT / "tools" / tool, checkout / "tools")
     shutil.copytree(ROOT / "deploy/debian", checkout / "deploy/debian")
-    (checkout / "meson.build").write_text("project('p', 'c',\n  version: '0.2.0',\n)\n")
+    (checkout / "meson.build").write_text("project('p', 'c',\n  version: '3.4.5',\n)\n")
     # This test is about the version that the package is built with.
     (programs / "dpkg-buildpackage").write_text("#!/bin/sh\nhead -1 debian/changelog >../$(sed -n 's/.*(\\(.*\\)).*/\\1/p;q' debian/changelog).deb\n")
     (programs / "dpkg-buildpackage").chmod(0o755)
-    versions = ["0.2.0-1"]
+    versions = ["3.4.5-1"]
     assert run("git", "init", "-q", checkout).returncode == 0
     for day in ("2026-01-01T23:30:00-0200", "2026-01-02T01:31:00+0000", "2026-01-02T03:32:00+0200"):
         who = {"GIT_AUTHOR_NAME": "a", "GIT_AUTHOR_EMAIL": "a@b", "GIT_COMMITTER_NAME": "a", "GIT_COMMITTER_EMAIL": "a@b"}
@@ -101,7 +102,7 @@ def test_a_package_is_newer_than_that_of_the_commit_before(tmp_path):
         built = run(checkout / "tools/deb.sh", tmp_path / "deb", env=env)
         assert built.returncode == 0, built.stderr
         versions.append(pathlib.Path(built.stdout.strip()).stem)
-    versions.append("0.1.1-1")
+    versions.append("3.4.6-1")
     for older, newer in zip(versions, versions[1:]):
         assert run("dpkg", "--compare-versions", older, "lt", newer).returncode == 0, versions
 
@@ -130,4 +131,4 @@ def test_a_project_of_mesons_takes_the_library_alone(tmp_path):
     assert run("meson", "install", "-C", "build", "--destdir", tmp_path / "installed", cwd=project).returncode == 0
     installed = {path.name for path in pathlib.Path(tmp_path / "installed").rglob("*") if not path.is_dir()}
     assert installed == {"election.h", "election.pc", "electionConfig.cmake", "electionConfigVersion.cmake", "libelection.a", "libelection.so",
-                         "libelection.so.0", "libelection.so.0.2.0"}
+                         "libelection.so.0", f"libelection.so.0.{VERSION.partition('.')[2]}"}

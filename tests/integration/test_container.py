@@ -13,6 +13,7 @@ import yaml
 from harness.agent import BUILD, Agent, free_port, wait_for
 from harness.engine import PATH, Engine
 from harness.redis import PROGRAM, Server
+from harness.version import VERSION
 from test_tour import ROOT
 
 pytestmark = pytest.mark.thorough
@@ -138,10 +139,10 @@ def test_the_base_for_images_of_others_has_what_electctl_loads():
 
 def test_the_document_builds_the_images_that_the_manifests_name():
     commands = re.findall(r"docker build -f deploy/Dockerfile --target (\S+) -t (\S+) \.", (ROOT / "docs/operations/install.md").read_text())
-    assert dict(commands) == {"election-agent": "election-agent:0.2.0", "elector": "elector:0.2.0", "electctl": "electctl:0.2.0"}
+    assert dict(commands) == {"election-agent": f"election-agent:{VERSION}", "elector": f"elector:{VERSION}", "electctl": f"electctl:{VERSION}"}
     assert set(STAGES) == {"build", *dict(commands)}
-    assert "image: elector:0.2.0\n" in (ROOT / "deploy/examples/elector-sidecar.yaml").read_text()
-    assert "newTag: 0.2.0\n" in (ROOT / "deploy/kustomize/base/kustomization.yaml").read_text()
+    assert f"image: elector:{VERSION}\n" in (ROOT / "deploy/examples/elector-sidecar.yaml").read_text()
+    assert f"newTag: {VERSION}\n" in (ROOT / "deploy/kustomize/base/kustomization.yaml").read_text()
 
 
 def test_what_git_ignores_is_not_sent_to_the_engine():
@@ -213,7 +214,7 @@ def engine(images):
         (engine.home / "deploy").mkdir()
         shutil.copy(ROOT / "deploy/compose.yaml", engine.home / "deploy")
         engine.start()
-        for name, image in (("agent", "election-agent:0.2.0"), ("redis", "redis:7")):
+        for name, image in (("agent", f"election-agent:{VERSION}"), ("redis", "redis:7")):
             engine.call("podman", "build", "--format=docker", "--network=none", "--build-context=build=build", f"--file={name}.Dockerfile",
                         f"--tag=docker.io/library/{image}", "deploy")
         yield engine

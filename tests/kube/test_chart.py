@@ -8,6 +8,7 @@ import yaml
 import apiserver
 from harness.agent import SLOW
 from harness.servers import program
+from harness.version import VERSION
 from manifests import CHART, chart
 from test_manifests import helm, of_kind, the_agent
 
@@ -54,7 +55,7 @@ def test_the_usual_values_take_effect(render):
     pod, container, _ = the_agent(objects)
     deployment = first["Deployment"]["spec"]
     assert {o["metadata"]["name"] for o in objects} == {"leader", "leader-headless", "account"}
-    assert deployment["replicas"] == 5 and container["image"] == "registry.example/agent:0.2.0"
+    assert deployment["replicas"] == 5 and container["image"] == f"registry.example/agent:{VERSION}"
     assert deployment["template"]["metadata"] == {"annotations": {"example.com/port": "9090"}, "labels": {
         "team": "a", "app.kubernetes.io/name": "agent", "app.kubernetes.io/instance": "elections"}}
     for name in ("imagePullSecrets", "volumes", "affinity", "topologySpreadConstraints", "priorityClassName"):

@@ -8,6 +8,7 @@ import yaml
 
 from elector import one_leads, wait_for
 from harness.agent import SLOW
+from harness.version import VERSION
 from manifests import DEPLOY, guide_files, guide_objects, leadership_check, write_kustomization
 from test_manifests import SETS, known_variables, of_kind, rules
 
@@ -95,7 +96,7 @@ def test_labeled_workloads_get_the_sidecar_and_keep_their_own_settings(tmp_path)
     for workload in workloads:
         spec = pod_of(workload)
         assert workload["spec"]["template"]["metadata"]["annotations"] == {"election-agent/election": "my-app"}
-        assert spec["initContainers"][0]["image"] == "registry.example/elector:0.2.0"
+        assert spec["initContainers"][0]["image"] == f"registry.example/elector:{VERSION}"
         for container in spec["containers"]:
             assert {variable["name"] for variable in container["env"]} >= {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
         if workload["metadata"]["name"] != "my-app":
@@ -145,6 +146,19 @@ def test_a_name_prefix_reaches_every_reference(tmp_path, kind):
 
 @pytest.mark.thorough
 @needs_kubectl
+@pytest.mark.parametrize("tag", [None, "0.1.0"])
+def test_an_overlay_that_renames_the_images_keeps_a_tag_that_it_sets(tmp_path, tag):
+    write_kustomization(tmp_path, released=True)
+    images = [{"name": name, "newName": f"mirror.example/{name}", **({"newTag": tag} if tag else {})}
+              for name in ("election-agent", "registry.example/elector")]
+    (tmp_path / "kustomization.yaml").write_text(yaml.safe_dump({"resources": ["app", "deploy/kustomize/overlays/leases"], "images": images}))
+    pods = [pod_of(deployment) for deployment in of_kind(kustomize(tmp_path), "Deployment")]
+    used = {container["image"] for pod in pods for container in pod["containers"] + pod.get("initContainers", [])}
+    assert {f"{image['newName']}:{tag or VERSION}" for image in images} <= used
+
+
+@pytest.mark.thorough
+@needs_kubectl
 def test_manifests_that_use_the_released_component_keep_working(tmp_path):
     write_kustomization(tmp_path, routing=True, released=True)
     (tmp_path / "kustomization.yaml").write_text("{namePrefix: blue-, namespace: shop, resources: [app]}")
@@ -153,7 +167,7 @@ def test_manifests_that_use_the_released_component_keep_working(tmp_path):
     spec = pod_of(deployment)
     assert deployment["spec"]["template"]["metadata"]["annotations"] == {
         "election-agent/election": "blue-my-app", "election-agent/service": "blue-my-app-leader", "election-agent/strategy": "renew"}
-    assert spec["initContainers"][0]["image"] == "registry.example/elector:0.2.0" and "serviceAccountName" not in spec
+    assert spec["initContainers"][0]["image"] == f"registry.example/elector:{VERSION}" and "serviceAccountName" not in spec
     assert {variable["name"] for variable in spec["containers"][0]["env"]} == {"ELECTOR_GET_URL", "ELECTOR_SSE_URL", "ELECTOR_LEADER_URL"}
     assert spec["volumes"][0]["secret"]["secretName"] == secret["metadata"]["name"]
     assert secret["metadata"]["annotations"] == {"kubernetes.io/service-account.name": "blue-elector"}

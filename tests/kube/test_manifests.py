@@ -11,6 +11,7 @@ import yaml
 
 from harness.agent import BUILD, SLOW, Agent, free_port, wait_for
 from harness.servers import program
+from harness.version import VERSION
 from manifests import DEPLOY, Refused, chart, containers, kustomized, load_all
 
 ROOT = DEPLOY.parent
@@ -323,7 +324,7 @@ def test_the_document_names_an_image_in_a_way_that_works(tmp_path):
     shutil.copytree(DEPLOY, tmp_path / "deploy")
     subprocess.run(["sh", "-c", script], cwd=tmp_path, check=True)
     made = subprocess.run(["kubectl", "kustomize", "mine"], cwd=tmp_path, capture_output=True, text=True, check=True, timeout=60 * SLOW).stdout
-    assert the_agent(load_all(made))[1]["image"] == "registry.example/election-agent:0.2.0"
+    assert the_agent(load_all(made))[1]["image"] == f"registry.example/election-agent:{VERSION}"
 
 
 def test_kubernetes_gives_a_redis_that_forgot_its_leases_time_before_it_restarts_the_next():

@@ -14,6 +14,7 @@ from elector import BUILD, one_leads, pod, wait_for
 from harness.agent import Agent
 from harness.program import PATIENCE
 from harness.servers import program
+from harness.version import VERSION
 from kubeapi import KubeApi
 from manifests import CHART, DEPLOY, kustomized
 from lease_agents import agents  # noqa: F401
@@ -163,8 +164,10 @@ def test_a_release_of_the_833ce96_chart_upgrades_unchanged_and_keeps_its_store(c
     release.accepts("install", *values, chart=tmp_path / "helm/election-agent")
     before = cluster.get("Deployment", "elections", release.namespace)["spec"]
     release.refuses('driver from "kubernetes" to "redis"', "--set", "image.pullPolicy=Never")
-    for arguments in (["--reuse-values"], values):
+    # That chart has the image tag in its values, and --reuse-values keeps it.
+    for arguments, tag in ((["--reuse-values"], "0.1.0"), (["--reset-then-reuse-values"], VERSION), (values, VERSION)):
         release.accepts("upgrade", *arguments)
+        before["template"]["spec"]["containers"][0]["image"] = f"election-agent:{tag}"
         assert cluster.get("Deployment", "elections", release.namespace)["spec"] == before
 
 

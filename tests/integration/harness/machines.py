@@ -120,7 +120,7 @@ class Machine(Space):
         shutil.copy(ROOT / "deploy/debian/package.conf", units / "election-agent.service.d")
         self.play("systemctl", SYSTEMCTL.format(home=self.home))
         self.play("apt-get", APT.format(root=ROOT))
-        self.play("make", "#!/bin/sh\n[ \"$1\" = deb ] && mkdir -p build/deb && for p in election-agent electctl; do echo >build/deb/${p}_0.2.0-1_amd64.deb; done\n")
+        self.play("make", "#!/bin/sh\n[ \"$1\" = deb ] && mkdir -p build/deb && for p in election-agent electctl; do echo >build/deb/${p}_1.0-1_amd64.deb; done\n")
         enter = "".join(f"root@{address}) shift; exec {shlex.join(machine.command())} env -i {shlex.join(f'{k}={v}' for k, v in machine.environment().items())} "
                         'bash -c "$*" ;;\n' for address, machine in self.others.items())
         self.play("ssh", f"#!/bin/bash\ncase $1 in\n{enter}esac\nexit 255\n")
