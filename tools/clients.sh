@@ -31,6 +31,9 @@ build_go() {
     mkdir -p "$dir" "$work/zip/$module@v$version"
     cp -r . "$work/zip/$module@v$version"
     cp go.mod "$dir/v$version.mod"
+    # `go get` reads the go.mod of the version that a program requires before it can upgrade it.
+    # See docs/operations/upgrade-0.1.md.
+    printf 'module %s\n\ngo 1.21\n' "$module" >"$dir/v0.1.0.mod"
     echo "v$version" >"$dir/list"
     echo "{\"Version\":\"v$version\"}" >"$dir/v$version.info"
     rm -f "$dir/v$version.zip"

@@ -5,6 +5,7 @@ import pytest
 
 from harness import sdk
 from harness.shard_workers import SOURCES, VARIANTS, Group
+from harness.version import VERSION
 from scenario import ask, with_asyncio
 
 pytestmark = pytest.mark.thorough
@@ -63,6 +64,25 @@ def test_the_released_shard_worker_works(bare_rig, variant, tmp_path):
         group.balanced(worker.join())
         assert worker.call("state")["held"] == list(range(6)) and worker.call("owner", 0)["token"]
         worker.leave()
+
+
+def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path):
+    """The module cache is empty, and go.sum has the checksums of that release."""
+    archive = subprocess.run(["git", "-C", sdk.ROOT, "archive", "-o", tmp_path / "released.tar", "4a1def79", "LICENSE", "meson.build",
+                              "tools/clients.sh", "clients/go"], capture_output=True, timeout=60)
+    if archive.returncode != 0:
+        pytest.skip("commit 4a1def79 is not in this checkout")
+    sdk.execute("tar", "-xf", "released.tar", cwd=tmp_path)
+    app = tmp_path / "app"
+    app.mkdir()
+    (app / "main.go").write_text(f'package main\nimport _ "{sdk.GO_MODULE}"\nfunc main() {{}}\n')
+    sdk.execute(sdk.go(), "mod", "init", "app", cwd=app)
+    for checkout, version in ((tmp_path, "0.1.0"), (sdk.ROOT, VERSION)):
+        home = tmp_path / version
+        sdk.execute(checkout / "tools/clients.sh", home, "go", cwd=tmp_path)
+        for step in (["get", sdk.GO_MODULE], ["mod", "tidy"], ["list", "-deps"]):
+            sdk.execute(sdk.go(), *step, cwd=app, GOPROXY=(home / "go").as_uri(), GOMODCACHE=home / "modules")
+        assert f"require {sdk.GO_MODULE} v{version}\n" in (app / "go.mod").read_text()
 
 
 def test_typescript_code_can_construct_a_released_status(tmp_path):
