@@ -10,6 +10,7 @@ import pytest
 
 from harness.agent import BUILD, SLOW, wait_for
 from harness.terminal import Terminal
+from harness.version import VERSION
 from test_tour import ROOT
 
 pytestmark = pytest.mark.thorough
@@ -100,6 +101,41 @@ def test_cmake_finds_the_library_as_the_document_says(tree, tmp_path):
     subprocess.run(["cmake", "-B", tmp_path / "build", f"-Delection_DIR={tmp_path}/cmake", tmp_path], check=True, capture_output=True)
     subprocess.run(["cmake", "--build", tmp_path / "build"], check=True, capture_output=True)
     assert "libelection.so.0" in needs(tmp_path / "build/minimal")
+
+
+@pytest.mark.skipif(not shutil.which("cmake"), reason="CMake is not installed")
+@pytest.mark.parametrize("wanted, found", [("0.1", True), ("0.1.0", True), (f"{VERSION} EXACT", True), ("99", False)])
+def test_cmake_accepts_a_request_for_this_or_an_earlier_version(tree, tmp_path, wanted, found):
+    (config,) = tree.directory.rglob("electionConfig.cmake")
+    (tmp_path / "CMakeLists.txt").write_text(f"cmake_minimum_required(VERSION 3.7)\nproject(user NONE)\nfind_package(election {wanted} REQUIRED)\n")
+    result = subprocess.run(["cmake", "-B", tmp_path / "build", f"-Delection_DIR={config.parent}", tmp_path], capture_output=True, text=True)
+    assert (result.returncode == 0) == found, result.stderr
+
+
+def test_pkg_config_accepts_a_request_for_an_earlier_version(tree):
+    assert tree.flags("--modversion") == [VERSION]
+    assert "-lelection" in tree.flags("--libs", "election >= 0.1.0")
+
+
+@pytest.mark.parametrize("commit", ["29cf8a6", "4a1def79"])
+def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, redis, tmp_path, commit):
+    """The stub has the soname and the symbol versions of that release, so the program is the one that its library would have linked."""
+    for path in ("include/election.h", "examples/c/minimal.c", "src/client/election.map"):
+        shown = subprocess.run(["git", "-C", ROOT, "show", f"{commit}:{path}"], capture_output=True)
+        if shown.returncode != 0:
+            pytest.skip(f"commit {commit} is not in this checkout")
+        (tmp_path / pathlib.Path(path).name).write_bytes(shown.stdout)
+    functions = re.findall(r"(election_\w+);", (tmp_path / "election.map").read_text())
+    (tmp_path / "stub.c").write_text("".join(f"void {name}(void) {{}}\n" for name in functions))
+    subprocess.run(["cc", "-shared", "stub.c", "-o", "stub.so", "-Wl,-soname,libelection.so.0,--version-script=election.map"], cwd=tmp_path, check=True)
+    subprocess.run(["cc", "-I.", "minimal.c", "stub.so", "-o", "program", "-Wl,-z,now"], cwd=tmp_path, check=True)
+    tree.build(["cc"], tmp_path / "minimal.c", tmp_path / "rebuilt", *tree.flags("--cflags", "--libs"))
+    terminal = Terminal(tmp_path / "program", "a", redis.url, LD_LIBRARY_PATH=str(tree.libraries))
+    try:
+        terminal.says(r"leading with token \d{16}")
+        assert terminal.ctrl_c() == 0
+    finally:
+        terminal.end()
 
 
 def test_a_program_is_linked_to_the_shared_library(tree, redis, leads, tmp_path):
