@@ -3,7 +3,8 @@
 # Usage: lint_added.sh BUILD [FILE...]   (default: the files added since these checks were introduced; older files are exempt)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
-readonly INTRODUCED=833ce96
+INTRODUCED=$(sed -n 's/^3 //p' tests/builds.txt)
+readonly INTRODUCED
 readonly NODE_TOOLS=clients/typescript/node_modules/.bin
 build=$1
 shift
