@@ -75,7 +75,7 @@ def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path):
     sdk.execute("tar", "-xf", "released.tar", cwd=tmp_path)
     app = tmp_path / "app"
     app.mkdir()
-    (app / "main.go").write_text(f'package main\nimport _ "{sdk.GO_MODULE}"\nfunc main() {{}}\n')
+    (app / "main.go").write_text(f'package main\nimport _ "{sdk.GO_MODULE}/election"\nfunc main() {{}}\n')
     sdk.execute(sdk.go(), "mod", "init", "app", cwd=app)
     for checkout, version in ((tmp_path, "0.1.0"), (sdk.ROOT, VERSION)):
         home = tmp_path / version
