@@ -78,7 +78,9 @@ def test_a_manifest_has_the_version(name):
 def test_no_file_has_another_version(files):
     """This needs no list of files: after a release, the previous version is found wherever it was repeated."""
     found = {name: other_versions(text) for name, text in files.items() if not name.startswith("tests/") and name not in (NOTES, "CHANGELOG.md")}
-    assert [f"{name}: {sorted(versions)}, expected {VERSION}" for name, versions in found.items() if versions] == []
+    stale = [f"{name}: {', '.join(sorted(versions))}" for name, versions in found.items() if versions]
+    if stale:  # pytest would shorten the list in an assertion
+        pytest.fail("\n".join([f"these files have another version than {VERSION}:", *stale]))
 
 
 @pytest.mark.parametrize("text, expected", [
