@@ -1,4 +1,4 @@
-# Runs .ci/run. For a tag, it also builds the release and attaches it to the run. It publishes nothing.
+# Runs .ci/run. For a tag, it also builds and tests the release and attaches it to the run. It publishes nothing.
 name: CI
 
 on:
@@ -47,7 +47,7 @@ jobs:
           ln -s /opt/kubectl/bin/kubectl /usr/local/bin/
       - run: .ci/run
       - if: github.ref_type == 'tag'
-        run: make release
+        run: make release test-release
       - if: github.ref_type == 'tag'
         uses: actions/upload-artifact@v4
         with:
