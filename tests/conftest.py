@@ -22,6 +22,7 @@ for variable in [name for name in os.environ if name.startswith(("ELECTCTL_", "E
     del os.environ[variable]
 # An ordinary user's PATH on Debian lacks the directories of servers such as nginx.
 os.environ["PATH"] += ":/usr/sbin:/sbin"
+os.environ["PATH"] += f":{HERE.parent}/.deps/kubernetes-client=1.34/bin"  # where `make test-all` installs kubectl
 # A background job ignores SIGINT, and the programs under test would inherit that.
 if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
     signal.signal(signal.SIGINT, signal.default_int_handler)

@@ -154,7 +154,7 @@ case $sets in *" all "*) install_npm_packages tests/clients/js ;; esac
 programs=()
 case $sets in *" all "*)
     programs+=(kubernetes-server=1.34 kubernetes-helm valkey-server=9 redis-server=8 redis-server=6.2 podman aardvark-dns docker-compose traefik caddy
-        grpcurl python=3.13)
+        grpcurl python=3.13 kubernetes-client=1.34)
     ;;
 esac
 case $sets in *" all "* | *" lint "*) programs+=(go-nocgo golangci-lint ruff actionlint) ;; esac

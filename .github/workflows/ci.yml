@@ -41,10 +41,6 @@ jobs:
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
-      - name: Install kubectl
-        run: |
-          micromamba create -y -q -p /opt/kubectl -c conda-forge --override-channels kubernetes-client=1.34
-          ln -s /opt/kubectl/bin/kubectl /usr/local/bin/
       - run: .ci/run
       - if: github.ref_type == 'tag'
         run: make release test-release
