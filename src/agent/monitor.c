@@ -128,21 +128,21 @@ static void run_monitor(struct monitor *monitor)
  * Closes everything but stderr and the monitor's own descriptors. Otherwise a pipe, lock or socket that the
  * command closes would stay open.
  */
-static void close_inherited(struct monitor *monitor)
+static void close_inherited(const struct monitor *monitor)
 {
-    int *kept[] = {&monitor->port.fd, &monitor->command.fd, &monitor->report_fd};
-    const int end = STDERR_FILENO + 1 + (int)ARRAY_LENGTH(kept);
+    int fd = STDERR_FILENO + 1;
+    for (; fd <= monitor->port.fd || fd <= monitor->command.fd || fd <= monitor->report_fd; fd++) {
+        if (fd != monitor->port.fd && fd != monitor->command.fd && fd != monitor->report_fd) {
+            (void)close(fd);
+        }
+    }
+    closefrom(fd);
     int null = open("/dev/null", O_RDWR | O_CLOEXEC);
-    for (int fd = STDIN_FILENO; fd <= STDOUT_FILENO && null >= 0; fd++) {
-        (void)dup2(null, fd);
+    if (null >= 0) {
+        (void)dup2(null, STDIN_FILENO);
+        (void)dup2(null, STDOUT_FILENO);
+        (void)close(null);
     }
-    for (size_t i = 0; i < ARRAY_LENGTH(kept); i++) { /* Out of the way of the numbers assigned below. */
-        *kept[i] = fcntl(*kept[i], F_DUPFD_CLOEXEC, end);
-    }
-    for (size_t i = 0; i < ARRAY_LENGTH(kept); i++) {
-        *kept[i] = dup3(*kept[i], STDERR_FILENO + 1 + (int)i, O_CLOEXEC);
-    }
-    closefrom(end);
 }
 
 /* Forks once more, so that the command has no child that it did not start, unless it is PID 1. */

@@ -14,7 +14,7 @@ import pytest
 
 from harness import certificates
 from harness.agent import BUILD, free_port, wait_for
-from harness.program import PATIENCE, SANITIZER, Program
+from harness.program import PATIENCE, SANITIZER, VARIANT, Program
 from harness.terminal import Terminal
 
 AGENT = BUILD / "election-agent"
@@ -311,6 +311,14 @@ def test_the_agent_stops_when_the_command_is_killed_and_not_yet_reaped(start, ke
     command.reader.join(20 * PATIENCE)
     assert not command.reader.is_alive()
     assert command.finish() == -signal.SIGKILL
+
+
+@pytest.mark.skipif(VARIANT != "release", reason="sanitizers need descriptors of their own")
+@pytest.mark.parametrize("limit", range(6, 11))
+def test_a_low_descriptor_limit_leaves_no_process_behind(tmp_path, limit):
+    result = subprocess.run(["prlimit", f"--nofile={limit}", "--core=0", AGENT, "exec", "--store=memory", "--", "echo", "ran"], capture_output=True,
+                            text=True, timeout=5 * PATIENCE, cwd=tmp_path, env=environment())  # waits until no process holds stderr
+    assert result.returncode != 0 and result.stdout == "" and "election-agent: " in result.stderr
 
 
 @pytest.mark.parametrize("scheme", ["postgres", "redis"])
