@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <limits.h>
 #include <poll.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -107,15 +108,35 @@ static enum err set_variables(int port, const char *token, struct error *error)
     return EA_OK;
 }
 
+/* Searches PATH as execvp() does. */
+static bool program_exists(const char *program)
+{
+    if (program[0] == '\0' || strchr(program, '/') != NULL) {
+        return access(program, F_OK) == 0 || errno == EACCES;
+    }
+    const char *path = getenv("PATH");
+    struct str rest = str_of(path != NULL ? path : "/bin:/usr/bin");
+    for (struct str directory; str_split(&rest, ':', &directory);) {
+        char file[PATH_MAX];
+        (void)snprintf(file, sizeof file, "%.*s%s%s", STR_ARG(directory), directory.n > 0 ? "/" : "",
+                       program);
+        if (access(file, F_OK) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `errnum` alone is ambiguous: a directory in PATH that the user cannot search also causes EACCES. */
 static int describe_exec_failure(const char *program, int errnum, struct error *error)
 {
     char shown[160];
     (void)str_escape(str_of(program), shown, sizeof shown);
-    if (errnum != ENOENT) {
+    bool exists = program_exists(program);
+    if (exists && errnum != ENOENT) {
         (void)error_set_errno(error, EA_IO, errnum, "cannot run \"%s\"", shown);
         return EXIT_CANNOT_EXECUTE;
     }
-    bool exists = strchr(program, '/') != NULL && access(program, F_OK) == 0;
     (void)error_set(error, EA_NOT_FOUND, "cannot run \"%s\": %s", shown,
                     exists ? "its interpreter does not exist; check the #! line and its line ending"
                            : "command not found");

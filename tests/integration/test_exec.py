@@ -170,12 +170,22 @@ def test_the_agent_keeps_no_descriptor_or_notification_of_the_command(start, tmp
     ("no-such-program", None, 0, 127, 'cannot run "no-such-program": command not found'),
     ("./script", "#!/bin/sh\n", 0o644, 126, 'cannot run "./script": Permission denied'),
     ("./script", "#!/bin/sh\r\n", 0o755, 127, "its interpreter does not exist"),
+    ("script", "#!/missing/python\n", 0o755, 127, "its interpreter does not exist"),
+    ("script", "#!/bin/sh\n", 0o644, 126, 'cannot run "script": Permission denied'),
 ])
 def test_a_command_that_cannot_run_is_reported(tmp_path, program, content, mode, status, message):
     if content:
-        subprocess.run(["install", f"--mode={mode:o}", "/dev/stdin", tmp_path / program], input=content.encode(), timeout=30, check=True)
-    result = run("--store=memory", "--", program, cwd=tmp_path)
+        subprocess.run(["sh", "-c", f"cat >script && chmod {mode:o} script"], input=content.encode(), cwd=tmp_path, timeout=30, check=True)
+    result = run("--store=memory", "--", program, cwd=tmp_path, env={"PATH": str(tmp_path)})
     assert result.returncode == status and message in result.stderr
+
+
+def test_a_missing_command_is_reported_although_path_has_unusable_entries(tmp_path):
+    (tmp_path / "private").mkdir(0)
+    (tmp_path / "file").touch()
+    result = run("--store=memory", "--", "missing", env={"PATH": f"{tmp_path}/private:{tmp_path}/file"})
+    (tmp_path / "private").rmdir()
+    assert result.returncode == 127 and "command not found" in result.stderr
 
 
 # --- settings and variables ---
