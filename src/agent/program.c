@@ -147,6 +147,8 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
         err = error_set(
             &error, EA_CONFIG,
             "exec requires -- and a command: election-agent exec --store=URL -- COMMAND [ARGUMENT ...]");
+    } else if (is_exec && err == EA_OK && action == CONFIG_PROBE && config->admin_port == CONFIG_NO_PORT) {
+        err = error_set(&error, EA_CONFIG, "exec --probe requires admin.port");
     } else if (is_exec && err == EA_OK && action != CONFIG_HELP && action != CONFIG_VERSION) {
         err = exec_configure(config, &startup.io, &error);
     }

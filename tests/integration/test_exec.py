@@ -354,6 +354,14 @@ def test_the_admin_port_is_readable_without_the_token(start):
         socket.create_connection(("127.0.0.2", port))
 
 
+def test_the_probe_uses_only_the_admin_port(start):
+    flags = "--store=memory", f"--admin.port={free_port()}"
+    start(*flags)
+    wait_for(lambda: run(*flags, "--probe").returncode == 0, "the agent to be ready")
+    result = run("--store=memory", f"--http.port={free_port()}", "--probe")
+    assert result.returncode == 1 and "exec --probe requires admin.port" in result.stderr
+
+
 def test_tls_and_a_tokens_file_protect_the_admin_port(start, tmp_path):
     certificates.make(tmp_path, "IP:127.0.0.1")
     made = subprocess.run([AGENT, "--new-token", "observer", "*"], capture_output=True, text=True, timeout=30, check=True)
