@@ -59,8 +59,9 @@ def run(*arguments, env=None, **options):
 def request(url, method="GET", body=None, token=None, context=None):
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     data = json.dumps(body).encode() if body else None
+    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
     try:
-        with urllib.request.urlopen(urllib.request.Request(url, data, headers, method=method), timeout=15 * PATIENCE, context=context) as reply:
+        with opener.open(urllib.request.Request(url, data, headers, method=method), timeout=15 * PATIENCE) as reply:
             return reply.status, reply.read().decode()
     except urllib.error.HTTPError as error:
         with error:
