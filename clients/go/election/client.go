@@ -54,11 +54,11 @@ type endpoint struct {
 
 // A client sends the requests of one election, and remembers which endpoint works.
 type client struct {
-	endpoints  []endpoint
-	current    atomic.Int64
-	pool       *pool
-	bearer     atomic.Pointer[string]
-	loadBearer func() (string, error)
+	opts      *Options
+	endpoints []endpoint
+	current   atomic.Int64
+	pool      *pool
+	bearer    atomic.Pointer[string]
 }
 
 func newClient(election string, opts *Options, connections *pool) (*client, error) {
@@ -74,13 +74,10 @@ func newClient(election string, opts *Options, connections *pool) (*client, erro
 	if opts.CAFile != "" || opts.TLSConfig != nil {
 		scheme = "https"
 	}
-	c := &client{loadBearer: opts.loadBearer, pool: connections}
+	c := &client{opts: opts, pool: connections}
 	c.bearer.Store(&bearer)
 	path := "/election/" + url.PathEscape(opts.Kind) + "/" + url.PathEscape(election)
 	for _, text := range opts.Endpoints {
-		if text = strings.TrimSpace(text); text == "" {
-			continue
-		}
 		base, err := parseEndpoint(text, scheme)
 		if err != nil {
 			return nil, err
@@ -88,15 +85,12 @@ func newClient(election string, opts *Options, connections *pool) (*client, erro
 		key := poolKey{base, opts.CAFile, opts.TLSConfig}
 		c.endpoints = append(c.endpoints, endpoint{base + path, key, &dialer{tls: source}})
 	}
-	if len(c.endpoints) == 0 {
-		return nil, errors.New("option Endpoints must not be empty")
-	}
 	return c, nil
 }
 
 // withPool returns a client with the same settings and other connections.
 func (c *client) withPool(connections *pool) *client {
-	other := &client{pool: connections, loadBearer: c.loadBearer}
+	other := &client{opts: c.opts, pool: connections}
 	other.bearer.Store(c.bearer.Load())
 	for _, e := range c.endpoints {
 		other.endpoints = append(other.endpoints, endpoint{e.url, e.key, &dialer{tls: e.dialer.tls}})
@@ -107,7 +101,7 @@ func (c *client) withPool(connections *pool) *client {
 // withPath returns a client for another resource. It starts with this client's bearer token, at the
 // endpoint that works.
 func (c *client) withPath(path string) *client {
-	other := &client{pool: c.pool, loadBearer: c.loadBearer}
+	other := &client{opts: c.opts, pool: c.pool}
 	other.bearer.Store(c.bearer.Load())
 	other.current.Store(c.current.Load())
 	for _, e := range c.endpoints {
@@ -144,6 +138,9 @@ func (c *client) skip(index int64) {
 // counts. One address may stand for several agents, so waiting for a silent one to time out would
 // leave too few attempts before the lease expires. Campaigns wait by design and are not repeated.
 func (c *client) call(parent context.Context, method string, body fields, timeout time.Duration) (reply, error) {
+	if c.opts.isLocal() {
+		return local.call(parent, c.opts.Logger, c.path(), method, body)
+	}
 	type result struct {
 		index int64
 		reply reply
@@ -203,7 +200,7 @@ func (c *client) attempt(ctx context.Context, transport *http.Transport, e endpo
 	status, data, err := exchange(ctx, transport, e, method, bearer, body)
 	if status == http.StatusUnauthorized {
 		var fresh string
-		if fresh, err = c.loadBearer(); err == nil && fresh != bearer {
+		if fresh, err = c.opts.loadBearer(); err == nil && fresh != bearer {
 			c.bearer.Store(&fresh)
 			status, data, err = exchange(ctx, transport, e, method, fresh, body)
 		}

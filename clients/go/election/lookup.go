@@ -100,7 +100,9 @@ func (e *Election) watch(ctx context.Context, changes chan<- *Leader) {
 			}
 		}
 		sleep(ctx.Done(), minLookupInterval-time.Since(began))
-		announced = stream.wait(ctx, interval)
+		if !e.opts.isLocal() { // local:// has no events, and is only polled
+			announced = stream.wait(ctx, interval)
+		}
 	}
 }
 

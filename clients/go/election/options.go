@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net/url"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ const byteOrderMark = "\ufeff"
 // Options configures an [Election]. Every field is optional.
 type Options struct {
 	// Endpoints are the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080.
+	// "local://" needs no agent, and is for development and tests only.
 	Endpoints []string
 	// Kind is the namespace of the election. Default: "default".
 	Kind string
@@ -82,13 +84,27 @@ func (o *Options) resolve(election string) (err error) {
 		setDefault(&list, "localhost:8080")
 		o.Endpoints = strings.Split(list, ",")
 	}
+	var endpoints []string
+	for _, text := range o.Endpoints {
+		if text = strings.TrimSpace(text); text != "" {
+			endpoints = append(endpoints, text)
+		}
+	}
+	o.Endpoints = endpoints
 	if o.Bearer == "" && o.BearerFile == "" {
 		o.Bearer, o.BearerFile = os.Getenv("ELECTION_BEARER"), os.Getenv("ELECTION_BEARER_FILE")
 	}
 	if o.TLSConfig == nil {
 		setDefault(&o.CAFile, os.Getenv("ELECTION_TLS_CA"))
 	}
+	if o.isLocal() {
+		o.Bearer, o.BearerFile, o.CAFile, o.TLSConfig = "", "", "", nil
+	}
 	switch {
+	case len(o.Endpoints) == 0:
+		return errors.New("option Endpoints must not be empty")
+	case o.isLocal() && len(o.Endpoints) > 1:
+		return errors.New("option Endpoints: local:// must be the only endpoint; it is never a fallback")
 	case election == "":
 		return errors.New("election name must not be empty")
 	case o.Name == "":
@@ -104,6 +120,8 @@ func (o *Options) resolve(election string) (err error) {
 	}
 	return nil
 }
+
+func (o *Options) isLocal() bool { return slices.Contains(o.Endpoints, localEndpoint) }
 
 func setDefault[T comparable](field *T, value T) {
 	var zero T
@@ -134,10 +152,13 @@ func (o *Options) loadBearer() (string, error) {
 
 // parseEndpoint returns the endpoint with a scheme and without a trailing slash.
 func parseEndpoint(text, defaultScheme string) (string, error) {
+	if text == localEndpoint {
+		return text, nil
+	}
 	if strings.Contains(text, "@") {
 		return "", errors.New("option Endpoints must not contain credentials; use Bearer")
 	}
-	invalid := fmt.Errorf("option Endpoints: expected http[s]://host[:port][/path], got %q", text)
+	invalid := fmt.Errorf("option Endpoints: expected http[s]://host[:port][/path] or local://, got %q", text)
 	if !strings.Contains(text, "://") {
 		text = defaultScheme + "://" + text
 	}

@@ -1,5 +1,6 @@
 import { Endpoint } from './endpoint.js'
 import { NotLeaderError, UnavailableError } from './errors.js'
+import { callLocal } from './local.js'
 import type { Config } from './options.js'
 import { decode, type Reply } from './reply.js'
 import { onAbort } from './timing.js'
@@ -56,6 +57,9 @@ export class Client {
    * If the call fails, the next call starts at the next endpoint.
    */
   async call(request: Request): Promise<Reply> {
+    if (this.#config.local) {
+      return callLocal(this.#config, request.method, { ...request.body }, request.signal)
+    }
     const first = this.index
     const ended = new AbortController()
     try {

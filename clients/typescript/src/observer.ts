@@ -68,7 +68,7 @@ class Events {
   #arrival = new AbortController()
 
   constructor(
-    config: Config,
+    private readonly config: Config,
     private readonly client: Client,
     private readonly intervalMs: number,
     private readonly stop: AbortSignal,
@@ -77,13 +77,13 @@ class Events {
       this.#stream.abort()
       this.#arrival.abort()
     })
-    void this.#listen(new Monitor(config))
+    if (!config.local) void this.#listen(new Monitor(config)) // local:// is only polled
   }
 
   /** Waits for data. Resolves to true if none has arrived within the interval. */
   async next(): Promise<boolean> {
     await sleep(MIN_LOOKUP_INTERVAL_MS, this.stop)
-    if (this.stop.aborted) return false
+    if (this.stop.aborted || this.config.local) return false
     const silent = await sleep(this.intervalMs, this.#arrival.signal)
     this.#arrival = new AbortController()
     return silent

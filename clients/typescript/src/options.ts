@@ -6,13 +6,17 @@ import { inspect } from 'node:util'
 
 import { ConfigError, messageOf, traceOf } from './errors.js'
 
+const LOCAL = 'local://'
 const MAX_MS = 2 ** 30 // leaves room below the limit of setTimeout
 
 /** The subset of `console` that the election uses. */
 export type Logger = Record<'info' | 'warn' | 'error', (message: string) => void>
 
 export interface ElectionOptions {
-  /** Agent URLs. Default: `$ELECTION_ENDPOINTS`, or `localhost:8080`. */
+  /**
+   * Agent URLs. Default: `$ELECTION_ENDPOINTS`, or `localhost:8080`.
+   * `local://` needs no agent, and is for development and tests only.
+   */
   endpoints?: string | readonly string[]
   /** The namespace of the election. Default: `default`. */
   kind?: string
@@ -72,10 +76,13 @@ export function resolveOptions(election: string, options: ElectionOptions) {
   const [misspelled] = Object.keys(unknown)
   if (misspelled) throw new ConfigError(`unknown option "${misspelled}"`)
   if (exactName && !name) throw new ConfigError('exactName requires a name')
-  const tls = loadTls(tlsOptions, caFile)
+  const texts = listEndpoints(endpoints)
+  const local = texts.includes(LOCAL)
+  const tls = local ? undefined : loadTls(tlsOptions, caFile)
   return {
     path: `/election/${pathSegment('kind', kind)}/${pathSegment('election', election)}`,
-    endpoints: parseEndpoints(endpoints, tls ? 'https' : 'http'),
+    endpoints: texts.map((text) => parseEndpoint(text, tls ? 'https' : 'http')),
+    local,
     name: name || hostname(),
     exactName,
     termMs: duration('termMs', termMs, 6),
@@ -88,7 +95,7 @@ export function resolveOptions(election: string, options: ElectionOptions) {
       min_tenure: duration('minTenureMs', minTenureMs),
       lock_delay: duration('lockDelayMs', lockDelayMs),
     },
-    loadBearer: bearerLoader(bearer, bearerFile),
+    loadBearer: local ? () => '' : bearerLoader(bearer, bearerFile),
     tls,
     log: createLog(`${kind}/${election}`, logger),
   }
@@ -121,18 +128,25 @@ function pathSegment(option: string, value: string): string {
   throw new ConfigError(`${option}: must be a string that is not empty`)
 }
 
-function parseEndpoints(endpoints: string | readonly string[], scheme: string): URL[] {
+function listEndpoints(endpoints: string | readonly string[]): string[] {
   const list = typeof endpoints === 'string' ? endpoints.split(',') : endpoints
   const texts = list.map((text) => text.trim()).filter(Boolean)
   if (texts.length === 0) throw new ConfigError('endpoints: must not be empty')
-  return texts.map((text) => {
-    if (text.includes('@')) {
-      throw new ConfigError('endpoints: must not contain credentials; use bearer')
-    }
-    const url = text.includes('://') ? text : `${scheme}://${text}`
-    if (/^https?:[^\s,?#]+$/i.test(url) && URL.canParse(url)) return new URL(url)
-    throw new ConfigError(`endpoints: expected http[s]://host[:port][/path], got "${text}"`)
-  })
+  if (texts.includes(LOCAL) && texts.length > 1) {
+    throw new ConfigError('endpoints: local:// must be the only endpoint; it is never a fallback')
+  }
+  return texts
+}
+
+function parseEndpoint(text: string, scheme: string): URL {
+  if (text === LOCAL) return new URL(text)
+  if (text.includes('@')) {
+    throw new ConfigError('endpoints: must not contain credentials; use bearer')
+  }
+  const url = text.includes('://') ? text : `${scheme}://${text}`
+  if (/^https?:[^\s,?#]+$/i.test(url) && URL.canParse(url)) return new URL(url)
+  const expected = 'http[s]://host[:port][/path] or local://'
+  throw new ConfigError(`endpoints: expected ${expected}, got "${text}"`)
 }
 
 function load<T>(option: string, read: () => T): T {

@@ -24,36 +24,43 @@ function parseObject(text: string): Record<string, unknown> | undefined {
   }
 }
 
+const stringsOf = (fields: Record<string, unknown>) => (key: string) =>
+  typeof fields[key] === 'string' ? fields[key] : ''
+
+/** Missing fields read as empty or zero. */
+export function toReply(fields: Record<string, unknown>): Reply {
+  const string = stringsOf(fields)
+  return {
+    elected: fields.elected === true,
+    leader: string('leader'),
+    token: Number(string('token')),
+    expiresInMs: Number(fields.expires_in) || 0,
+    successor: string('successor'),
+    metadata: string('metadata'),
+    slot: string('slot'),
+    version: string('version'),
+    assigned: Array.isArray(fields.assigned) ? fields.assigned : [],
+    value: string('value'),
+    options: {
+      fail_back_delay: Number(fields.fail_back_delay) || 0,
+      min_tenure: Number(fields.min_tenure) || 0,
+      lock_delay: Number(fields.lock_delay) || 0,
+    },
+  }
+}
+
 /** Returns the reply, or throws the error that corresponds to the response. */
 export function decode(origin: string, method: string, status: number, text: string): Reply {
   const parsed = parseObject(text)
   const fields = parsed ?? {}
-  const string = (key: string) => (typeof fields[key] === 'string' ? fields[key] : '')
+  const string = stringsOf(fields)
   const token = Number(string('token'))
   const complete =
     method === 'POST' && !string('slot')
       ? fields.elected === false || (fields.elected === true && token > 0)
       : method === 'DELETE' || token > 0
   const isCheckpoint = method === 'PUT' ? parsed : method === 'GET' && string('value')
-  if (status === 200 && (complete || isCheckpoint)) {
-    return {
-      elected: fields.elected === true,
-      leader: string('leader'),
-      token,
-      expiresInMs: Number(fields.expires_in) || 0,
-      successor: string('successor'),
-      metadata: string('metadata'),
-      slot: string('slot'),
-      version: string('version'),
-      assigned: Array.isArray(fields.assigned) ? fields.assigned : [],
-      value: string('value'),
-      options: {
-        fail_back_delay: Number(fields.fail_back_delay) || 0,
-        min_tenure: Number(fields.min_tenure) || 0,
-        lock_delay: Number(fields.lock_delay) || 0,
-      },
-    }
-  }
+  if (status === 200 && (complete || isCheckpoint)) return toReply(fields)
   // A status without a code may come from a proxy, and implies nothing about the lease.
   const code = string('code')
   const message = `${origin}: HTTP ${status}: ${string('message') || 'unexpected response'}`

@@ -11,8 +11,9 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from http.client import HTTPException
+from typing import Any
 
-from . import _connections, _http
+from . import _connections, _http, _local
 from ._config import Config
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, UnavailableError
 from ._http import Address, Operation, Wait
@@ -82,6 +83,8 @@ class Client:
 
         `tick` is called while waiting, and returns the seconds until it is due again.
         """
+        if self._config.local:
+            return _reply(_local.store.call(self._config, method, body or {}, cancel or Flag()))
         first, count, cancel = self.index, len(self._config.endpoints), cancel or Flag()
         interval = max(timeout / _ATTEMPTS_PER_CALL, _MIN_ATTEMPT_INTERVAL)
         attempts = {self._attempt(first, method, body, reuse=True): first}
@@ -235,19 +238,7 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
     except (ValueError, TypeError, RecursionError):
         fields, is_json = {}, False
     if status == HTTPStatus.OK and (is_json if method == "PUT" else _is_complete(method, fields)):
-        return Reply(
-            elected=fields.get("elected") is True,
-            leader=str(fields.get("leader", "")),
-            token=int(fields.get("token", 0)),
-            expires_in=int(fields.get("expires_in", 0)) / 1000,
-            successor=str(fields.get("successor", "")),
-            metadata=str(fields.get("metadata", "")),
-            slot=str(fields.get("slot", "")),
-            version=str(fields.get("version", 0)),
-            assigned=frozenset(map(int, fields.get("assigned", ()))),
-            value=str(fields.get("value", "")),
-            options={option: int(fields.get(option, 0)) for option in _OPTIONS},
-        )
+        return _reply(fields)
     # A status without a code may come from a proxy, and implies nothing about the lease.
     code = fields.get("code")
     message = f"{origin}: HTTP {status}: {fields.get('message', 'unexpected response')}"
@@ -260,6 +251,22 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
         raise AuthError(message)
     raise UnavailableError(message)
+
+
+def _reply(fields: dict[str, Any]) -> Reply:
+    return Reply(
+        elected=fields.get("elected") is True,
+        leader=str(fields.get("leader", "")),
+        token=int(fields.get("token", 0)),
+        expires_in=int(fields.get("expires_in", 0)) / 1000,
+        successor=str(fields.get("successor", "")),
+        metadata=str(fields.get("metadata", "")),
+        slot=str(fields.get("slot", "")),
+        version=str(fields.get("version", 0)),
+        assigned=frozenset(map(int, fields.get("assigned", ()))),
+        value=str(fields.get("value", "")),
+        options={option: int(fields.get(option, 0)) for option in _OPTIONS},
+    )
 
 
 def _is_complete(method: str, fields: dict[str, object]) -> bool:

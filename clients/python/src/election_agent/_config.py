@@ -15,14 +15,19 @@ from weakref import WeakValueDictionary
 from ._errors import ConfigError
 from ._log import Log
 
+_LOCAL = "local://"
 _MAX_SECONDS = 2_147_483  # the API takes milliseconds as a 32-bit integer
 
 
 class Bearer:
     """A bearer token, given directly or in a file. The token is empty if there is none."""
 
-    def __init__(self, token: str | None, file: str | os.PathLike[str] | None) -> None:
-        if not token and not file:
+    def __init__(
+        self, token: str | None, file: str | os.PathLike[str] | None, *, ignore: bool = False
+    ) -> None:
+        if ignore:
+            token = file = None
+        elif not token and not file:
             token, file = os.getenv("ELECTION_BEARER"), os.getenv("ELECTION_BEARER_FILE")
         if token and file:
             raise ConfigError("bearer and bearer_file are mutually exclusive")
@@ -51,11 +56,15 @@ class Tls:
     _contexts: WeakValueDictionary[bytes | None, ssl.SSLContext] = WeakValueDictionary()
 
     def __init__(
-        self, context: ssl.SSLContext | None, ca_file: str | os.PathLike[str] | None
+        self,
+        context: ssl.SSLContext | None,
+        ca_file: str | os.PathLike[str] | None,
+        *,
+        ignore: bool = False,
     ) -> None:
         if context and ca_file:
             raise ConfigError("ca_file and ssl_context are mutually exclusive")
-        self._file = None if context else ca_file or os.getenv("ELECTION_TLS_CA")
+        self._file = None if context or ignore else ca_file or os.getenv("ELECTION_TLS_CA")
         self._context = context
         self.identity = context or (os.fspath(self._file) if self._file else None)
         try:
@@ -86,6 +95,7 @@ class Tls:
 class Config:
     path: str
     endpoints: list[SplitResult]
+    local: bool
     name: str
     exact_name: bool
     term: float
@@ -122,18 +132,23 @@ def path_segment(option: str, value: str) -> str:
     return quote(value, safe="")
 
 
-def parse_endpoints(endpoints: str | Sequence[str] | None, scheme: str) -> list[SplitResult]:
+def list_endpoints(endpoints: str | Sequence[str] | None) -> tuple[list[str], bool]:
+    """Return the endpoints, and whether the only one is local://."""
     if endpoints is None:
         endpoints = os.getenv("ELECTION_ENDPOINTS") or "localhost:8080"
     if isinstance(endpoints, str):
         endpoints = endpoints.split(",")
-    urls = [_parse_endpoint(text.strip(), scheme) for text in endpoints if text.strip()]
-    if not urls:
+    texts = [text.strip() for text in endpoints if text.strip()]
+    if not texts:
         raise ConfigError("endpoints: must not be empty")
-    return urls
+    if _LOCAL in texts and len(texts) > 1:
+        raise ConfigError("endpoints: local:// must be the only endpoint; it is never a fallback")
+    return texts, _LOCAL in texts
 
 
-def _parse_endpoint(text: str, scheme: str) -> SplitResult:
+def parse_endpoint(text: str, scheme: str) -> SplitResult:
+    if text == _LOCAL:
+        return urlsplit(text)
     if "@" in text:
         raise ConfigError("endpoints: must not contain credentials; use bearer")
     try:
@@ -142,5 +157,6 @@ def _parse_endpoint(text: str, scheme: str) -> SplitResult:
     except ValueError:
         valid = False
     if not valid or re.search(r"[\s,?#\x00-\x1f\x7f]", text):
-        raise ConfigError(f'endpoints: expected http[s]://host[:port][/path], got "{text}"')
+        expected = "http[s]://host[:port][/path] or local://"
+        raise ConfigError(f'endpoints: expected {expected}, got "{text}"')
     return url

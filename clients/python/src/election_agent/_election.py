@@ -16,7 +16,7 @@ from types import FrameType
 from typing import TypeVar
 
 from ._candidate import Candidate
-from ._config import Bearer, Config, Tls, milliseconds, parse_endpoints, path_segment
+from ._config import Bearer, Config, Tls, list_endpoints, milliseconds, parse_endpoint, path_segment
 from ._errors import ConfigError, LeaseLostError
 from ._leadership import Leadership
 from ._lease import Lease
@@ -87,6 +87,7 @@ class BaseElection:
         Args:
             election: The name that all candidates share.
             endpoints: Agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080.
+                "local://" needs no agent, and is for development and tests only.
             kind: The namespace of the election.
             name: The candidate name, which gets a random suffix. Default: the host name.
             exact_name: Omit the suffix, for agents that bind names to credentials.
@@ -119,17 +120,19 @@ class BaseElection:
             raise ConfigError(f"metadata: must be a string, got {type(metadata).__name__}")
         if exact_name and not name:
             raise ConfigError("exact_name requires a name")
-        tls = Tls(ssl_context, ca_file)
+        texts, local = list_endpoints(endpoints)
+        tls = Tls(ssl_context, ca_file, ignore=local)
         self._config = Config(
             path=f"/election/{path_segment('kind', kind)}/{path_segment('election', election)}",
-            endpoints=parse_endpoints(endpoints, "https" if tls.identity else "http"),
+            endpoints=[parse_endpoint(text, "https" if tls.identity else "http") for text in texts],
+            local=local,
             name=name or socket.gethostname(),
             exact_name=exact_name,
             term=term,
             grace=grace or term / 6,
             priority=priority,
             campaign_fields=fields,
-            bearer=Bearer(bearer, bearer_file),
+            bearer=Bearer(bearer, bearer_file, ignore=local),
             tls=tls,
             log=Log(logger or logging.getLogger("election_agent"), f"{kind}/{election}"),
         )

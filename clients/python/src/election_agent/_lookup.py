@@ -80,7 +80,8 @@ class Lookups:
                     known, previous = True, current
                     yield current
                 stop.wait(_MIN_LOOKUP_INTERVAL - began.elapsed())
-                announced = events.wait(interval, stop)
+                if not self._config.local:  # local:// has no events, and is only polled
+                    announced = events.wait(interval, stop)
         finally:
             events.close()
 

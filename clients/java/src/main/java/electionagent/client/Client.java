@@ -42,6 +42,9 @@ final class Client {
    * the connection.
    */
   Reply call(String method, Map<String, ?> body, long timeoutMillis) throws InterruptedException {
+    if (config.local) {
+      return LocalStore.call(config, method, body);
+    }
     int first = index();
     var call = new Call(this, method, body, timeoutMillis);
     try (call) {

@@ -25,6 +25,7 @@ final class Config {
   private static final long MAX_MILLIS = Integer.MAX_VALUE;
 
   final List<URI> urls;
+  final boolean local;
   final String name;
   final boolean exactName;
   final long termMillis;
@@ -41,7 +42,10 @@ final class Config {
   private volatile Trust trust;
 
   Config(Election.Builder options) {
-    name = options.name.isEmpty() ? hostName() : options.name;
+    List<String> endpoints = listEndpoints(options);
+    local = endpoints.contains(LocalStore.ENDPOINT);
+    // The JDK resolves the host name, and local:// must not depend on the network.
+    name = !options.name.isEmpty() ? options.name : local ? "localhost" : hostName();
     exactName = options.exactName;
     require(!exactName || !options.name.isEmpty(), "exactName requires a name");
     termMillis = millis("term", options.term, 1, MAX_MILLIS);
@@ -56,12 +60,20 @@ final class Config {
             "fail_back_delay", millis("failBackDelay", options.failBackDelay, 0, MAX_MILLIS),
             "min_tenure", millis("minTenure", options.minTenure, 0, MAX_MILLIS),
             "lock_delay", millis("lockDelay", options.lockDelay, 0, MAX_MILLIS));
-    boolean given = !options.bearer.isEmpty() || options.bearerFile != null;
-    bearer = given ? options.bearer : env("ELECTION_BEARER").orElse("");
-    bearerFile =
-        given ? options.bearerFile : env("ELECTION_BEARER_FILE").map(Path::of).orElse(null);
+    if (local) {
+      bearer = "";
+      bearerFile = null;
+    } else if (!options.bearer.isEmpty() || options.bearerFile != null) {
+      bearer = options.bearer;
+      bearerFile = options.bearerFile;
+    } else {
+      bearer = env("ELECTION_BEARER").orElse("");
+      bearerFile = env("ELECTION_BEARER_FILE").map(Path::of).orElse(null);
+    }
     require(bearer.isEmpty() || bearerFile == null, "bearer and bearerFile are mutually exclusive");
-    if (options.sslContext != null) {
+    if (local) {
+      caFile = null;
+    } else if (options.sslContext != null) {
       require(options.caFile == null, "caFile and sslContext are mutually exclusive");
       caFile = null;
       trust = new Trust(options.sslContext, options.sslContext);
@@ -72,7 +84,10 @@ final class Config {
               .orElse(null);
       trust = caFile == null ? null : Trust.load(caFile, null);
     }
-    urls = parseEndpoints(options, trust == null ? "http" : "https");
+    String scheme = trust == null ? "http" : "https";
+    String path =
+        "/election/" + segment("kind", options.kind) + "/" + segment("election", options.election);
+    urls = endpoints.stream().map(text -> parseEndpoint(text, scheme, path)).toList();
     clocks = options.clocks;
     logger = options.logger;
     label = Json.quote(options.kind + "/" + options.election);
@@ -91,6 +106,7 @@ final class Config {
 
   private Config(Config from, UnaryOperator<String> rewrite, String name, String label) {
     urls = from.urls.stream().map(url -> URI.create(rewrite.apply(url.toString()))).toList();
+    local = from.local;
     this.name = name;
     this.label = label;
     exactName = from.exactName;
@@ -181,25 +197,27 @@ final class Config {
     return token;
   }
 
-  private static List<URI> parseEndpoints(Election.Builder options, String scheme) {
+  private static List<String> listEndpoints(Election.Builder options) {
     String list =
         options.endpoints == null
             ? env("ELECTION_ENDPOINTS").orElse("localhost:8080")
             : String.join(",", options.endpoints);
-    String path =
-        "/election/" + segment("kind", options.kind) + "/" + segment("election", options.election);
-    List<URI> urls =
-        Arrays.stream(list.split(","))
-            .filter(text -> !text.isBlank())
-            .map(text -> parseEndpoint(text.strip(), scheme, path))
-            .toList();
-    require(!urls.isEmpty(), "endpoints: must not be empty");
-    return urls;
+    List<String> texts =
+        Arrays.stream(list.split(",")).map(String::strip).filter(text -> !text.isEmpty()).toList();
+    require(!texts.isEmpty(), "endpoints: must not be empty");
+    require(
+        texts.size() == 1 || !texts.contains(LocalStore.ENDPOINT),
+        "endpoints: local:// must be the only endpoint; it is never a fallback");
+    return texts;
   }
 
   private static URI parseEndpoint(String text, String scheme, String path) {
+    if (text.equals(LocalStore.ENDPOINT)) {
+      return URI.create(text + path);
+    }
     require(!text.contains("@"), "endpoints: must not contain credentials; use bearer");
-    String invalid = "endpoints: expected http[s]://host[:port][/path], got \"" + text + "\"";
+    String invalid =
+        "endpoints: expected http[s]://host[:port][/path] or local://, got \"" + text + "\"";
     String base = (text.contains("://") ? text : scheme + "://" + text).replaceAll("/+$", "");
     require(base.matches("(?i)https?://[^?#]+"), invalid);
     try {

@@ -362,7 +362,10 @@ public final class Election implements AutoCloseable {
       this.election = requireNonNull(election, "election");
     }
 
-    /** Sets the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080. */
+    /**
+     * Sets the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080. "local://" needs no
+     * agent, and is for development and tests only.
+     */
     public Builder endpoints(String... endpoints) {
       this.endpoints = List.of(endpoints);
       return this;

@@ -136,7 +136,7 @@ final class Observer implements Election.Watch {
       streamLog.requestFailed(e);
     }
     boolean due = sinceOpening == null || sinceOpening.elapsedMillis() >= intervalMillis;
-    if (stream == null && due && !closed) {
+    if (stream == null && due && !closed && !config.local) {
       sinceOpening = config.clocks.start();
       try {
         streams.reloadBearer();
@@ -153,7 +153,8 @@ final class Observer implements Election.Watch {
       return false;
     }
     Thread.sleep(MIN_LOOKUP_INTERVAL_MILLIS);
-    if (!arrivals.tryAcquire(intervalMillis, TimeUnit.MILLISECONDS)) {
+    // local:// has no events, and is only polled.
+    if (config.local || !arrivals.tryAcquire(intervalMillis, TimeUnit.MILLISECONDS)) {
       return false;
     }
     arrivals.drainPermits();

@@ -264,7 +264,10 @@ public final class Shards implements AutoCloseable {
       this.count = count;
     }
 
-    /** Sets the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080. */
+    /**
+     * Sets the agent URLs. Default: $ELECTION_ENDPOINTS, or localhost:8080. "local://" needs no
+     * agent, and is for development and tests only.
+     */
     public Builder endpoints(String... endpoints) {
       options.endpoints(endpoints);
       return this;
