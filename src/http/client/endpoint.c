@@ -36,6 +36,8 @@ static const char *parse_endpoint(struct http_endpoint *endpoint, struct str tex
             text.n > sizeof "unix:" - 1 + UNIX_BYTES) {
             return "expected unix:/path of at most 107 bytes";
         }
+    } else if (str_starts(text, STR("local://"))) {
+        return "only the Go, Java, Python and TypeScript libraries support local://; start an agent";
     } else {
         strip_scheme(endpoint, &text, &port);
         const char *problem = str_split_host(text, &host, &given_port);
