@@ -2,7 +2,11 @@
 
     python3 -m pytest -s tests/clients/measure_leaders.py -k java
 
-EA_TEST_LEADERS (1000) leaders are divided among EA_TEST_PROCESSES (10) processes.
+EA_TEST_LEADERS (1000) leaders are divided among EA_TEST_PROCESSES (10) processes. They use default settings, with which a leader makes
+about 14 attempts to renew before its work is canceled. HAProxy in TCP mode, without health checks, picks an agent at random for each
+connection. The agents share one Redis server.
+
+Result on two cores, with one agent frozen for 20 s: none of the four libraries loses a lease.
 """
 import contextlib
 import os

@@ -70,7 +70,8 @@ class Project:
         self.language, self.home, self.checkout = language, directory / "project", directory / "checkout"
         self.home.mkdir()
         shutil.copytree(sdk.project(language) / "packages", self.checkout / "build/clients")
-        self.installations = [text for kind, text in blocks(language) if kind == "sh"]
+        # make_venv() replaces the page's virtual environment, which would lack Debian's frameworks.
+        self.installations = [text for kind, text in blocks(language) if kind == "sh" and "-m venv" not in text]
         for kind, text in blocks(language):
             if kind != "sh":
                 (self.home / re.match(r"(?:#|//) (\S+)\n", text)[1]).write_text(text)
@@ -146,6 +147,10 @@ def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
     project = Project(language, tmp_path)
     schedulers, web, fence, unit_test = project.build()
     project.run(unit_test)
+    [without_agent] = re.findall(r"`(ELECTION_ENDPOINTS=local:// .*?)`", (sdk.ROOT / f"docs/clients/{language}.md").read_text())
+    laptop = project.spawn(bare_rig, f"env {without_agent}")
+    laptop.wait_for(lambda: is_scheduling(laptop), "the scheduler to run without an agent", 120)
+    assert bare_rig.agent.json("GET", "/election/scheduler")[0] == 404
     for command in schedulers:
         check_scheduler(bare_rig, project.spawn(bare_rig, command))
 
