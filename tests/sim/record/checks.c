@@ -55,19 +55,35 @@ unsigned name_index(struct str name)
     return SIM_NOBODY;
 }
 
-static struct lease *find_lease(uint64_t token)
+/*
+ * Lost grants that were decided at the same instant share a token. Among those, prefers the one of `leader`, and
+ * otherwise the latest.
+ */
+static struct lease *find_lease_of(uint64_t token, unsigned leader)
 {
+    struct lease *latest = NULL;
     for (size_t i = n_leases; i-- > 0;) {
-        if (leases[i].facts.token == token) {
+        if (leases[i].facts.token != token) {
+            continue;
+        }
+        if (!leases[i].never_granted || leases[i].facts.leader == leader) {
             return &leases[i];
         }
+        latest = latest != NULL ? latest : &leases[i];
     }
-    return NULL;
+    return latest;
+}
+
+static struct lease *find_lease(uint64_t token)
+{
+    return find_lease_of(token, SIM_NOBODY);
 }
 
 static struct lease *held_lease(const struct cas_record *record)
 {
-    return record->holder[0] != '\0' ? find_lease((uint64_t)record->token) : NULL;
+    return record->holder[0] != '\0'
+               ? find_lease_of((uint64_t)record->token, name_index(str_of(record->holder)))
+               : NULL;
 }
 
 bool was_forced_to_end(uint64_t token)
@@ -233,7 +249,7 @@ static void check_continuation(const struct commit *c, struct lease *lease)
 static void check_lease(const struct commit *c)
 {
     check(c->after.token >= c->before.token, "T1", "the stored token decreased");
-    struct lease *lease = find_lease((uint64_t)c->after.token);
+    struct lease *lease = find_lease_of((uint64_t)c->after.token, name_index(str_of(c->after.holder)));
     if (c->after.holder[0] == '\0') {
         check(c->inherited || c->inserts_again || c->before.token == 0 || c->after.token == c->before.token ||
                   lease != NULL,
