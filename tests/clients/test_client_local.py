@@ -144,6 +144,31 @@ def test_a_forked_child_leads_although_its_parent_does(bare_rig):
     assert program.ended(60) == 0 and "inherited" in program.output and program.output.count(WARNING) == 2, program.output
 
 
+def test_a_lease_that_python_cannot_resign_expires(bare_rig):
+    """The work of a closed event loop never returns. A second Ctrl-C also prevents the resignation."""
+    code = """if True:
+        import asyncio
+        from election_agent import AsyncElection, Election
+
+        async def abandon():
+            leading = asyncio.Event()
+
+            async def work(lease):
+                leading.set()
+                await asyncio.Event().wait()
+
+            AsyncElection("job", term=1).supervise(work)
+            await leading.wait()
+
+        loop = asyncio.new_event_loop()
+        loop.run_until_complete(abandon())
+        loop.close()
+        print(Election("job").run(lambda lease: "elected again"))
+    """
+    program = bare_rig.spawn("/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS="local://")
+    assert program.ended(60) == 0 and "elected again" in program.output, program.output
+
+
 @pytest.mark.parametrize("command", ["electctl --host local:// elect leader job", "electctl --host local:// run job -- true",
                                      "example-either web --agent local://"])
 def test_electctl_and_libelection_reject_local(command):

@@ -1,7 +1,7 @@
 """The endpoint local://, which serves the requests of this process from memory.
 
-An election is a lock here. Its lease never expires, because the holder is in this process and
-resigns when its work has returned. There is no preemption, and every member is assigned all shards.
+An election is a lock here. There is no preemption, and every member is assigned all shards. Leases
+expire, because a closed event loop or a second Ctrl-C can keep the holder from resigning.
 """
 
 from __future__ import annotations
@@ -55,6 +55,8 @@ class _Store:
 
     def _apply(self, election: str, method: str, body: Fields, is_checkpoint: bool) -> Fields:
         lease = self._leases.get(election)
+        if lease and lease["renewed"].elapsed() * 1000 >= lease["term"]:
+            lease = None
         if method == "POST":
             _check_size("metadata", body["metadata"], 0)
             if lease:
@@ -62,7 +64,8 @@ class _Store:
             # Like an agent's, the tokens follow the clock, so they also increase across restarts.
             self._token = max(self._token + 1, time.time_ns() // 1000)
             lease = {"leader": body["candidate"], "metadata": body["metadata"]}
-            lease = self._leases[election] = {**lease, "token": self._token}
+            lease.update(token=self._token, term=body["term"], renewed=Stopwatch())
+            self._leases[election] = lease
             return {**lease, "elected": True}
         if method == "GET" and is_checkpoint:
             if election in self._checkpoints:
@@ -74,6 +77,8 @@ class _Store:
             raise NotLeaderError("local://: the lease has ended", "NOT_FOUND")
         if method == "PUT":
             self._checkpoints[election] = body["value"]
+        elif method == "PATCH":
+            lease["renewed"] = Stopwatch()
         elif method == "DELETE":
             del self._leases[election]
         return {**lease, "expires_in": body.get("term", 0)}
