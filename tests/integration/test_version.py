@@ -37,8 +37,9 @@ def output(*command, **options):
 
 
 def git(*arguments):
-    if not (ROOT / ".git").exists():
-        pytest.skip("this is not a Git checkout")
+    # Git refuses to read another user's checkout. A tarball that was imported into a repository has a COMMIT file and no history.
+    if not (ROOT / ".git").exists() or (ROOT / "COMMIT").exists() or run("git", "-C", ROOT, "rev-parse", "HEAD").returncode != 0:
+        pytest.skip("this is not a Git checkout that the user can read")
     return output("git", "-C", ROOT, *arguments)
 
 
@@ -95,6 +96,8 @@ def test_no_test_repeats_the_version(files):
 
 
 def test_commit_hashes_appear_only_in_the_table_of_builds_and_in_tests(files):
+    if git("rev-parse", "--is-shallow-repository") == "true\n":
+        pytest.skip("the earlier commits are not in this checkout")
     commits = {commit[:7]: commit for commit in git("rev-list", "HEAD").split()}
     found = [(name, word) for name, text in files.items() if not name.startswith("tests/")
              for word in re.findall(r"\b[0-9a-f]{7,40}\b", text) if commits.get(word[:7], "").startswith(word)]
