@@ -130,7 +130,8 @@ static void on_status(void *user)
         if (!was_up) { /* If it was up already, only the store ID has changed. */
             log_info("store", "store is available");
         }
-    } else if (status.state != STORE_CLOSING) {
+    } else if (status.state == STORE_DOWN || (status.state == STORE_STARTING && was_up)) {
+        /* Redis can report its ID before the start has completed, which is no failure. */
         log_warning("store", "store is unavailable or degraded; requests may fail",
                     LOG_TEXT("why", status.reason));
     }
