@@ -83,6 +83,7 @@ class Agents(Deployment):
         self.agents: list[Agent] = []
 
     def start_agents(self, store: str) -> None:
+        self.store = store
         for i in range(self.count):
             agent = Agent(self.directory / f"agent-{i}", DRIVER=None, STORE=store, THREADS=self.threads, GRPC_MAX_CONNECTION_AGE="1h")
             agent.program = str(self.build.resolve() / "election-agent")
