@@ -14,7 +14,8 @@ public final class Service {
   public static void main(String[] args) throws Exception {
     var term = Duration.ofMillis(Long.parseLong(System.getenv("TERM_MS")));
     var election = Election.builder("scheduler").term(term).build();
-    var shards = Shards.builder("tenants", 3).term(term).failBackDelay(Duration.ofMinutes(10)).build();
+    var shards =
+        Shards.builder("tenants", 3).term(term).failBackDelay(Duration.ofMinutes(10)).build();
     Runtime.getRuntime().addShutdownHook(new Thread(election::close));
     Runtime.getRuntime().addShutdownHook(new Thread(shards::close));
     election.supervise(lease -> work("scheduler", lease));
