@@ -12,9 +12,11 @@ printf '%s\n' "root:x:0:0:root:/:/sbin/nologin" "$name:x:$user:$user::/:/sbin/no
 printf '%s\n' "root:x:0:" "$name:x:$user:" >"$root/etc/group"
 echo "hosts: files dns" >"$root/etc/nsswitch.conf"
 
-# The agent loads libpq with dlopen(), which ldd cannot see.
-[ "$name" != election-agent ] || loaded=$(pkg-config --variable=libdir libpq)/libpq.so.5
-files=$([ -z "${loaded:-}" ] || echo "$loaded"; ldd "$@" ${loaded:-} | grep -o '/[^ :]* (0x' | cut -d' ' -f1 | sort -u)
+# These libraries are loaded with dlopen(), which ldd cannot see.
+loaded=()
+case $name in election-agent | elector) loaded+=("$(pkg-config --variable=libdir libcurl)/libcurl.so.4") ;; esac
+[ "$name" != election-agent ] || loaded+=("$(pkg-config --variable=libdir libpq)/libpq.so.5")
+files=$(printf '%s\n' "${loaded[@]}"; ldd "$@" "${loaded[@]}" | grep -o '/[^ :]* (0x' | cut -d' ' -f1 | sort -u)
 for file in $files; do
     mkdir -p "$root$(dirname "$file")"
     cp -L "$file" "$root$file"

@@ -19,6 +19,10 @@ enum err agent_open_kube(struct agent *agent, struct error *error)
                                  .shares_backoff = true,
                              },
                              &reason);
+    if (kube_library_error() != NULL) {
+        log_warning("kube", "pod lookup is disabled: libcurl is not available", LOG_TEXT("why", reason.text));
+        return EA_OK;
+    }
     if (err == EA_NOT_ENABLED && config->kube_config != NULL) {
         log_warning("kube", "pod lookup is disabled: cannot use the configured kubeconfig",
                     LOG_TEXT("kube.config", config->kube_config), LOG_TEXT("why", reason.text));

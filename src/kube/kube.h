@@ -64,9 +64,12 @@ struct kube_options {
 
 /*
  * Reads the configuration, without connecting. Returns EA_NOT_ENABLED if no cluster configuration was found,
- * and EA_CONFIG if it is invalid.
+ * and EA_CONFIG if it is invalid or libcurl cannot be loaded.
  */
 enum err kube_open(struct kube **out, const struct kube_options *options, struct error *error) EA_MUST_CHECK;
+
+/* Returns why kube_open() could not load libcurl, or NULL. Call it only after kube_open() has returned. */
+const char *kube_library_error(void);
 
 /*
  * All requests must be complete or canceled, and all watches stopped, before this call. The memory is freed

@@ -1,5 +1,6 @@
-curl_dep = dependency('libcurl', version: '>=7.87')
-kube_deps = [net_dep, base_dep, curl_dep, jansson_dep, yaml_dep, ssl_dep]
+# Only libcurl's header is needed here; client/libcurl.c loads the library at run time.
+curl_header_dep = dependency('libcurl', version: '>=7.87').partial_dependency(compile_args: true, includes: true)
+kube_deps = [net_dep, base_dep, curl_header_dep, jansson_dep, yaml_dep, ssl_dep, cc.find_library('dl')]
 kube_lib = static_library(
   'kube',
   files(
@@ -11,6 +12,7 @@ kube_lib = static_library(
     'client/backoff.c',
     'client/client.c',
     'client/easy.c',
+    'client/libcurl.c',
     'client/proxy.c',
     'client/resolve.c',
     'client/response.c',

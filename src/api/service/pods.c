@@ -235,8 +235,10 @@ void pods_get(struct api_call *call)
     const PB(GetPodsRequest) *request = (const PB(GetPodsRequest) *)call->request;
     struct error error = ERROR_NONE;
     if (options->kube == NULL) {
+        const char *reason = kube_library_error();
         call_fail(call, EA_NOT_ENABLED,
-                  STR("Kubernetes is not enabled in this agent; set kube.enable to true"));
+                  reason != NULL ? str_of(reason)
+                                 : STR("Kubernetes is not enabled in this agent; set kube.enable to true"));
         return;
     }
     enum err err = validate(request, &error);

@@ -6,7 +6,10 @@
  * `done`, run after libcurl has returned, so they can send and cancel requests.
  */
 #include <assert.h>
+#include <errno.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "kube/client/internal.h"
@@ -32,11 +35,11 @@ static void complete_transfers(struct kube *kube)
 {
     CURLMsg *message;
     int left;
-    while (!kube->closing && (message = curl_multi_info_read(kube->multi, &left)) != NULL) {
+    while (!kube->closing && (message = libcurl.multi_info_read(kube->multi, &left)) != NULL) {
         struct kube_transfer *transfer = NULL;
         if (message->msg == CURLMSG_DONE) {
             CURLcode code = message->data.result;
-            (void)curl_easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)(void *)&transfer);
+            (void)libcurl.easy_getinfo(message->easy_handle, CURLINFO_PRIVATE, (char **)(void *)&transfer);
             kube_transfer_complete(transfer, code); /* This invalidates `message`. */
         }
     }
@@ -47,7 +50,7 @@ static void run_curl(struct kube *kube, curl_socket_t fd, int what)
     int running;
     loop_enter(kube->loop);
     if (!kube->closing) {
-        (void)curl_multi_socket_action(kube->multi, fd, what, &running);
+        (void)libcurl.multi_socket_action(kube->multi, fd, what, &running);
         complete_transfers(kube);
     }
 }
@@ -88,7 +91,7 @@ static struct polled_socket *watch_socket(struct kube *kube, curl_socket_t fd)
     sock->kube = kube;
     sock->fd = fd;
     kube->handles++;
-    (void)curl_multi_assign(kube->multi, fd, sock);
+    (void)libcurl.multi_assign(kube->multi, fd, sock);
     return sock;
 }
 
@@ -98,7 +101,7 @@ static int on_socket(CURL *easy, curl_socket_t fd, int what, void *arg, void *so
     struct polled_socket *sock = socket_arg;
     if (what == CURL_POLL_REMOVE) {
         if (sock != NULL) {
-            (void)curl_multi_assign(kube->multi, fd, NULL);
+            (void)libcurl.multi_assign(kube->multi, fd, NULL);
             /* libuv stops polling the descriptor immediately, so libcurl can close it. */
             uv_close((uv_handle_t *)&sock->poll, on_sock_closed);
         }
@@ -149,23 +152,44 @@ static char **copy_env(const struct kube_options *options)
     return copy;
 }
 
+/* CURLOPT_CAINFO_BLOB is new in libcurl 7.77. */
+static enum err write_ca_file(struct kube *kube, struct error *error)
+{
+    const struct buf *ca = &kube->access.ca;
+    if (ca->n == 0 || libcurl_is_at_least(7, 77)) {
+        return EA_OK;
+    }
+    kube->ca_fd = memfd_create("kube-ca", MFD_CLOEXEC);
+    if (kube->ca_fd < 0 || write(kube->ca_fd, ca->p, ca->n) != (ssize_t)ca->n) {
+        return error_set_errno(error, EA_IO, errno, "cannot pass certificate-authority-data to libcurl");
+    }
+    return EA_OK;
+}
+
 static enum err set_up_curl(struct kube *kube, struct error *error)
 {
+    enum err err = libcurl_load(error);
+    if (err == EA_OK) {
+        err = write_ca_file(kube, error);
+    }
+    if (err != EA_OK) {
+        return err;
+    }
     /* curl_global_init() is reference-counted. run_close() makes the matching curl_global_cleanup() call. */
-    if (curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+    if (libcurl.global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
         return error_set(error, EA_NOMEM, "cannot initialize libcurl");
     }
-    kube->multi = curl_multi_init();
+    kube->multi = libcurl.multi_init();
     if (kube->multi == NULL) {
-        curl_global_cleanup();
+        libcurl.global_cleanup();
         return error_set(error, EA_NOMEM, "cannot create a libcurl client");
     }
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_SOCKETDATA, kube);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_TIMERFUNCTION, set_curl_timer);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_TIMERDATA, kube);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)CONNECTIONS_MAX);
-    (void)curl_multi_setopt(kube->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_MAX);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_SOCKETFUNCTION, on_socket);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_SOCKETDATA, kube);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_TIMERFUNCTION, set_curl_timer);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_TIMERDATA, kube);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_MAX_TOTAL_CONNECTIONS, (long)CONNECTIONS_MAX);
+    (void)libcurl.multi_setopt(kube->multi, CURLMOPT_MAXCONNECTS, (long)CONNECTIONS_MAX);
     (void)uv_timer_init(loop_uv(kube->loop), &kube->timer);
     kube->timer.data = kube;
     kube->handles++;
@@ -174,6 +198,9 @@ static enum err set_up_curl(struct kube *kube, struct error *error)
 
 static void free_all(struct kube *kube)
 {
+    if (kube->ca_fd >= 0) {
+        (void)close(kube->ca_fd);
+    }
     kube_credential_fini(kube);
     kube_resolver_fini(kube);
     kube_access_fini(&kube->access);
@@ -190,6 +217,7 @@ enum err kube_open(struct kube **out, const struct kube_options *options, struct
     struct kube *kube = mem_zalloc(sizeof *kube);
     *out = NULL;
     kube->loop = options->loop;
+    kube->ca_fd = -1;
     kube->backoff.enabled = options->shares_backoff;
     kube->user_agent = mem_text(str_of(options->user_agent != NULL ? options->user_agent : "election-agent"));
     enum err err = kube_access_load(&kube->access, options, error);
@@ -232,10 +260,10 @@ static void run_close(struct loop *loop, struct loop_task *task)
 {
     struct kube *kube = CONTAINER_OF(task, struct kube, close_task);
     if (kube->spare != NULL) {
-        curl_easy_cleanup(kube->spare);
+        libcurl.easy_cleanup(kube->spare);
     }
-    (void)curl_multi_cleanup(kube->multi);
-    curl_global_cleanup();
+    (void)libcurl.multi_cleanup(kube->multi);
+    libcurl.global_cleanup();
     kube_resolver_cancel(kube);
     if (kube->credential.exec != NULL) {
         kube_exec_cancel(kube->credential.exec);

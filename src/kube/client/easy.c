@@ -2,6 +2,7 @@
 #include <fcntl.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 
@@ -26,7 +27,7 @@ static bool store_body(struct kube_transfer *t, struct str bytes)
 {
     struct kube_request *request = t->request;
     long status = 0;
-    (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     bool is_success = status >= 200 && status < 300;
     if (is_success && request->on_body != NULL) {
         return request->on_body(request, bytes);
@@ -60,7 +61,7 @@ static size_t on_head(char *p, size_t size, size_t n, void *arg)
     if (!str_eq(str_from(p, size * n), STR("\r\n")) || request->on_body == NULL) {
         return size * n;
     }
-    (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     bool is_success = status >= 200 && status < 300;
     return !is_success || request->on_body(request, str_from(NULL, 0)) ? size * n : 0;
 }
@@ -80,13 +81,24 @@ static int on_send(void *arg, char *peer_ip, char *local_ip, int peer_port, int 
     return CURL_PREREQFUNC_OK;
 }
 
+/*
+ * Replaces on_send() before libcurl 7.80. Headers that are written in several parts count several times, which
+ * is safe: the request is then only treated as possibly applied.
+ */
+static int on_trace(CURL *easy, curl_infotype type, char *p, size_t n, void *arg)
+{
+    struct kube_transfer *t = arg;
+    t->sends += type == CURLINFO_HEADER_OUT && !str_starts(str_from(p, n), STR("CONNECT "));
+    return 0;
+}
+
 struct easy_setter {
     CURL *easy;
     bool failed;
 };
 
 #define SET(setter, option, value) \
-    ((setter)->failed = curl_easy_setopt((setter)->easy, option, value) != CURLE_OK || (setter)->failed)
+    ((setter)->failed = libcurl.easy_setopt((setter)->easy, option, value) != CURLE_OK || (setter)->failed)
 
 static void set_blob(struct easy_setter *s, CURLoption option, const struct buf *data)
 {
@@ -102,12 +114,20 @@ static void set_tls(struct easy_setter *s, const struct kube *kube)
     SET(s, CURLOPT_SSL_VERIFYPEER, access->insecure ? 0L : 1L);
     SET(s, CURLOPT_SSL_VERIFYHOST, access->insecure ? 0L : 2L);
     /* Do not cache the CA file, so that a replaced file applies to the next connection. */
-    SET(s, CURLOPT_CA_CACHE_TIMEOUT, 0L);
-    if (access->ca.n > 0) {
+    if (libcurl_is_at_least(7, 87)) { /* Older versions have no cache. */
+        SET(s, CURLOPT_CA_CACHE_TIMEOUT, 0L);
+    }
+    if (access->ca.n > 0 || access->ca_file != NULL) {
+        SET(s, CURLOPT_CAPATH, NULL); /* Trust only this CA, and not the system's. */
+    }
+    if (kube->ca_fd >= 0) {
+        char path[32];
+        (void)snprintf(path, sizeof path, "/proc/self/fd/%d", kube->ca_fd);
+        SET(s, CURLOPT_CAINFO, path);
+    } else if (access->ca.n > 0) {
         set_blob(s, CURLOPT_CAINFO_BLOB, &access->ca);
     } else if (access->ca_file != NULL) {
         SET(s, CURLOPT_CAINFO, access->ca_file);
-        SET(s, CURLOPT_CAPATH, NULL); /* Trust only this CA, and not the system's. */
     }
     if (credential->cert.n > 0 || access->cert.n > 0) {
         set_blob(s, CURLOPT_SSLCERT_BLOB, credential->cert.n > 0 ? &credential->cert : &access->cert);
@@ -125,7 +145,9 @@ static void set_connection(struct easy_setter *s, const struct kube *kube)
 {
     const struct kube_access *access = &kube->access;
     SET(s, CURLOPT_NOSIGNAL, 1L);
-    SET(s, CURLOPT_PROTOCOLS_STR, "http,https");
+    if (libcurl_is_at_least(7, 85)) { /* Only a precaution: kube_open() accepts no other scheme. */
+        SET(s, CURLOPT_PROTOCOLS_STR, "http,https");
+    }
     SET(s, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     /*
      * Without a proxy, pass an empty string, which stops libcurl from reading http_proxy and similar
@@ -157,7 +179,7 @@ static void set_method(struct easy_setter *s, struct kube_transfer *t)
 
 static bool append_line(struct curl_slist **list, const char *line)
 {
-    struct curl_slist *extended = curl_slist_append(*list, line);
+    struct curl_slist *extended = libcurl.slist_append(*list, line);
     if (extended != NULL) {
         *list = extended;
     }
@@ -204,8 +226,14 @@ bool kube_easy_set_up(struct kube_transfer *t)
     SET(&s, CURLOPT_WRITEDATA, (void *)t);
     SET(&s, CURLOPT_HEADERFUNCTION, on_head);
     SET(&s, CURLOPT_HEADERDATA, (void *)t);
-    SET(&s, CURLOPT_PREREQFUNCTION, on_send);
-    SET(&s, CURLOPT_PREREQDATA, (void *)t);
+    if (libcurl_is_at_least(7, 80)) {
+        SET(&s, CURLOPT_PREREQFUNCTION, on_send);
+        SET(&s, CURLOPT_PREREQDATA, (void *)t);
+    } else {
+        SET(&s, CURLOPT_DEBUGFUNCTION, on_trace);
+        SET(&s, CURLOPT_DEBUGDATA, (void *)t);
+        SET(&s, CURLOPT_VERBOSE, 1L);
+    }
     SET(&s, CURLOPT_USERAGENT, t->kube->user_agent);
     set_connection(&s, t->kube);
     set_tls(&s, t->kube);

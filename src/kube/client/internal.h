@@ -4,10 +4,9 @@
  */
 #pragma once
 
-#include <curl/curl.h>
-
 #include "base/sm.h"
 #include "kube/auth/access.h"
+#include "kube/client/libcurl.h"
 #include "kube/kube.h"
 #include "net/dns.h"
 
@@ -66,6 +65,7 @@ struct kube {
     struct kube_access access;
     char **env; /* A copy of the environment for the credential plugin. NULL without a plugin. */
     char *user_agent;
+    int ca_fd; /* A memory file with access.ca, for a libcurl that reads a CA only from a file. Otherwise -1. */
     CURLM *multi;
     CURL *spare;      /* An idle libcurl easy handle, kept for the next transfer. */
     uv_timer_t timer; /* Drives libcurl's timeouts. It uses real time even if the loop has a virtual clock. */

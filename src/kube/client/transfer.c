@@ -35,17 +35,17 @@ static void release_easy(struct kube_transfer *t)
 {
     struct kube *kube = t->kube;
     if (t->easy != NULL) {
-        (void)curl_multi_remove_handle(kube->multi, t->easy);
-        curl_easy_reset(t->easy);
+        (void)libcurl.multi_remove_handle(kube->multi, t->easy);
+        libcurl.easy_reset(t->easy);
         if (kube->spare == NULL) {
             kube->spare = t->easy;
         } else {
-            curl_easy_cleanup(t->easy);
+            libcurl.easy_cleanup(t->easy);
         }
         t->easy = NULL;
     }
-    curl_slist_free_all(t->headers);
-    curl_slist_free_all(t->resolve);
+    libcurl.slist_free_all(t->headers);
+    libcurl.slist_free_all(t->resolve);
     t->headers = NULL;
     t->resolve = NULL;
 }
@@ -169,7 +169,7 @@ static void retry_or_finish(struct kube_transfer *t, enum err err, bool is_retry
 static void start_attempt(struct kube_transfer *t)
 {
     struct kube *kube = t->kube;
-    t->easy = kube->spare != NULL ? kube->spare : curl_easy_init();
+    t->easy = kube->spare != NULL ? kube->spare : libcurl.easy_init();
     kube->spare = NULL;
     t->attempts++;
     t->attempt_began = loop_now(kube->loop);
@@ -177,7 +177,8 @@ static void start_attempt(struct kube_transfer *t)
     t->curl_error[0] = '\0';
     buf_clear(&t->response);
     sm_move(&t->sm, KUBE_RUNNING);
-    if (t->easy == NULL || !kube_easy_set_up(t) || curl_multi_add_handle(kube->multi, t->easy) != CURLM_OK) {
+    if (t->easy == NULL || !kube_easy_set_up(t) ||
+        libcurl.multi_add_handle(kube->multi, t->easy) != CURLM_OK) {
         (void)error_set(&t->request->error, EA_IO, "%s: libcurl cannot create the request", t->request->what);
         finish(t, EA_IO);
     }
@@ -252,7 +253,7 @@ static void handle_response(struct kube_transfer *t, long status)
     struct kube_request *request = t->request;
     struct kube_status_class result = kube_classify_status(status);
     curl_off_t retry_after = 0;
-    (void)curl_easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &retry_after);
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_RETRY_AFTER, &retry_after);
     request->status = (int)status;
     request->retry_after_us = result.is_retryable ? kube_retry_after_us((int64_t)retry_after) : 0;
     if (!result.is_retryable) {
@@ -286,9 +287,9 @@ static void handle_transport_error(struct kube_transfer *t, CURLcode code)
 {
     struct kube_request *request = t->request;
     long sent = 0;
-    (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     char reason[160];
-    (void)str_escape(str_of(t->curl_error[0] != '\0' ? t->curl_error : curl_easy_strerror(code)), reason,
+    (void)str_escape(str_of(t->curl_error[0] != '\0' ? t->curl_error : libcurl.easy_strerror(code)), reason,
                      sizeof reason);
     (void)error_set(&request->error, EA_IO, "%s: %s: %s", request->what, kube_server(t->kube), reason);
     request->status = 0;
@@ -310,12 +311,12 @@ void kube_transfer_complete(struct kube_transfer *t, CURLcode code)
     long status = 0;
     (void)loop_refresh(t->kube->loop); /* A lease is counted from the time at which its renewal was seen. */
     if (t->request->err != EA_OK) {    /* The body was too large, or on_body rejected it. */
-        (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+        (void)libcurl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
         t->request->status = (int)status;
         finish(t, t->request->err);
         return;
     }
-    (void)curl_easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
     if (code != CURLE_OK) {
         handle_transport_error(t, code);
     } else {
@@ -329,7 +330,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     struct kube_request *request = t->request;
     long sent = 0;
     if (t->easy != NULL) {
-        (void)curl_easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
+        (void)libcurl.easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && sent > 0);
     if (request->error.text[0] == '\0' && sm_now(&t->sm) == KUBE_HELD) {

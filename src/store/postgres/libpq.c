@@ -10,10 +10,10 @@ static void *find(void *library, const char *name)
 {
     void *function = library != NULL ? dlsym(library, name) : NULL;
     if (function == NULL && load_error.code == EA_OK) {
-        (void)error_set(
-            &load_error, EA_CONFIG,
-            "cannot load the PostgreSQL client library: %.120s; install the package libpq5 (libpq on Fedora)",
-            dlerror());
+        (void)error_set(&load_error, EA_CONFIG,
+                        "cannot load the PostgreSQL client library: %.120s; install the package libpq5 "
+                        "(libpq on RHEL and Fedora)",
+                        dlerror());
     }
     return function;
 }
