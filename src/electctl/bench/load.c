@@ -6,6 +6,7 @@
 #include <netinet/tcp.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -310,19 +311,21 @@ static void read_input(struct load_generator *load, struct load_conn *conn)
 
 /* --- generating load --- */
 
-/* Writes pending output, then waits until input arrives or `until_ns` is reached, and processes the input. */
+/* Writes pending output, then waits for input and processes it. Returns at `until_ns` at the latest. */
 static void wait_until(struct load_generator *load, int64_t until_ns)
 {
     struct epoll_event events[EVENTS];
     flush(load);
     int64_t ns = until_ns - load_now();
-    struct timespec timeout = {0, 0};
-    if (ns > 0) {
-        timeout = (struct timespec){.tv_sec = ns / SECOND_NS, .tv_nsec = ns % SECOND_NS};
+    /* epoll_wait() takes milliseconds, and epoll_pwait2() needs glibc 2.35. ppoll() waits for the remainder. */
+    int ms = ns <= 0 ? 0 : ns >= SECOND_NS ? 1000 : (int)(ns / (SECOND_NS / 1000));
+    if (ns > 0 && ms == 0) {
+        (void)ppoll(&(struct pollfd){.fd = load->epoll, .events = POLLIN}, 1,
+                    &(struct timespec){.tv_nsec = ns}, NULL);
     }
-    int n = load->err == EA_OK ? epoll_pwait2(load->epoll, events, EVENTS, &timeout, NULL) : 0;
+    int n = load->err == EA_OK ? epoll_wait(load->epoll, events, EVENTS, ms) : 0;
     if (n < 0 && errno != EINTR) {
-        fail(load, "epoll_pwait2", errno);
+        fail(load, "epoll_wait", errno);
     }
     for (int i = 0; i < n && load->err == EA_OK; i++) {
         read_input(load, events[i].data.ptr);
