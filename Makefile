@@ -5,6 +5,8 @@
 #   make test       Run the quick tests (a few minutes)
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
+#   make test-release  Build a release, and run its archives in new Debian roots and on old libraries (needs root)
+#   make test-arm64    Cross-build for arm64, and run the C tests and an election under qemu-user
 #   make lint       Check formatting, module dependencies and generated files; run static analysis
 #   make format     Format all C files with clang-format 19
 #   make docs       Regenerate the reference and man pages
@@ -19,6 +21,7 @@
 #   make clients    Build the Python, TypeScript, Go and Java packages in build/clients
 #   make deb        Build Debian packages of the last commit in build/deb
 #   make dist       Build a source tarball of the last commit in build/dist
+#   make release    Build the archives, packages, chart and source of the last commit in build/release, on Debian 12
 #   make clean      Remove build/ and build-*/
 #   make help       Show this list
 
@@ -33,8 +36,9 @@ CHAOS_SECONDS ?= 1200
 FAILOVERS    ?= 2
 CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
+PYTEST       := $(PYTHON) -B -m pytest -v -rs -p no:cacheprovider
 
-.PHONY: help run test test-all test-cluster build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist clean deps deps-test deps-all
+.PHONY: help run test test-all test-cluster test-release test-arm64 build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -51,6 +55,16 @@ test-cluster:
 	@tools/deps.sh build cluster
 	@BUILD_TARGETS=installed tools/build.sh $(BUILD) $(RELEASE)
 	@tests/cluster/run.sh $(BUILD) $(PYTHON) -B -m pytest -v -s -p no:cacheprovider tests/cluster/scenarios.py $(TEST_ARGS)
+
+test-release: release
+	@tools/deps.sh test portable
+	@EA_TEST_RELEASE=$(BUILD)/release EA_TEST_SUITES="bookworm trixie" $(PYTEST) $(addprefix tests/release/,files.py old_libraries.py roots.py) $(TEST_ARGS)
+
+test-arm64:
+	@tools/archive.sh --check
+	@tools/deps.sh build test qemu
+	@tools/test_arm64.sh $(TEST_ARGS)
+	@$(PYTEST) tests/release/arm64.py
 
 build: deps
 	@BUILD_TARGETS=programs tools/build.sh $(BUILD) $(RELEASE)
@@ -131,6 +145,11 @@ deb:
 
 dist:
 	@tools/dist.sh $(BUILD)/dist
+
+release:
+	@tools/archive.sh --check
+	@tools/deps.sh build release
+	@tools/release.sh $(BUILD)/release
 
 clean:
 	@rm -rf build build-*

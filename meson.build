@@ -56,11 +56,13 @@ if get_option('fuzzers')
   add_project_arguments('-fsanitize=fuzzer-no-link', language: 'c')
 endif
 
-uv_dep = dependency('libuv', version: '>=1.44')
-xxhash_dep = dependency('libxxhash')
+# The release archive links in every library except glibc, OpenSSL and zlib.
+static = get_option('portable') ? {'static': true} : {}
+uv_dep = dependency(get_option('portable') ? 'libuv-static' : 'libuv', version: '>=1.44')
+xxhash_dep = dependency('libxxhash', kwargs: static)
 ssl_dep = [dependency('libssl', version: '>=3.0'), dependency('libcrypto', version: '>=3.0')]
-hiredis_dep = dependency('hiredis', version: '>=0.14')
-jansson_dep = dependency('jansson', version: '>=2.13')
+hiredis_dep = dependency('hiredis', version: '>=0.14', kwargs: static)
+jansson_dep = dependency('jansson', version: '>=2.13', kwargs: static)
 threads_dep = dependency('threads')
 src_inc = include_directories('src')
 
@@ -99,11 +101,11 @@ if meson.is_subproject()
   subdir_done() # who builds with the library wants neither agent nor tests, nor what these need
 endif
 
-protobuf_c_dep = dependency('libprotobuf-c', version: '>=1.4')
-yaml_dep = dependency('yaml-0.1')
-lmdb_dep = dependency('lmdb', version: '>=0.9.24', required: false)
+protobuf_c_dep = dependency('libprotobuf-c', version: '>=1.4', kwargs: static)
+yaml_dep = dependency('yaml-0.1', kwargs: static)
+lmdb_dep = dependency('lmdb', version: '>=0.9.24', required: false, kwargs: static)
 if not lmdb_dep.found() # its authors provide no .pc file
-  lmdb_dep = cc.find_library('lmdb', has_headers: ['lmdb.h'])
+  lmdb_dep = cc.find_library('lmdb', has_headers: ['lmdb.h'], kwargs: static)
 endif
 
 subdir('src/auth')
@@ -183,8 +185,8 @@ foreach shown : ['api', 'deploy', 'examples']
   install_subdir(shown, install_dir: doc_dir)
 endforeach
 
-# Where each shell looks for the completion of a command's words.
-foreach shell, place : {
+# Where each shell looks for the completion of a command's words. electctl prints the scripts, so a cross build has none.
+foreach shell, place : meson.is_cross_build() ? {} : {
   'bash': 'bash-completion/completions/electctl.bash',
   'zsh': 'zsh/site-functions/_electctl',
   'fish': 'fish/vendor_completions.d/electctl.fish',

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Installs what is missing for the named sets: build, test (`make test`), optional (what `make test` uses if it is present),
-# all (the rest of `make test-all`), cluster (`make test-cluster`), chaos (`make failovers`), root (fresh_root.sh), and
-# lint, format, fuzz, docs, deb, clients and bench for the targets of those names.
+# all (the rest of `make test-all`), cluster (`make test-cluster`), chaos (`make failovers`), root (debian_root.sh),
+# qemu (`make test-arm64`), portable (`make test-release`), and lint, format, fuzz, docs, deb, clients, release and bench
+# for the targets of those names.
 # Without apt, it only checks the build requirements. Without root, it lists the missing packages, and fails unless only the
 # tests need them.
 # shellcheck disable=SC2034 # the sets are selected by name
@@ -33,6 +34,9 @@ all=(
     python3-croniter python3-apscheduler python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
     python3-flask python3-django gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
 )
+release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+qemu=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
+portable=(debootstrap)
 root=(debootstrap)
 bench=(zookeeper python3-kazoo)
 chaos=(patroni python3-etcd etcd-server)
@@ -41,7 +45,7 @@ cluster=(git containerd runc containernetworking-plugins etcd-server iptables ip
 wanted=()
 for set in "$@"; do
     case $set in
-    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster) packages="${set}[@]" ;;
+    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster | release | qemu | portable) packages="${set}[@]" ;;
     *) echo "deps.sh: unknown set '$set'; the head of this script lists them" >&2; exit 2 ;;
     esac
     wanted+=("${!packages}")
@@ -146,7 +150,7 @@ install_npm_packages() { # DIRECTORY
     fi
 }
 case $sets in *" test "*) install_npm_packages tests/integration/js ;; esac
-case $sets in *" test "* | *" clients "* | *" lint "*) install_npm_packages clients/typescript ;; esac
+case $sets in *" test "* | *" clients "* | *" release "* | *" lint "*) install_npm_packages clients/typescript ;; esac
 case $sets in *" all "*) install_npm_packages tests/clients/js ;; esac
 
 # What Debian 12 does not have, or not in this version, into this checkout: servers, proxies, Helm, an engine for compose files, Go. Tests that need them
@@ -160,6 +164,7 @@ esac
 case $sets in *" all "* | *" lint "*) programs+=(go-nocgo golangci-lint ruff actionlint) ;; esac
 case $sets in *" optional "*) programs+=(go-nocgo) ;; esac
 case $sets in *" cluster "*) programs+=(kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm coredns) ;; esac
+case $sets in *" portable "*) programs+=(kubernetes-helm sysroot_linux-64=2.34 libcurl=7.76.1 libcurl=7.81) ;; esac
 for program in "${programs[@]}"; do
     dir=.deps/$program
     if [ ! -e "$dir/.installed" ] && command -v micromamba >/dev/null; then

@@ -14,7 +14,7 @@ if meson.is_subproject()
   subdir_done()
 endif
 
-nghttp2_dep = dependency('libnghttp2', version: '>=1.52')
+nghttp2_dep = dependency('libnghttp2', version: '>=1.52', kwargs: static)
 zlib_dep = dependency('zlib')
 http_lib = static_library(
   'http',

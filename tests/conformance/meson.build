@@ -5,6 +5,8 @@ server_clock = shared_library(
   'server_clock',
   'server_clock.c',
   name_prefix: '',
+  native: meson.is_cross_build(), # the servers are not emulated
+  c_args: '-D_GNU_SOURCE',
   override_options: ['b_sanitize=none', 'b_lundef=true'],
 )
 shared_library(

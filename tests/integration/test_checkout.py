@@ -97,7 +97,7 @@ def test_a_package_is_newer_than_that_of_the_commit_before(tmp_path):
     for day in ("2026-01-01T23:30:00-0200", "2026-01-02T01:31:00+0000", "2026-01-02T03:32:00+0200"):
         who = {"GIT_AUTHOR_NAME": "a", "GIT_AUTHOR_EMAIL": "a@b", "GIT_COMMITTER_NAME": "a", "GIT_COMMITTER_EMAIL": "a@b"}
         env = {**os.environ, **who, "GIT_COMMITTER_DATE": day, "PATH": f"{programs}:{os.environ['PATH']}"}
-        for words in (["add", "."], ["commit", "-q", "--allow-empty", "-m", "m"]):
+        for words in (["add", "."], ["commit", "-q", "--allow-empty", "-m", "m"], ["tag", "-f", "v" + versions[0].removesuffix("-1")]):
             assert run("git", "-C", checkout, *words, env=env).returncode == 0
         built = run(checkout / "tools/deb.sh", tmp_path / "deb", env=env)
         assert built.returncode == 0, built.stderr

@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# archive.sh DIRECTORY amd64|arm64: builds the archive of the three programs from the last commit, and prints its path.
+# With --check, only reports whether this machine can build archives.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# A newer glibc redirects common functions, such as strtol(), to symbols that glibc 2.34 lacks.
+if ! grep -qsx VERSION_CODENAME=bookworm /etc/os-release || [ "$(dpkg --print-architecture)" != amd64 ]; then
+    echo "release archives must be built on Debian 12 for amd64; use a debian:12 container" >&2
+    exit 1
+fi
+[ "${1:-}" != --check ] || exit 0
+
+out=${1:-} architecture=${2:-} libraries=
+options=(-Dbuildtype=release -Dtests=false -Dportable=true -Dhardening=true -Db_pie=true -Dc_link_args=-s)
+case $architecture in
+amd64) ;;
+arm64)
+    tools/sysroot.sh build-sysroot >&2
+    libraries=$PWD/build-sysroot/root
+    options+=(--cross-file="$PWD/build-sysroot/cross.ini")
+    ;;
+*) echo "usage: archive.sh DIRECTORY amd64|arm64" >&2; exit 2 ;;
+esac
+
+work=$PWD/build-archive-$architecture
+rm -rf "$work"
+trap 'rm -rf "$work"' EXIT
+tarball=$(tools/dist.sh "$work")
+mkdir "$work/source"
+tar -xzf "$tarball" -C "$work/source" --strip-components=1
+name=$(basename "$tarball" .tar.gz)-linux-$architecture
+top=$work/$name
+build=$work/source/build
+programs=(election-agent electctl elector)
+BUILD_TARGETS=${programs[*]} "$work/source/tools/build.sh" build "${options[@]}" >&2
+install -D -t "$top/bin" "${programs[@]/#/$build/}"
+tools/check_portable.sh "$top"/bin/*
+
+install -D -m 644 -t "$top" "$work/source/LICENSE"
+install -D -m 644 /usr/share/doc/node-llhttp/copyright "$top/licenses/llhttp" # compiled from source
+# The link commands name the system's static libraries by absolute path.
+linked=$(ninja -C "$build" -t commands -s "${programs[@]}" | grep -oP ' /\S*/lib\K[^/ ]+(?=\.a\b)' | sort -u)
+for library in $linked; do
+    package=lib$library-dev
+    [ "$library" != uv_a ] || library=uv package=libuv1-dev
+    install -m 644 "$libraries/usr/share/doc/$package/copyright" "$top/licenses/lib$library"
+done
+# Debian's copyright files refer to the text of common licenses instead of including it.
+common=$(cat "$top"/licenses/* | grep -oP '/usr/share/common-licenses/[\w.-]*\w' | sort -u)
+for file in $common; do
+    install -D -m 644 -t "$top/licenses/common-licenses" "$file"
+done
+
+mkdir -p "$out"
+tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$(git log -1 --format=%ct)" \
+    -czf "$out/$name.tar.gz" "$name"
+echo "$out/$name.tar.gz"

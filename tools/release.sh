@@ -1,0 +1,43 @@
+#!/usr/bin/env bash
+# release.sh DIRECTORY: replaces DIRECTORY with all files of a release, built from the last commit. Publishes nothing.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+out=${1:?usage: release.sh DIRECTORY}
+git diff --quiet HEAD || echo "Uncommitted changes are not part of the release" >&2
+# An interrupted or failed run must not leave something that looks like a release.
+rm -rf "$out"
+work=$PWD/build-release
+rm -rf "$work"
+trap 'rm -rf "$work"' EXIT
+files=$work/files
+
+tarball=$(tools/dist.sh "$files")
+name=$(basename "$tarball" .tar.gz)
+version=${name#election-agent-}
+tar -xzf "$tarball" -C "$work"
+source=$work/$name
+pack() { tar --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$(git log -1 --format=%ct)" -cz "$@"; }
+
+for architecture in amd64 arm64; do
+    echo "Building the archive for $architecture"
+    tools/archive.sh "$files" $architecture >/dev/null
+done
+
+echo "Building the Debian packages"
+tools/deb.sh "$work/deb" --release >/dev/null
+mv "$work"/deb/*.deb "$files"
+
+echo "Building the client packages"
+ln -s "$PWD/clients/typescript/node_modules" "$source/clients/typescript/"
+"$source/tools/clients.sh" "$files" >/dev/null
+pack -f "$files/election-agent-client-$version-go.tar.gz" -C "$files" go # a directory for GOPROXY
+rm -r "$files/go"
+
+# This is the format and the name that `helm package` produces.
+pack -f "$files/$name.tgz" -C "$source/deploy/helm" election-agent
+
+(cd "$files" && sha256sum -- *) >"$work/SHA256SUMS"
+mv "$work/SHA256SUMS" "$files"
+mkdir -p "$(dirname "$out")"
+mv "$files" "$out"
+ls -d "$out"/*

@@ -1,0 +1,58 @@
+#!/usr/bin/env bash
+# sysroot.sh DIRECTORY: unpacks Debian's arm64 libraries into DIRECTORY/root, and writes DIRECTORY/cross.ini for Meson.
+# It reads this machine's apt sources but keeps its own apt state, so it needs no privileges and adds no architecture to dpkg.
+set -euo pipefail
+mkdir -p "${1:?usage: sysroot.sh DIRECTORY}"
+dir=$(realpath "$1")
+root=$dir/root
+packages=(
+    libc6-dev libcmocka-dev libcurl4-openssl-dev libhiredis-dev libjansson-dev liblmdb-dev libnghttp2-dev libpq-dev
+    libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev
+)
+
+mkdir -p "$dir"/apt/{lists,archives}/partial
+: >"$dir/apt/status"
+cat >"$dir/apt/config" <<END
+#clear APT::Architectures;
+#clear APT::Update;
+APT { Architecture "arm64"; Architectures { "arm64"; }; Sandbox::User "$(id -un)"; };
+Acquire { Languages "none"; Retries "3"; };
+Dir { State "$dir/apt"; State::status "$dir/apt/status"; Cache "$dir/apt"; };
+END
+apt=(apt-get -qq --config-file "$dir/apt/config")
+# An unrelated repository may fail. If Debian's does, the download reports it.
+output=$("${apt[@]}" update 2>&1) || tail -n 5 <<<"$output" >&2
+# Some of these libraries are linked in, so each run fetches their security updates.
+"${apt[@]}" autoclean
+"${apt[@]}" install --yes --download-only --no-install-recommends "${packages[@]}"
+
+unpacked=$(cd "$dir/apt/archives" && echo "$root" ./*.deb)
+if [ "$(cat "$dir/unpacked" 2>/dev/null)" != "$unpacked" ]; then
+    rm -rf "$root" "$dir/unpacked"
+    for package in "$dir"/apt/archives/*.deb; do
+        dpkg-deb --extract "$package" "$root"
+    done
+    # An absolute link would lead to this machine's files.
+    find "$root" -type l -lname '/*' -print0 | while IFS= read -rd '' link; do
+        ln -sfnr "$root$(readlink "$link")" "$link"
+    done
+    echo "$unpacked" >"$dir/unpacked"
+fi
+
+cross="[binaries]
+c = ['aarch64-linux-gnu-gcc', '--sysroot=$root']
+ar = 'aarch64-linux-gnu-ar'
+strip = 'aarch64-linux-gnu-strip'
+pkgconfig = 'pkg-config'
+
+[properties]
+sys_root = '$root'
+pkg_config_libdir = '$root/usr/lib/aarch64-linux-gnu/pkgconfig'
+
+[host_machine]
+system = 'linux'
+cpu_family = 'aarch64'
+cpu = 'aarch64'
+endian = 'little'"
+# Meson configures again whenever the file is written.
+[ "$(cat "$dir/cross.ini" 2>/dev/null)" = "$cross" ] || echo "$cross" >"$dir/cross.ini"
