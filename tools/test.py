@@ -9,7 +9,8 @@
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
 Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then those
-marked `serial`, one at a time, then chaos. Later builds and linters run meanwhile at idle priority, and the long simulations run last.
+marked `serial`, one at a time, then chaos. Later builds and linters run meanwhile at idle priority, and the long simulations run last,
+followed by the release archive of the last commit in a new Debian root.
 A test that fails is never retried. Randomized tests derive their seeds from EA_TEST_SEED, which is printed at the start.
 """
 import argparse
@@ -256,6 +257,7 @@ def main() -> int:
         # Not in the background: Meson starts a session for each test, and idle priority has no effect between sessions.
         if "release" in wanted and not quick and built["release"].result():
             total += run_pass("long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"}))
+            total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", "tests/release/roots.py"))
         if linted:
             total += linted.result()
     finally:

@@ -1,0 +1,71 @@
+"""The portability check of `make release`, and the versions of Debian packages. tests/release checks a finished release."""
+import os
+import pathlib
+import platform
+import shutil
+import subprocess
+
+import pytest
+
+from test_tour import ROOT
+
+
+def run(*command, **options):
+    return subprocess.run(command, capture_output=True, text=True, timeout=120, **options)
+
+
+@pytest.mark.parametrize("body, options, finding", [
+    ('puts("")', [], None),
+    ('puts("")', ["-Wl,--no-as-needed", "-ljansson"], "it needs libjansson.so.4"),
+    ("arc4random()", [], "it needs GLIBC_2.36 for arc4random"),
+])
+def test_portability_check(tmp_path, body, options, finding):
+    if "arc4random" in body and tuple(map(int, platform.libc_ver()[1].split("."))) < (2, 36):
+        pytest.skip("this glibc has no arc4random()")
+    program = tmp_path / "program"
+    source = f"#include <stdio.h>\n#include <stdlib.h>\nint main(void) {{ return (int){body}; }}\n"
+    assert run("cc", "-x", "c", "-", "-o", program, *options, input=source).returncode == 0
+    checked = run(ROOT / "tools/check_portable.sh", program)
+    assert (checked.returncode, checked.stderr) == ((1, f"{program} is not portable: {finding}\n") if finding else (0, ""))
+
+
+def test_portability_check_rejects_a_file_that_is_no_program():
+    assert run(ROOT / "tools/check_portable.sh", ROOT / "LICENSE").returncode != 0
+
+
+@pytest.mark.thorough
+def test_release_package_sorts_between_the_commits_before_and_after_its_tag(tmp_path):
+    checkout = tmp_path / "checkout"
+    (checkout / "tools").mkdir(parents=True)
+    for tool in ("deb.sh", "dist.sh"):
+        shutil.copy(ROOT / "tools" / tool, checkout / "tools")
+    shutil.copytree(ROOT / "deploy/debian", checkout / "deploy/debian")
+    (checkout / "meson.build").write_text("project('p', 'c',\n  version: '3.4.5',\n)\n")
+    builder = tmp_path / "dpkg-buildpackage"
+    builder.write_text("#!/bin/sh\ntouch ../$(sed -n 's/.*(\\(.*\\)).*/\\1/p;q' debian/changelog).deb\n")
+    builder.chmod(0o755)
+
+    def git(*words, **env):
+        assert run("git", "-C", checkout, "-c", "user.name=a", "-c", "user.email=a@b", *words, env={**os.environ, **env}).returncode == 0
+
+    def commit(day):
+        git("commit", "--allow-empty", "-m", "m", GIT_COMMITTER_DATE=f"2026-01-{day:02}T00:00:00Z")
+
+    def version(*options):
+        built = run(checkout / "tools/deb.sh", tmp_path / "deb", *options, env={**os.environ, "PATH": f"{tmp_path}:{os.environ['PATH']}"})
+        assert built.returncode == 0, built.stderr
+        return pathlib.Path(built.stdout.strip()).stem
+
+    git("init")
+    git("add", ".")
+    versions = ["3.4.4+20260101000000-1"]
+    for day in (1, 2):
+        commit(day)
+        versions.append(version())
+    versions.append(version("--release"))
+    assert versions[-1] == "3.4.5-1"
+    git("tag", "v3.4.5")
+    commit(3)
+    versions.append(version())
+    for older, newer in zip(versions, versions[1:]):
+        assert run("dpkg", "--compare-versions", older, "lt", newer).returncode == 0, versions

@@ -1,0 +1,45 @@
+"""The files that `make release` has built."""
+import re
+
+import pytest
+
+from archives import PROGRAMS, RELEASE, ROOT, run, unpack
+
+VERSION = re.search(r"^  version: '(.*)',$", (ROOT / "meson.build").read_text(), re.M)[1]
+
+
+def test_every_file_has_its_checksum():
+    checked = set(re.findall(r"^(.*): OK$", run("sha256sum", "--check", "SHA256SUMS", cwd=RELEASE, env={"LC_ALL": "C"}), re.M))
+    assert checked == {file.name for file in RELEASE.iterdir()} - {"SHA256SUMS"}
+    assert checked >= {
+        *(f"election-agent-{VERSION}{end}" for end in (".tar.gz", ".tgz", "-linux-amd64.tar.gz", "-linux-arm64.tar.gz")),
+        *(f"{package}_{VERSION}-1_amd64.deb" for package in (*PROGRAMS, "libelection0", "libelection-dev")),
+        *(f"election-agent-client-{VERSION}{end}" for end in (".tgz", ".jar", ".pom", "-go.tar.gz")),
+        f"election_agent_client-{VERSION}-py3-none-any.whl"}
+
+
+@pytest.mark.parametrize("architecture, machine", [("amd64", "X86-64"), ("arm64", "AArch64")])
+def test_archive_has_the_programs_and_licenses(architecture, machine, tmp_path):
+    top = unpack(architecture, tmp_path)
+    assert list(tmp_path.iterdir()) == [top]
+    assert {file.name for file in (top / "bin").iterdir()} == set(PROGRAMS)
+    assert (top / "LICENSE").read_text() == (ROOT / "LICENSE").read_text()
+    assert {file.name for file in (top / "licenses").iterdir()} == {
+        "common-licenses", "libhiredis", "libjansson", "liblmdb", "libnghttp2", "libprotobuf-c", "libuv", "libxxhash", "libyaml", "llhttp"}
+    for program in PROGRAMS:
+        assert machine in run("readelf", "--file-header", top / "bin" / program)
+    assert run("git", "rev-parse", "--short=12", "HEAD", cwd=ROOT).strip().encode() in (top / "bin/election-agent").read_bytes()
+
+
+@pytest.mark.parametrize("package", ["election-agent", "elector"])
+def test_debian_package_depends_on_libcurl(package):
+    assert "libcurl4" in run("dpkg-deb", "--field", RELEASE / f"{package}_{VERSION}-1_amd64.deb", "Depends")
+
+
+def test_helm_accepts_the_chart():
+    helm, chart = ROOT / ".deps/kubernetes-helm/bin/helm", RELEASE / f"election-agent-{VERSION}.tgz"
+    if not helm.exists():
+        pytest.skip("Helm is not installed; install micromamba and run tools/deps.sh portable")
+    values = ["--set", "driver=kubernetes"]
+    run(helm, "lint", "--strict", chart, *values)
+    assert run(helm, "template", "e", chart, *values) == run(helm, "template", "e", ROOT / "deploy/helm/election-agent", *values)
