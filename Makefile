@@ -56,8 +56,8 @@ test-cluster:
 	@BUILD_TARGETS=installed tools/build.sh $(BUILD) $(RELEASE)
 	@tests/cluster/run.sh $(BUILD) $(PYTHON) -B -m pytest -v -s -p no:cacheprovider tests/cluster/scenarios.py $(TEST_ARGS)
 
-test-release: release
-	@tools/deps.sh test portable
+test-release: build-tests release
+	@tools/deps.sh portable
 	@EA_TEST_RELEASE=$(BUILD)/release EA_TEST_SUITES="bookworm trixie" $(PYTEST) $(addprefix tests/release/,files.py old_libraries.py roots.py) $(TEST_ARGS)
 
 test-arm64:

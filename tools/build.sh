@@ -26,7 +26,7 @@ set_werror() {
 
 options="CC=${CC:-cc} ${others[*]} in $PWD" # a checkout that was moved or copied is configured anew
 if [ "$(cat "$dir/.options" 2>/dev/null)" != "$options" ]; then
-    find "$dir/" -mindepth 1 -delete
+    find "$dir/" -mindepth 1 -maxdepth 1 ! -name release -exec rm -rf {} + # `make release` puts its files there
     echo "Configuring $dir"
     # Where Debian's linker, loader and pkg-config look for libraries. Meson knows it only where dpkg-dev is installed.
     multiarch=$(${CC:-cc} -print-multiarch 2>/dev/null || true)

@@ -3,7 +3,9 @@ import json
 
 import pytest
 
+import apiserver
 from harness.agent import Agent
+from harness.program import BUILD, Program
 
 ADVICE = "install the package libcurl4 (libcurl on RHEL and Fedora)"
 
@@ -13,8 +15,7 @@ def agent(kube, tmp_path, monkeypatch):
     (tmp_path / "libcurl.so.4").touch()
     monkeypatch.setenv("LD_LIBRARY_PATH", str(tmp_path))
     config = tmp_path / "kubeconfig"
-    config.write_text(json.dumps({"current-context": "c", "contexts": [{"name": "c", "context": {"cluster": "k", "user": "u"}}],
-                                  "clusters": [{"name": "k", "cluster": {"server": kube.url}}], "users": [{"name": "u", "user": {}}]}))
+    config.write_text(json.dumps(apiserver.kubeconfig(kube, None, None)))
     agent = Agent(tmp_path / "agent", DRIVER="embedded", KUBE_ENABLE=None, KUBE_IN_CLUSTER="false", KUBE_CONFIG=config)
     yield agent
     if agent.running():
@@ -38,3 +39,9 @@ def test_libcurl_is_not_mentioned_outside_a_cluster(agent):
 def test_kubernetes_store_names_the_package(agent):
     agent.settings["DRIVER"] = "kubernetes"
     assert agent.spawn().ended() == 78 and ADVICE in agent.output
+
+
+def test_elector_names_the_package(agent):
+    elector = Program().run(BUILD / "elector", "--election=e", "--election-namespace=default", "--pod-name=a", f"--kubeconfig={agent.settings['KUBE_CONFIG']}",
+                            *(f"--{flag}=127.0.0.1:0" for flag in ("http", "metrics-address", "probe-address")))
+    assert elector.ended() != 0 and ADVICE in elector.output

@@ -40,7 +40,6 @@ def test_kubernetes_client_on_old_libcurl(version, tmp_path):
     for name in ("libcurl.so.4", *(path.name for path in libraries.glob("*.so.1.1"))):
         (tmp_path / "lib" / name).symlink_to(libraries / name)
     programs = ["tests/unit/kube/test_kube_" + name for name in ("client_transfer", "lease", "tls", "watch")]
-    run("make", "-C", ROOT, "build-tests", f"BUILD_TARGETS={' '.join(programs)} tests/conformance/conformance")
     env = {**os.environ, "LD_LIBRARY_PATH": str(tmp_path / "lib"), "LD_DEBUG": "files", "LD_DEBUG_OUTPUT": str(tmp_path / "loaded")}
     for program in programs:
         run(BUILD / program, env=env)
