@@ -51,6 +51,10 @@ common=$(cat "$top"/licenses/* | grep -oP '/usr/share/common-licenses/[\w.-]*\w'
 for file in $common; do
     install -D -m 644 -t "$top/licenses/common-licenses" "$file"
 done
+cat >"$top/licenses/README" <<END
+These are Debian's copyright files for the libraries that are linked into the programs. They also
+list the licenses of build scripts, tools and packaging files, which the programs do not contain.
+END
 
 mkdir -p "$out"
 tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$(git log -1 --format=%ct)" \

@@ -25,7 +25,7 @@ def test_archive_has_the_programs_and_licenses(architecture, machine, tmp_path):
     assert {file.name for file in (top / "bin").iterdir()} == set(PROGRAMS)
     assert (top / "LICENSE").read_text() == (ROOT / "LICENSE").read_text()
     assert {file.name for file in (top / "licenses").iterdir()} == {
-        "common-licenses", "libhiredis", "libjansson", "liblmdb", "libnghttp2", "libprotobuf-c", "libuv", "libxxhash", "libyaml", "llhttp"}
+        "README", "common-licenses", "libhiredis", "libjansson", "liblmdb", "libnghttp2", "libprotobuf-c", "libuv", "libxxhash", "libyaml", "llhttp"}
     for program in PROGRAMS:
         assert machine in run("readelf", "--file-header", top / "bin" / program)
     assert run("git", "rev-parse", "--short=12", "HEAD", cwd=ROOT).strip().encode() in (top / "bin/election-agent").read_bytes()
