@@ -33,7 +33,7 @@ def test_elections_work_and_pod_lookups_name_the_package(agent):
 def test_libcurl_is_not_mentioned_outside_a_cluster(agent):
     agent.settings.update(KUBE_IN_CLUSTER=None, KUBE_CONFIG=None)
     agent.start().stop()
-    assert "no cluster configuration found" in agent.output and "libcurl" not in agent.output
+    assert "no cluster configuration found" in agent.output and ADVICE not in agent.output
 
 
 def test_kubernetes_store_names_the_package(agent):
