@@ -6,7 +6,7 @@ server_clock = shared_library(
   'server_clock.c',
   name_prefix: '',
   native: meson.is_cross_build(), # the servers are not emulated
-  c_args: '-D_GNU_SOURCE',
+  c_args: ['-D_GNU_SOURCE', '-Wno-unused-parameter'], # project arguments do not apply to a native target
   override_options: ['b_sanitize=none', 'b_lundef=true'],
 )
 shared_library(

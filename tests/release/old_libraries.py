@@ -34,13 +34,13 @@ def test_command_fails_over_on_glibc_2_34(tmp_path):
 
 @pytest.mark.parametrize("version", ["7.76.1", "7.81"])
 def test_kubernetes_client_on_old_libcurl(version, tmp_path):
-    # Only this file, so that the servers of the tests keep the system's other libraries.
+    # Only libcurl overrides the system's libraries, which the servers of the tests need.
     (tmp_path / "lib").mkdir()
     libraries = installed(f"libcurl={version}") / "lib"
-    for name in ("libcurl.so.4", *(path.name for path in libraries.glob("*.so.1.1"))):
-        (tmp_path / "lib" / name).symlink_to(libraries / name)
+    (tmp_path / "lib/libcurl.so.4").symlink_to(libraries / "libcurl.so.4")
     programs = ["tests/unit/kube/test_kube_" + name for name in ("client_transfer", "lease", "tls", "watch")]
-    env = {**os.environ, "LD_LIBRARY_PATH": str(tmp_path / "lib"), "LD_DEBUG": "files", "LD_DEBUG_OUTPUT": str(tmp_path / "loaded")}
+    env = {**os.environ, "LD_LIBRARY_PATH": f"{tmp_path}/lib:/usr/lib/x86_64-linux-gnu:{libraries}",
+           "LD_DEBUG": "files", "LD_DEBUG_OUTPUT": str(tmp_path / "loaded")}
     for program in programs:
         run(BUILD / program, env=env)
     run(BUILD / "tests/conformance/conformance", "kubernetes-3-lanes", env=env)

@@ -98,7 +98,7 @@ def test_programs_start(bare):
 def test_command_fails_over_without_optional_libraries(bare, tmp_path):
     with bare.agent(tmp_path, KUBE_ENABLE=None) as agent:
         check_failover(bare.launch, agent.start())
-        assert "libcurl" not in agent.output
+        assert "cannot load" not in agent.output
 
 
 def test_missing_libpq_is_named(bare, database):
