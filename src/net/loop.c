@@ -333,10 +333,20 @@ void loop_run(struct loop *loop)
     loop->now_known = false;
 }
 
+/*
+ * uv_async_send() does nothing if a plain load finds a wakeup pending. Without the fence, that load can pass
+ * the caller's store, and the loop could handle the earlier wakeup without seeing the store.
+ */
+static void wake(struct loop *loop)
+{
+    atomic_thread_fence(memory_order_seq_cst);
+    (void)uv_async_send(&loop->wake);
+}
+
 void loop_stop(struct loop *loop)
 {
     atomic_store_explicit(&loop->stopping, true, memory_order_release);
-    (void)uv_async_send(&loop->wake);
+    wake(loop);
 }
 
 bool loop_step(struct loop *loop)
@@ -372,7 +382,7 @@ void loop_post(struct loop *loop, struct loop_message *message)
      * messages in the list.
      */
     if (newest == NULL) {
-        (void)uv_async_send(&loop->wake);
+        wake(loop);
     }
 }
 
