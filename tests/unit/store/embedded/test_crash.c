@@ -339,6 +339,9 @@ static void a_start_and_an_end_can_be_killed_before_each_call_that_changes_files
     uint64_t kept;
     uint64_t last;
     int n = 1;
+    if (ptrace(PTRACE_CONT, getpid(), NULL, NULL) != 0 && errno == ENOSYS) {
+        skip(); /* qemu-user has no ptrace() */
+    }
     rig_init(&rig);
     assert_int_equal(rig_open(&rig, NULL), EA_OK);
     kept = rig_op(&rig, OP_CAMPAIGN, "kept", "a")->lease.token;
