@@ -57,7 +57,8 @@ if registry=$(npm config get registry 2>/dev/null); then
     environment+=("npm_config_registry=$registry")
 fi
 
-enabled_services() { find "$root"/etc/systemd/system "$root"/etc/rc[2-5].d -type l ! -name 'K*' -printf '%f\n' | sort -u; }
+# debhelper depends on man-db, whose timer only indexes the man pages.
+enabled_services() { find "$root"/etc/systemd/system "$root"/etc/rc[2-5].d -type l ! -name 'K*' ! -name man-db.timer -printf '%f\n' | sort -u; }
 before=$(enabled_services)
 
 # All processes end with the PID namespace. The shell stays as its PID 1, which reaps orphans.
