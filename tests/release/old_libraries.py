@@ -17,7 +17,8 @@ def installed(package):
 
 
 def test_command_fails_over_on_glibc_2_34(tmp_path):
-    libraries = installed("sysroot_linux-64=2.34") / "x86_64-conda-linux-gnu/sysroot/lib64"
+    libraries = tmp_path / "glibc"  # env would take a path with "=" for a variable
+    libraries.symlink_to(installed("sysroot_linux-64=2.34") / "x86_64-conda-linux-gnu/sysroot/lib64")
     top = unpack("amd64", tmp_path)
 
     def launch(program, variables):
