@@ -110,8 +110,8 @@ def test_quickstart_command_fails_over(agent, terminal, number):
 
 
 def test_documented_make_targets_exist():
-    targets = set(re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text(), re.M))
-    used = {target for document in documents() for words in re.findall(r"(?:^(?:sudo )?|`)make((?: [a-z-]+)+)", "\n".join(
+    targets = set(re.findall(r"^([a-z0-9-]+):", (ROOT / "Makefile").read_text(), re.M))
+    used = {target for document in documents() for words in re.findall(r"(?:^(?:sudo )?|`)make((?: [a-z0-9-]+)+)", "\n".join(
         blocks(document, "sh") + re.findall(r"`[^`]*`", prose(document))), re.M) for target in words.split()}
     assert {"run", "test"} <= used <= targets
 
