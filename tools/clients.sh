@@ -14,7 +14,9 @@ trap 'rm -rf "$work"' EXIT
 
 build_python() {
     /usr/bin/python3 -m build --wheel --no-isolation --outdir "$out" >&2
-    ls "$out/election_agent_client-$version-py3-none-any.whl"
+    local wheel=$out/election_agent_client-$version-py3-none-any.whl
+    chmod 644 "$wheel" # the build backend leaves it readable only by its owner
+    ls "$wheel"
 }
 
 build_typescript() {

@@ -18,6 +18,11 @@ def test_every_file_has_its_checksum():
         f"election_agent_client-{VERSION}-py3-none-any.whl"}
 
 
+def test_every_user_can_read_the_wheel():
+    (wheel,) = RELEASE.glob("*.whl")
+    assert wheel.stat().st_mode & 0o777 == 0o644
+
+
 @pytest.mark.parametrize("architecture, machine", [("amd64", "X86-64"), ("arm64", "AArch64")])
 def test_archive_has_the_programs_and_licenses(architecture, machine, tmp_path):
     top = unpack(architecture, tmp_path)
