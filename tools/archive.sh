@@ -38,6 +38,19 @@ install -D -t "$top/bin" "${programs[@]/#/$build/}"
 tools/check_portable.sh "$top"/bin/*
 
 install -D -m 644 -t "$top" "$work/source/LICENSE"
+cat >"$top/README" <<END
+Election Agent: leader election as a service
+
+Copy the programs in bin to a directory in PATH. Each has --help.
+
+  election-agent  The server. By default, it listens on all addresses without authentication.
+  electctl        Runs a command on one host at a time, and inspects elections.
+  elector         A leader election sidecar for Kubernetes.
+
+They need glibc 2.34, OpenSSL 3 and zlib. PostgreSQL also requires libpq, and Kubernetes libcurl.
+
+The manual is in the source archive, $(basename "$tarball"). Start with docs/quickstart.md.
+END
 install -D -m 644 /usr/share/doc/node-llhttp/copyright "$top/licenses/llhttp" # compiled from source
 # The link commands name the system's static libraries by absolute path.
 linked=$(ninja -C "$build" -t commands -s "${programs[@]}" | grep -oP ' /\S*/lib\K[^/ ]+(?=\.a\b)' | sort -u)

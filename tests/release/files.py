@@ -28,6 +28,7 @@ def test_archive_has_the_programs_and_licenses(architecture, machine, tmp_path):
     top = unpack(architecture, tmp_path)
     assert list(tmp_path.iterdir()) == [top]
     assert {file.name for file in (top / "bin").iterdir()} == set(PROGRAMS)
+    assert f"election-agent-{VERSION}.tar.gz" in (top / "README").read_text()
     assert (top / "LICENSE").read_text() == (ROOT / "LICENSE").read_text()
     assert {file.name for file in (top / "licenses").iterdir()} == {
         "README", "common-licenses", "libhiredis", "libjansson", "liblmdb", "libnghttp2", "libprotobuf-c", "libuv", "libxxhash", "libyaml", "llhttp"}
