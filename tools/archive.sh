@@ -9,6 +9,7 @@ if ! grep -qsx VERSION_CODENAME=bookworm /etc/os-release || [ "$(dpkg --print-ar
     echo "release archives must be built on Debian 12 for amd64; use a debian:12 container" >&2
     exit 1
 fi
+tools/dist.sh --check
 [ "${1:-}" != --check ] || exit 0
 
 out=${1:-} architecture=${2:-} libraries=

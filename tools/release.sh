@@ -3,10 +3,15 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 out=${1:?usage: release.sh DIRECTORY}
+tools/dist.sh --check
+if [ -e "$out" ] && [ ! -f "$out/SHA256SUMS" ] && [ -n "$(ls -A "$out")" ]; then
+    echo "cannot replace $out: it is neither empty nor an earlier release" >&2
+    exit 1
+fi
 git diff --quiet HEAD || echo "Uncommitted changes are not part of the release" >&2
 # An interrupted or failed run must not leave something that looks like a release.
 rm -rf "$out"
-work=$PWD/build-release
+work=$PWD/build-release-work
 rm -rf "$work"
 trap 'rm -rf "$work"' EXIT
 files=$work/files

@@ -69,3 +69,36 @@ def test_release_package_sorts_between_the_commits_before_and_after_its_tag(tmp_
     versions.append(version())
     for older, newer in zip(versions, versions[1:]):
         assert run("dpkg", "--compare-versions", older, "lt", newer).returncode == 0, versions
+
+
+@pytest.fixture
+def project(tmp_path):
+    """A repository that has only the release scripts and a version."""
+    top = tmp_path / "a project"
+    (top / "tools").mkdir(parents=True)
+    for tool in ("dist.sh", "release.sh"):
+        shutil.copy(ROOT / "tools" / tool, top / "tools")
+    (top / "meson.build").write_text("  version: '3.4.5',\n")
+    for words in (["init"], ["add", "."], ["commit", "-m", "m"]):
+        assert run("git", "-C", top, "-c", "user.name=a", "-c", "user.email=a@b", *words).returncode == 0
+    return top
+
+
+def test_source_tarball_has_the_committed_version(project):
+    (project / "meson.build").write_text("  version: '3.5.0',\n")
+    assert run(project / "tools/dist.sh", "out").stdout == "out/election-agent-3.4.5.tar.gz\n"
+
+
+@pytest.mark.parametrize("tool", ["dist.sh", "release.sh"])
+def test_source_tarball_in_another_repository_is_not_packaged(project, tool):
+    assert run("tar", "-xzf", run(project / "tools/dist.sh", "out").stdout.strip(), cwd=project).returncode == 0
+    refused = run(project / "election-agent-3.4.5/tools" / tool, "out")
+    assert refused.returncode == 1 and "use a Git checkout" in refused.stderr
+
+
+def test_release_does_not_replace_other_files(project, tmp_path):
+    kept = tmp_path / "downloads/notes"
+    kept.parent.mkdir()
+    kept.touch()
+    refused = run(project / "tools/release.sh", kept.parent)
+    assert kept.exists() and refused.returncode == 1 and "cannot replace" in refused.stderr
