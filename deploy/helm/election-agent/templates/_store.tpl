@@ -79,7 +79,7 @@ Describes the store that the variables .env select in .namespace:
 {{- if and $env $changes }}
   {{- fail (printf `upgrade refused: it would change the store (%s).
 Old and new agents would elect separate leaders during the rollout.
-  To keep the store, repeat the values of the installation, or add --reuse-values.
+  To keep the store, repeat the values of the installation, or add --reset-then-reuse-values.
   To change the store, stop the agents, wait for the longest term in use, and upgrade again:
       kubectl -n %s delete deployment %s --cascade=foreground
   To upgrade anyway, for example if the same store has a new address, add --set allowStoreChange=true.`
