@@ -16,7 +16,8 @@ echo "hosts: files dns" >"$root/etc/nsswitch.conf"
 loaded=()
 case $name in election-agent | elector) loaded+=("$(pkg-config --variable=libdir libcurl)/libcurl.so.4") ;; esac
 [ "$name" != election-agent ] || loaded+=("$(pkg-config --variable=libdir libpq)/libpq.so.5")
-files=$(printf '%s\n' "${loaded[@]}"; ldd "$@" "${loaded[@]}" | grep -o '/[^ :]* (0x' | cut -d' ' -f1 | sort -u)
+linked=$(ldd "$@" "${loaded[@]}" | grep -o '/[^ :]* (0x' | cut -d' ' -f1)
+files=$(printf '%s\n' "${loaded[@]}" "$linked" | sort -u)
 for file in $files; do
     mkdir -p "$root$(dirname "$file")"
     cp -L "$file" "$root$file"
