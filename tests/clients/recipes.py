@@ -91,10 +91,10 @@ class Service:
         return wait_for(settled, "exactly one scheduler to run", STARTUP)
 
 
-def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None):
+def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None, check=lambda: None):
     """`start(env)` returns a replica from rig.spawn(). `stop` is the signal or the function that shuts a replica down gracefully.
 
-    With `pki`, the replicas reach the agent over HTTPS.
+    With `pki`, the replicas reach the agent over HTTPS. `check` runs at the end, while the work still has its database.
     """
     with Postgres() as database:
         database.start().sql("CREATE TABLE ticks (id serial, pid int, token bigint)", user="app")
@@ -136,6 +136,7 @@ def survives_faults(rig, clock, start, stop=signal.SIGTERM, pki=None):
             os.kill(pid, signal.SIGKILL)
         clock.jump(DEFAULT_TERM_S)
         assert service.only_scheduler() != pid
+        check()
 
         ticks = service.ticks()
         tokens = [token for _, token in ticks]

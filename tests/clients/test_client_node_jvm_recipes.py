@@ -114,8 +114,8 @@ def test_next_js(bare_rig, clock, tmp_path):
             connection.request("GET", "/")
             return connection.getresponse().read() == b"true"
 
-    recipes.survives_faults(bare_rig, clock, start)
-    wait_for(lambda: any(map(leads, ports)), "a route to see the server's election", recipes.STARTUP)
+    recipes.survives_faults(bare_rig, clock, start,
+                            check=lambda: wait_for(lambda: any(map(leads, ports)), "a route to see the server's election", recipes.STARTUP))
 
 
 def test_spring_scheduled(bare_rig, clock, tmp_path):
