@@ -69,7 +69,7 @@ TSC = ROOT / "clients/typescript/node_modules/.bin/tsc"
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"]  # halves the CPU time of a short run
 JAVA = ["java", *JVM]
 JAVAC = ["javac", *(f"-J{flag}" for flag in JVM), "-Xlint:all,-path", "-Werror", "-encoding", "UTF-8"]
-NOT_INHERITED = ("ELECTION_", "PYTHON", "NODE_", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "CLASSPATH", "GODEBUG", "GOWORK", "SSL_CERT_")
+NOT_INHERITED = ("EA_", "ELECTION_", "PYTHON", "NODE_", "JAVA_TOOL_OPTIONS", "JDK_JAVA_OPTIONS", "CLASSPATH", "GODEBUG", "GOWORK", "SSL_CERT_")
 
 
 def environment(**variables):
