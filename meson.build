@@ -166,6 +166,7 @@ install_data(
   'SECURITY.md',
   'ARCHITECTURE.md',
   'CONTRIBUTING.md',
+  'bench/README.md',
   'include/election.h',
   'src/core/DESIGN.md',
   'src/store/redis/quorum/DESIGN.md',
