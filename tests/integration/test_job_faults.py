@@ -34,6 +34,14 @@ def last_attempt(agent):
     return row["last_attempt"]["result"], row["last_attempt"]["attempts"]
 
 
+def seconds_between_attempts(*endpoints):
+    """Makes one failing attempt through each of two endpoints."""
+    for endpoint in endpoints:
+        assert run_once(endpoint, "job", DAILY, "--", "sh", "-c", "date +%s.%N >>work; exit 42")[0] == 42
+    first, second = map(float, read("work").split())
+    return second - first
+
+
 def test_a_job_starts_only_after_its_record_was_read(job, store, proxy, clock):  # noqa: F811
     """The second invocation would repeat the job if it took the error for a missing record."""
     for _ in range(2):
@@ -68,6 +76,16 @@ def test_a_failed_write_of_the_start_does_not_use_up_an_attempt(job, store, prox
     assert last_attempt(store) == ("running", 1)
     run.process.stdin.close()
     assert run.ended() == 0
+
+
+def test_a_slow_read_does_not_shorten_the_backoff(proxy):
+    proxy.delay(READ, 0.4)
+    assert seconds_between_attempts(proxy, proxy) > 0.9
+
+
+def test_a_slow_write_of_the_start_does_not_shorten_the_backoff(store, proxy):
+    proxy.delay(START, 0.6)
+    assert seconds_between_attempts(proxy, store) > 0.9
 
 
 def test_the_lease_is_held_until_the_success_is_recorded(job, store, proxy):  # noqa: F811

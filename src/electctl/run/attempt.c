@@ -144,6 +144,7 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     if (run->plan.is_late && attempt->token == 0) {
         report_late_start(run);
     }
+    attempt->began = clock_mono(&clock_system);
     start_record(attempt, token, attempt->decision.attempts + 1);
     attempt->is_in_progress = true;
     return write_record(attempt, reason);
@@ -175,7 +176,7 @@ static void record_success(const struct run_attempt *attempt)
     }
 }
 
-void attempt_end(struct run_attempt *attempt, enum job_result result, int status, int64_t duration_ms)
+void attempt_end(struct run_attempt *attempt, enum job_result result, int status)
 {
     const struct run_state *run = attempt->leadership->run;
     struct job_attempt *last = &attempt->record.attempt;
@@ -184,7 +185,8 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
     attempt->has_run = true;
     last->result = result;
     last->status = status;
-    last->duration_ms = duration_ms;
+    /* Other hosts add this to the recorded start to find the end, so it includes the write of the start. */
+    last->duration_ms = mono_sub(clock_mono(&clock_system), attempt->began) / 1000;
     plan_finish(&run->plan, &attempt->record, run->candidate, clock_wall(&clock_system));
     if (result == JOB_RESULT_SUCCEEDED) {
         record_success(attempt);

@@ -12,6 +12,7 @@ struct run_attempt {
     struct job_record record;
     struct plan_decision decision; /* result of the last attempt_read() */
     uint64_t token;                /* fencing token passed to attempt_begin() */
+    struct mono began;             /* when attempt_begin() was called */
     bool is_in_progress;           /* true between attempt_begin() and attempt_end() */
     bool has_run;
     bool has_warned;
@@ -38,7 +39,7 @@ enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
  * Stores the attempt's result in the job's record, and logs a failed attempt. If the attempt succeeded, the
  * write is retried for up to one term.
  */
-void attempt_end(struct run_attempt *attempt, enum job_result result, int status, int64_t duration_ms);
+void attempt_end(struct run_attempt *attempt, enum job_result result, int status);
 
 /* Logs that the job has not succeeded in this invocation's period, with the formatted reason. */
 void attempt_report_missed(const struct run_attempt *attempt, const char *format, ...)

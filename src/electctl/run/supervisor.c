@@ -441,7 +441,7 @@ static void finish_run(struct supervisor *s, struct mono now)
         s->code = 128 + s->exit_signal; /* interrupted, so the job is not done */
     }
     if (s->run->is_job) {
-        attempt_end(&s->attempt, job_result(s), s->code, mono_sub(now, s->started_at) / 1000);
+        attempt_end(&s->attempt, job_result(s), s->code);
     } else if (options->restart && s->code != 0 && s->abort_reason == NULL && s->exit_signal == 0) {
         run_log(s->run, RUN_ALWAYS, "command failed with status %d; campaigning again", s->code);
     }

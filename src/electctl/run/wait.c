@@ -143,6 +143,7 @@ static int check_job(struct wait *wait, struct election_context *context, struct
                                 : on_record_error(wait, err, "cannot record the failure", text, now);
         }
         wait->read_token = token;
+        now = clock_mono(&clock_system); /* backoff_ms counts from the end of the read */
         wait->retry_at = mono_add_ms(now, decision->backoff_ms);
         if (!mono_before(wait->retry_at, run->period_end) &&
             (decision->attempts > 0 || !is_connecting(wait, now))) {

@@ -1,8 +1,9 @@
-"""A proxy in front of an agent that fails selected HTTP requests, while renewals and all other requests succeed."""
+"""A proxy in front of an agent that fails or delays selected HTTP requests, while renewals and all other requests succeed."""
 import dataclasses
 import json
 import math
 import re
+import time
 import types
 
 from harness.replicated import Endpoint
@@ -27,7 +28,7 @@ class FaultyProxy(Endpoint):
     """Expects each request in one read, which holds for the small requests of the C client on loopback."""
 
     def __init__(self, agent):
-        self.agent, self.faults = agent, []
+        self.agent, self.faults, self.delays = agent, [], {}
         super().__init__(types.SimpleNamespace(port=agent.http_port))
         self.url = f"http://127.0.0.1:{self.port}"
 
@@ -36,8 +37,13 @@ class FaultyProxy(Endpoint):
         self.faults.append(Fault(pattern, times, applied))
         return self.faults[-1]
 
+    def delay(self, pattern, seconds):
+        """Delays requests whose start matches the pattern, as a slow store does."""
+        self.delays[pattern] = seconds
+
     def relay(self, data, source, sink):
         text = data.decode(errors="replace")
+        time.sleep(sum(seconds for pattern, seconds in self.delays.items() if re.match(pattern, text, re.DOTALL)))
         fault = next((fault for fault in self.faults if fault.hits < fault.times and re.match(fault.pattern, text, re.DOTALL)), None)
         if fault is None:
             sink.sendall(data)
