@@ -1,10 +1,12 @@
 """Fixtures for tests of `electctl run`."""
 import os
+import pathlib
+import re
 import time
 
 import pytest
 
-from harness.run import ELECTCTL, Run
+from harness.run import ELECTCTL, Run, children
 from harness.terminal import Terminal
 
 both_ways = pytest.mark.parametrize("store", ["redis", pytest.param("agent", marks=pytest.mark.thorough)], indirect=True)
@@ -43,6 +45,16 @@ def read(name):
         return file.read()
 
 
+def scheduling_states(pid):
+    """The state and the numbers of context switches of a process and of each of its descendants."""
+    try:
+        status = pathlib.Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return []
+    own = re.findall(r"(?:State|ctxt_switches):\s+(\w+)", status)
+    return [own, *(state for child in children(pid) for state in scheduling_states(child))]
+
+
 class Shell(Terminal):
     """An interactive bash, to which keys are typed."""
 
@@ -57,6 +69,15 @@ class Shell(Terminal):
 
     def hears(self, pattern):
         return self.says(pattern, self.after)
+
+    def wait_until_idle(self):
+        """Waits until all processes sleep at the same time. Until then, the terminal may be passing from one to another: Ctrl-C can
+        reach the wrong process, and the SIGCONT that completes the transfer cancels a Ctrl-Z."""
+        def is_idle():
+            states = scheduling_states(self.pid)
+            return all(state == "S" for state, *_ in states) and scheduling_states(self.pid) == states
+
+        self.wait_for(is_idle, "the shell's processes to be idle")
 
 
 @pytest.fixture
