@@ -1,4 +1,5 @@
 """`election-agent exec`: the command's environment, processes and signals, and the life of its private agent."""
+import contextlib
 import json
 import os
 import pathlib
@@ -161,7 +162,8 @@ def test_the_agent_keeps_no_descriptor_or_notification_of_the_command(start, tmp
             [pid] = command.processes(name)
             files = {path.name: os.path.realpath(path) for path in pathlib.Path(f"/proc/{pid}/fd").iterdir() if int(path.name) < 6}
             assert files["0"] == files["1"] == "/dev/null"
-            assert not os.path.exists(f"/proc/{pid}/fd/{lock.fileno()}") or not os.path.samefile(f"/proc/{pid}/fd/{lock.fileno()}", lock.name)
+            with contextlib.suppress(FileNotFoundError):
+                assert not os.path.samefile(f"/proc/{pid}/fd/{lock.fileno()}", lock.name)
         command.finish()
         with pytest.raises(BlockingIOError):
             manager.recv(100, socket.MSG_DONTWAIT)
@@ -383,6 +385,7 @@ def test_an_admin_port_that_stays_in_use_is_reported():
     assert (result.returncode, result.stdout) == (75, "") and result.stderr.count("in use by another process") == 1
 
 
+@pytest.mark.timed
 def test_startup_waits_for_the_previous_agent_to_release_the_admin_port(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as previous:
         command = Program().run(AGENT, "exec", f"--store=embedded:{tmp_path}", f"--admin.port={previous.getsockname()[1]}", "--log_level=info",

@@ -309,8 +309,9 @@ def test_options_override_variables_and_conflicts_are_named(redis, agent):
 
 @pytest.mark.parametrize("stdin", ["", "</dev/null"])
 def test_ctrl_c_stops_the_calling_script(shell, stdin):  # noqa: F811
-    shell.type(f"bash -c 'electctl run job -- sh -c \"sleep 0.2; echo go; exec sleep 1000\" {stdin}; touch next'\n")
+    shell.type(f"bash -c 'electctl run job -- sh -c \"echo go; exec sleep 1000\" {stdin}; touch next'\n")
     shell.hears("go")
+    shell.wait_until_idle()
     shell.type("\x03")
     shell.hears("ready> .*")
     assert not os.path.exists("next")
@@ -321,5 +322,6 @@ def test_wrapped_prompt_gets_input_and_ctrl_c_prevents_a_restart(shell):  # noqa
     shell.hears(".*electctl: leading with token .*")
     shell.type("words\n")
     shell.hears("<words>")
+    shell.wait_until_idle()
     shell.type("\x03")
     shell.hears(".*ready> .*")

@@ -359,7 +359,7 @@ def test_the_keys_of_a_terminal_reach_the_command(shell):
     shell.type("jobs\n")
     shell.hears(r".*\[1\]\+ +Stopped.*")
     shell.type("fg\n")
-    shell.hears("electctl run .*")
+    shell.hears("(ready> )*electctl run .*")
     shell.wait_until_idle()
     shell.type("\x03")
     shell.type("echo $?\n")
@@ -373,7 +373,7 @@ def test_a_background_command_that_wants_the_terminal_waits_for_the_foreground(s
     shell.type("\n")
     wait_for(lambda: shell.type("\n") or time.sleep(0.1) or "Stopped" in shell.output, "the job to stop")
     shell.type("fg\n")
-    shell.hears("electctl run .*")
+    shell.hears("(ready> )*electctl run .*")
     shell.type("words\n")
     shell.hears("<words>")
 
@@ -385,8 +385,9 @@ def test_a_pipeline_keeps_the_terminal(shell):
     shell.hears("<words>")
 
 
-def test_who_can_never_have_the_terminal_is_not_stopped_for_ever(shell):
-    shell.type("(electctl run job -- sh -c 'read a </dev/tty; echo code $?' &)\n")
+def test_who_can_never_have_the_terminal_is_not_stopped_for_ever(shell, tmp_path):
+    os.mkfifo(tmp_path / "go")  # the subshell must give the terminal back before the command reads from it
+    shell.type(f"(electctl run job -- sh -c 'read a <{tmp_path}/go; read a </dev/tty; echo code $?' &); echo >{tmp_path}/go\n")
     shell.hears(".*electctl: the command needs a terminal.*")
     shell.type("electctl run job -- echo next\n")
     shell.hears("next")

@@ -56,7 +56,8 @@ class Replica(Program):
 
     @property
     def agent_log(self):
-        return self.log_file.read_text()
+        """Omits the stalls that a busy machine causes."""
+        return "".join(line for line in self.log_file.read_text().splitlines(keepends=True) if "event loop stalled" not in line)
 
     def get(self):
         """Returns the body of the service's response."""

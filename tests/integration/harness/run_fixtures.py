@@ -46,13 +46,13 @@ def read(name):
 
 
 def scheduling_states(pid):
-    """The state and the numbers of context switches of a process and of each of its descendants."""
+    """The state and the numbers of context switches of each thread of a process and of its descendants."""
     try:
-        status = pathlib.Path(f"/proc/{pid}/status").read_text()
+        threads = [(task / "status").read_text() for task in pathlib.Path(f"/proc/{pid}/task").iterdir()]
     except OSError:
-        return []
-    own = re.findall(r"(?:State|ctxt_switches):\s+(\w+)", status)
-    return [own, *(state for child in children(pid) for state in scheduling_states(child))]
+        return [["exiting"]]
+    own = [re.findall(r"(?:State|ctxt_switches):\s+(\w+)", status) for status in threads]
+    return own + [state for child in children(pid) for state in scheduling_states(child)]
 
 
 class Shell(Terminal):
