@@ -52,7 +52,8 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
 
     agent = assemble("election-agent", work / "bin/election-agent", "/usr/bin/sleep")
     write_archive(agent, output, [f"registry.example/election-agent:{VERSION}"], "/usr/bin/election-agent")
-    write_archive(assemble("elector", work / "bin/elector"), output, [f"registry.example/elector:{VERSION}", f"elector:{VERSION}"], "/usr/bin/elector")
+    tags = [f"registry.example/elector:{VERSION}", f"elector:{VERSION}", "elector:0.1.0"]  # the last is for manifests of earlier releases
+    write_archive(assemble("elector", work / "bin/elector"), output, tags, "/usr/bin/elector")
 
     jobs = assemble("jobs", work / "bin/electctl", "/usr/bin/sh", "/usr/bin/sleep")
     shutil.copytree("/usr/share/zoneinfo/Europe", jobs / "usr/share/zoneinfo/Europe")

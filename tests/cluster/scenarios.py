@@ -229,8 +229,7 @@ class TestSidecar:
         (broken,) = wait_for(lambda: [name for name, pod in pods("app=my-app").items() if "Pull" in waiting_reason(pod)], "a broken pod")
         with Traffic() as traffic:
             for _ in range(2):
-                leader = holder("my-app")
-                wait_for(lambda: traffic.pods()[-1:] == [leader], "a response from the leader")
+                leader = wait_for_routing(traffic)
                 kubectl("delete", "pod", leader)
                 wait_for(lambda: holder("my-app") not in ("", leader), "a successor")
                 assert holder("my-app") != broken
