@@ -234,8 +234,8 @@ class TestSidecar:
                 wait_for(lambda: holder("my-app") not in ("", leader), "a successor")
                 assert holder("my-app") != broken
             wait_for(lambda: traffic.pods()[-1] == holder("my-app"), "a response from the last leader")
-        log = kubectl("logs", broken, "-c", "elector")
-        assert traffic.pods()[0] in healthy and "application container is failing" in log and "this pod is the leader" not in log
+        wait_for(lambda: "application container is failing" in kubectl("logs", broken, "-c", "elector"), "the report of the failure")
+        assert traffic.pods()[0] in healthy and "this pod is the leader" not in kubectl("logs", broken, "-c", "elector")
 
     def test_a_leader_in_a_crash_loop_is_replaced(self):
         with Traffic() as traffic:
