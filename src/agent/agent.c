@@ -128,12 +128,16 @@ static void on_status(void *user)
     log_store_id(agent, &status);
     if (status.state == STORE_UP) {
         if (!was_up) { /* If it was up already, only the store ID has changed. */
-            log_info("store", "store is available");
+            /* A private agent logs only warnings, so its log would otherwise end with the outage. */
+            enum log_level level =
+                agent->private_port != NULL && agent->has_logged_outage ? LOG_WARNING : LOG_INFO;
+            LOG_AT(level, "store", "store is available");
         }
     } else if (status.state == STORE_DOWN || (status.state == STORE_STARTING && was_up)) {
         /* Redis can report its ID before the start has completed, which is no failure. */
         log_warning("store", "store is unavailable or degraded; requests may fail",
                     LOG_TEXT("why", status.reason));
+        agent->has_logged_outage = true;
     }
     if (agent->api != NULL) {
         api_readiness_changed(agent->api);

@@ -73,9 +73,10 @@ struct agent {
     struct required_elections *required;
     uint64_t server_id; /* Random. Distinguishes agents whose embedded stores are copies of one directory. */
     struct store *store;
-    /* The store ID that was logged last. Only worker 0 accesses store_id, store_is_up and draining. */
+    /* The store ID that was logged last. Only worker 0 accesses it and the next three fields. */
     char store_id[STORE_ID_BYTES];
     bool store_is_up;
+    bool has_logged_outage;
     bool draining;
     struct kube *kube; /* NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache;

@@ -3,6 +3,7 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import signal
 import socket
 import ssl
@@ -15,6 +16,7 @@ import pytest
 
 from harness import certificates
 from harness.agent import BUILD, free_port, wait_for
+from harness.postgres import Postgres
 from harness.program import PATIENCE, SANITIZER, VARIANT, Program
 from harness.terminal import Terminal
 
@@ -338,6 +340,21 @@ def test_a_low_descriptor_limit_leaves_no_process_behind(tmp_path, limit):
 def test_the_command_starts_and_ends_while_the_store_is_silent(start, scheme):
     with socket.create_server(("127.0.0.1", 0)) as silent:
         assert start(f"--store={scheme}://127.0.0.1:{silent.getsockname()[1]}/0").finish() == 7
+
+
+def test_the_end_of_each_store_outage_is_logged(start):
+    def states():
+        return re.findall("store is ((?:un)?available)", command.output)
+
+    with Postgres() as database:
+        command = start(f"--store={database.start().url()}")
+        command.wait_for(lambda: command.call("GET", "/readyz")[0] == 200, "the store")
+        for _ in range(2):
+            database.shut_down()
+            command.wait_for(lambda: states()[-1:] == ["unavailable"], "the report of the outage")
+            database.start()
+            command.wait_for(lambda: states()[-1] == "available", "the report of the recovery")
+        assert states()[0] == "unavailable"
 
 
 # --- the admin port ---
