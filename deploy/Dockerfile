@@ -33,5 +33,7 @@ RUN apt-get update \
     && apt-get install -y --no-install-recommends ca-certificates libhiredis0.14 libjansson4 libpq5 libssl3 libuv1 tzdata \
     && rm -rf /var/lib/apt/lists/*
 COPY --from=build /out/usr/bin/electctl /usr/bin/
+COPY --from=build /usr/share/doc/libxxhash-dev/copyright /usr/share/doc/libxxhash-dev/
+COPY --from=build /usr/share/doc/node-llhttp/copyright /usr/share/doc/node-llhttp/
 USER 65532:65532
 ENTRYPOINT ["/usr/bin/electctl"]

@@ -28,3 +28,7 @@ for package in $(dpkg-query -S $files $(sed 's|^|/usr|' <<<"$files") 2>/dev/null
     cp -L "/usr/share/doc/$package/copyright" "$root/usr/share/doc/$package/"
     dpkg-query -s "$package" >"$root/var/lib/dpkg/status.d/$package"
 done
+# These libraries are compiled in. Where node-llhttp is not installed, llhttp is among the shared libraries above.
+for file in /usr/share/doc/{libxxhash-dev,node-llhttp}/copyright; do
+    [ ! -e "$file" ] || install -D -m 644 "$file" "$root$file"
+done

@@ -38,8 +38,15 @@ ln -s "$PWD/clients/typescript/node_modules" "$source/clients/typescript/"
 pack -f "$files/election-agent-client-$version-go.tar.gz" -C "$files" go # a directory for GOPROXY
 rm -r "$files/go"
 
+cp "$source/LICENSE" "$source/deploy/helm/election-agent/"
 # This is the format and the name that `helm package` produces.
 pack -f "$files/$name.tgz" -C "$source/deploy/helm" election-agent
+
+# Each step above has read HEAD again.
+if [ "$(git rev-parse --short=12 HEAD)" != "$(cat "$source/COMMIT")" ]; then
+    echo "HEAD changed during the build, so the files could come from different commits; run make release again" >&2
+    exit 1
+fi
 
 (cd "$files" && sha256sum -- *) >"$work/SHA256SUMS"
 mv "$work/SHA256SUMS" "$files"

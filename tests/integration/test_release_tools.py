@@ -102,3 +102,17 @@ def test_release_does_not_replace_other_files(project, tmp_path):
     kept.touch()
     refused = run(project / "tools/release.sh", kept.parent)
     assert kept.exists() and refused.returncode == 1 and "cannot replace" in refused.stderr
+
+
+def test_commit_during_the_build_leaves_no_release(project):
+    commit = "git -c user.name=a -c user.email=a@b commit --allow-empty -m m"
+    for tool, body in {"archive.sh": commit, "deb.sh": 'mkdir "$1"; touch "$1/a.deb"', "clients.sh": 'mkdir "$1/go"'}.items():
+        (project / "tools" / tool).write_text(f"#!/bin/sh\n{body}\n")
+        (project / "tools" / tool).chmod(0o755)
+    for name in ("LICENSE", "clients/typescript/package.json", "deploy/helm/election-agent/Chart.yaml"):
+        (project / name).parent.mkdir(parents=True, exist_ok=True)
+        (project / name).touch()
+    assert run("sh", "-c", f"git add . && {commit}", cwd=project).returncode == 0
+    refused = run(project / "tools/release.sh", "out")
+    assert refused.returncode == 1 and "HEAD changed" in refused.stderr, refused.stderr
+    assert not (project / "out").exists()

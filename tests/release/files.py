@@ -42,6 +42,26 @@ def test_debian_package_depends_on_libcurl(package):
     assert "libcurl4" in run("dpkg-deb", "--field", RELEASE / f"{package}_{VERSION}-1_amd64.deb", "Depends")
 
 
+@pytest.mark.parametrize("package", [*PROGRAMS, "libelection0", "libelection-dev"])
+def test_debian_package_has_the_licenses_of_linked_libraries(package, tmp_path):
+    run("dpkg-deb", "--extract", RELEASE / f"{package}_{VERSION}-1_amd64.deb", tmp_path)
+    found = {file.parent.name for file in tmp_path.glob(f"usr/share/doc/{package}/licenses/*/copyright") if "Copyright" in file.read_text()}
+    assert found == {"node-llhttp", "libxxhash-dev", *([] if package in PROGRAMS else ["libuv1-dev", "libjansson-dev"])}
+
+
+def test_links_in_the_packaged_manual_resolve(tmp_path):
+    run("dpkg-deb", "--extract", RELEASE / f"election-agent_{VERSION}-1_amd64.deb", tmp_path)
+    top = tmp_path / "usr/share/doc/election-agent"
+    pages = [top / "README.md", *top.glob("docs/**/*.md")]
+    targets = {(page.parent / link).resolve() for page in pages for link in re.findall(r"\]\(([\w./-]+)[#)]", page.read_text())}
+    assert top / "CHANGELOG.md" in targets
+    assert [target for target in targets if not target.exists()] == []
+
+
+def test_chart_has_the_license():
+    assert run("tar", "-xOf", RELEASE / f"election-agent-{VERSION}.tgz", "election-agent/LICENSE") == (ROOT / "LICENSE").read_text()
+
+
 def test_helm_accepts_the_chart():
     helm, chart = ROOT / ".deps/kubernetes-helm/bin/helm", RELEASE / f"election-agent-{VERSION}.tgz"
     if not helm.exists():
