@@ -48,7 +48,8 @@ Copy the programs in bin to a directory in PATH. Each has --help.
   electctl        Runs a command on one host at a time, and inspects elections.
   elector         A leader election sidecar for Kubernetes.
 
-They need glibc 2.34, OpenSSL 3 and zlib. PostgreSQL also requires libpq, and Kubernetes libcurl.
+They need glibc 2.34, OpenSSL 3 (libssl3 on Debian) and zlib. PostgreSQL also requires libpq, and
+Kubernetes libcurl.
 
 The manual is in the source archive, $(basename "$tarball"). Start with docs/quickstart.md.
 END

@@ -242,9 +242,9 @@ static void errors_exit(struct buf *out)
     } exits[] = {
         {EA_OK, "Graceful shutdown"},
         {EA_CORRUPT, "The embedded database is damaged. It was not modified."},
-        {EA_IO, "I/O error, such as too few file descriptors"},
+        {EA_IO, "I/O error, such as a privileged port or too few file descriptors"},
         {EA_BUSY, "Another process is using a port or the embedded database."},
-        {EA_CONFIG, "Invalid setting, or a file or port that cannot be used as configured"},
+        {EA_CONFIG, "Invalid setting, or a file or address that cannot be used as configured"},
     };
     add(out, "\n## Exit codes\n\n"
              "These apply to `election-agent` and `elector`. [electctl](electctl.md#output-and-exit-status) "
