@@ -15,7 +15,8 @@ import pytest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 COMMIT = "219e835"
 BUILD_S = 900
-PROGRAMS = {COMMIT: ["election-agent"], "833ce96": ["election-agent", "electctl", "elector"], "4a1def79": ["election-agent", "electctl"]}
+PROGRAMS = {COMMIT: ["election-agent"], "833ce96": ["election-agent", "electctl", "elector"], "4a1def79": ["election-agent", "electctl"],
+            "4864f631": ["election-agent", "electctl"]}
 HEADERS = "assert errno inttypes stdarg stdatomic stdbool stdio stdlib string unistd uv".split()
 FLAGS = ["-std=gnu17", "-D_GNU_SOURCE", "-D_FILE_OFFSET_BITS=64", "-fPIC", "-pthread"]
 
