@@ -16,6 +16,7 @@
 #include "api/service/handlers.h"
 #include "base/mem.h"
 #include "core/lease.h"
+#include "core/placeholders.h"
 #include "scheduler/succession.h"
 #include "scheduler/withdrawal.h"
 
@@ -306,6 +307,31 @@ static bool reveals_lease(const struct election_request *request)
            (request->op == OP_RENEW && request->token == 0);
 }
 
+static void on_grant_returned(struct election_request *request)
+{
+    election_decline_campaign(request->user);
+}
+
+bool election_return_grant(struct election_call *state)
+{
+    struct election_request *request = &state->request;
+    const struct lease_version version = request->lease.version;
+    bool is_reported_elsewhere = version.by == 0 && version.at != 0;
+    if (request->op != OP_CAMPAIGN || request->err != EA_OK || !request->elected || request->renewed ||
+        is_reported_elsewhere) {
+        return false;
+    }
+    const struct api_worker *worker = state->call->worker;
+    request->op = OP_RESIGN;
+    request->token = request->lease.token;
+    request->version = version; /* The resignation fails if another call has renewed the lease since. */
+    request->start = loop_now(worker->loop);
+    request->deadline = mono_add_ms(request->start, worker->api->options.operation_timeout_ms);
+    request->done = on_grant_returned;
+    store_submit(worker->store, worker->index, request);
+    return true;
+}
+
 static struct scheduler_worker *scheduler_worker_of(const struct election_call *state)
 {
     return scheduler_worker(state->call->worker->api->scheduler, state->call->worker->index);
@@ -427,6 +453,11 @@ static void run(struct api_call *call, enum election_op op,
         withdrawal_begin(scheduler_worker_of(state), &state->request, state->campaign_id);
     }
     if (changes_lease && control_reject_if_inactive(call)) {
+        return;
+    }
+    /* The store must not see this request: a Kubernetes Lease from a manifest gives its first leader that token. */
+    if (op == OP_RESIGN && state->campaign_id != 0 && state->request.token == TOKEN_NO_LEASE) {
+        call_fail(call, EA_NOT_FOUND, missing_message(&state->request));
         return;
     }
     if (op == OP_CAMPAIGN && state->campaign_id != 0 &&

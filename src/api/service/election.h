@@ -70,6 +70,12 @@ struct str election_store_error(const struct api_call *call, const struct electi
 void election_decline_campaign(struct election_call *state);
 
 /*
+ * If the campaign has just won a lease that the candidate cannot know of, resigns that lease, declines the
+ * campaign and returns true.
+ */
+bool election_return_grant(struct election_call *state);
+
+/*
  * These complete GetElection and ListLeaders with the store's result. `left_ms` is the time left on the
  * leader's lease.
  */

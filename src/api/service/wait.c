@@ -106,6 +106,15 @@ static void submit(struct election_call *state, enum election_op op,
     store_submit(worker->store, worker->index, &state->request);
 }
 
+/* The call has left the queue, so the scheduler no longer resigns a lease that it wins for a departed client. */
+static void on_last_campaign(struct election_request *request)
+{
+    struct election_call *state = request->user;
+    if (!state->call->gone || !election_return_grant(state)) {
+        state->waiting->on_decided(request);
+    }
+}
+
 /*
  * Completes a campaign that timed out in the queue without a last attempt. `request` holds the result of
  * reading the current lease, and the response reports that lease's leader.
@@ -121,7 +130,7 @@ static void on_final_read(struct election_request *request)
          * The candidate is already the leader. Its campaign only renews the lease, so it may bypass the
          * queue.
          */
-        submit(state, OP_CAMPAIGN, state->waiting->on_decided);
+        submit(state, OP_CAMPAIGN, on_last_campaign);
         return;
     }
     /*
@@ -171,7 +180,7 @@ static void on_left(struct waiter *waiter)
         if (waiter->is_handover) {
             submit(state, OP_GET, on_handover_failed);
         } else if (waiting->may_campaign) {
-            submit(state, OP_CAMPAIGN, waiting->on_decided);
+            submit(state, OP_CAMPAIGN, on_last_campaign);
         } else {
             submit(state, OP_GET, on_final_read);
         }
