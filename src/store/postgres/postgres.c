@@ -11,11 +11,7 @@ void pg_row_read(const struct postgres *pg, const PGresult *rows, int row, struc
     pg_value_read(pg_field(rows, row, PG_VALUE), out);
     (void)snprintf(out->version, sizeof out->version, "%.*s", STR_ARG(version));
     out->inherited = !str_ends(version, str_of(pg->sql.epoch));
-    /*
-     * Ignore the age of a row from an earlier epoch (before a failover or crash), because another server's
-     * clock may have timestamped it.
-     */
-    out->age_us = out->inherited ? 0 : pg_age_us(rows, row, PG_AGE);
+    out->age_us = pg_age_us(rows, row, PG_AGE);
 }
 
 static void on_done(struct postgres *pg, struct pg_op *op)
