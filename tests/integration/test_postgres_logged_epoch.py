@@ -17,7 +17,7 @@ from test_postgres_hosts import MANUAL, url_of
 
 
 def run_manual(server, prefix, persistence):  # noqa: F811
-    server.sql(re.search(f"ALTER TABLE ela_epoch SET {persistence}", MANUAL.read_text())[0].replace("ela", prefix), user="app")
+    server.sql(re.search(f"ALTER TABLE election.ela_epoch SET {persistence}", MANUAL.read_text())[0].replace("election.ela", prefix), user="app")
 
 
 def log_epoch(server, prefix):  # noqa: F811

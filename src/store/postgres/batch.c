@@ -64,7 +64,10 @@ static const char read_sql[] =
     "SELECT b.op, " PG_ROW " FROM (SELECT " FIELD(1) "::int, " FIELD(2) ", " FIELD(3) " FROM " LINES ") b(op, low, high), LATERAL"
     " (SELECT * FROM $R WHERE key BETWEEN b.low AND b.high ORDER BY written DESC LIMIT 100) r ORDER BY b.op;";
 
-static const char notify_sql[] = "SELECT count(pg_notify('$C', line)) FROM " LINES ";";
+/* The cast truncates a long channel name as LISTEN does. */
+#define NOTIFY "SELECT count(pg_notify($c::name::text, line))"
+static const char notify_sql[] = NOTIFY " FROM " LINES ";";
+static const char notify_both_sql[] = NOTIFY ", count(pg_notify('$P_changes', line)) FROM " LINES ";";
 
 static const char sweep_sql[] =
     "DELETE FROM $R WHERE key = ANY (ARRAY(SELECT key FROM $R WHERE (key LIKE 'alive/%' OR key LIKE 'message/%')"
@@ -206,7 +209,7 @@ void pg_batch_build(struct postgres *pg)
     if (writing && !mono_before(loop_now(pg->cas.loop), pg->sweep_at)) {
         add_sweep(pg);
     }
-    add_statement(pg, notify_sql, &notified);
+    add_statement(pg, pg->server.uses_plain_channel ? notify_both_sql : notify_sql, &notified);
     add_statement(pg, read_sql, &reads);
     buf_fini(&notified);
     buf_fini(&reads);

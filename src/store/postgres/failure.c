@@ -136,7 +136,7 @@ bool pg_failure_spares_session(const struct pg_failure *failure)
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message)
 {
     classify(failure, str_of(sqlstate != NULL ? sqlstate : ""), str_of(message), PG_TRANSIENT,
-             "have the database owner run the output of \"electctl store schema ROLE\"");
+             "have the database owner run the output of \"electctl store schema ROLE [PREFIX]\"");
 }
 
 /*

@@ -1,12 +1,15 @@
 /*
  * The store chooses the schema for its tables by the first rule that applies:
  *
- *  1. The schema that the key prefix specifies.
- *  2. The schema in which this process found the tables before, if they are still there.
- *  3. The first schema on the search path that contains the tables.
- *  4. Any other schema that contains the tables, if the role owns them or was granted access to them.
- *     This rule is skipped if the URL sets the search path.
- *  5. The first schema on the search path. The tables will be created there.
+ *  1. The schema that the key prefix specifies, or in which this process found the tables before, if it
+ *     contains the tables.
+ *  2. The schema to which the tables that this process used have been moved.
+ *  3. The schema that the key prefix specifies. The tables will be created there.
+ *  4. The first schema on the search path that contains the tables.
+ *  5. Any other schema that contains the tables, if the role owns them or was granted access to them. If
+ *     the URL sets the search path, this rule only leads from "public" to PG_OWN_SCHEMA, because frameworks
+ *     add "schema=public" to every URL.
+ *  6. The first schema on the search path. The tables will be created there.
  *
  * The session's search path is reset to its default first, because another client of a pooler may have
  * changed it.
@@ -27,13 +30,16 @@ static const char tables_sql[] =
     " pg_has_role(relowner, 'USAGE'),"
     " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid),"
     " EXISTS (SELECT FROM pg_class i JOIN pg_index ON indexrelid = i.oid WHERE i.relname = '$P_version' AND indrelid = c.oid AND indisvalid),"
-    " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid AND relpersistence = 'p')"
+    " EXISTS (SELECT FROM pg_class WHERE relname = '$P_epoch' AND relnamespace = n.oid AND relpersistence = 'p'),"
+    " c.oid, quote_ident(nspname)"
     " FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace CROSS JOIN to_regrole(quote_ident(current_user)) me"
     " WHERE relname = '$P_records' AND relpersistence <> 't' ORDER BY place, nspname;";
 
 static const char server_sql[] =
     "SELECT " PG_SERVER_STARTED ", (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
-    " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(), current_schema()";
+    " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(),"
+    " coalesce(current_schema(), CASE WHEN btrim(current_setting('search_path'), '\" ') = '" PG_OWN_SCHEMA "' THEN '" PG_OWN_SCHEMA "' END),"
+    " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE')";
 
 /*
  * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
@@ -67,7 +73,9 @@ enum {
     TABLE_OWNED,
     TABLE_HAS_EPOCH,
     TABLE_HAS_INDEX,
-    TABLE_EPOCH_IS_LOGGED
+    TABLE_EPOCH_IS_LOGGED,
+    TABLE_OID,
+    TABLE_QUOTED_SCHEMA,
 };
 enum {
     SERVER_STARTED,
@@ -76,16 +84,13 @@ enum {
     SERVER_READ_ONLY,
     SERVER_PID,
     SERVER_SCHEMA,
+    SERVER_LACKS_OWN_SCHEMA,
+    SERVER_MAY_CREATE_SCHEMA,
     SERVER_LACKS_STANDBY,
     SERVER_FEW_SLOTS_FREE,
     SERVER_PATH_FROM_CLIENT,
     SERVER_PUBLICATION,
 };
-
-static bool prefix_has_schema(const struct pg_sql *sql)
-{
-    return pg_sql_base(sql) != sql->prefix;
-}
 
 void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection, unsigned denied)
 {
@@ -107,7 +112,7 @@ void pg_inspect_build(struct pg_sql *sql, const struct pg_connection *connection
     }
     if (libpq.serverVersion(conn) >= SCHEMA_PUBLICATIONS_VERSION) {
         pg_sql_add(sql, conn, schema_publications_sql,
-                   prefix_has_schema(sql) ? str_of(sql->schema) : STR(""));
+                   pg_sql_prefix_has_schema(sql) ? str_of(sql->schema) : STR(""));
     }
     pg_sql_add(sql, conn, ")", STR(""));
 }
@@ -131,22 +136,45 @@ static bool has_explicit_path(const struct pg_connection *connection, const PGre
             strstr(libpq.options(connection->conn), "search_path") != NULL);
 }
 
+static uint64_t table_oid(const PGresult *tables, int row)
+{
+    uint64_t oid;
+    return str_to_u64(pg_field(tables, row, TABLE_OID), &oid) ? oid : 0;
+}
+
+static int find_schema(const PGresult *tables, const char *schema)
+{
+    int row = libpq.ntuples(tables) - 1;
+    while (row >= 0 && !str_eq(pg_field(tables, row, TABLE_SCHEMA), str_of(schema))) {
+        row--;
+    }
+    return row;
+}
+
 /*
- * Chooses a schema by rules 1 to 4 above. `tables` has one row for each schema that contains a records table.
- * Sets *chosen to the index of the chosen row, or to -1 if no row qualifies. Returns false if several rows
- * qualify under rule 4.
+ * Chooses existing tables by the rules above. `tables` has one row for each schema that contains a records
+ * table. Sets *chosen to the index of the chosen row, or to -1 if no row qualifies. Returns false if several
+ * rows qualify under rule 5.
  */
-static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool path_is_explicit,
-                          int *chosen, struct pg_failure *failure)
+static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, const PGresult *server,
+                          bool path_is_explicit, int *chosen, struct pg_failure *failure)
 {
     int n = libpq.ntuples(tables);
-    for (*chosen = 0; *chosen < n; ++*chosen) {
-        if (str_eq(pg_field(tables, *chosen, TABLE_SCHEMA), str_of(sql->schema))) {
-            return true;
-        }
+    *chosen = find_schema(tables, sql->schema);
+    for (int row = 0; row < n && *chosen < 0; row++) {
+        *chosen = table_oid(tables, row) == sql->table_oid ? row : -1;
     }
-    *chosen = !prefix_has_schema(sql) && n > 0 && pg_field(tables, 0, TABLE_PATH_POSITION).n > 0 ? 0 : -1;
-    if (*chosen == 0 || prefix_has_schema(sql) || path_is_explicit) {
+    if (*chosen >= 0 || pg_sql_prefix_has_schema(sql)) {
+        return true;
+    }
+    if (n > 0 && pg_field(tables, 0, TABLE_PATH_POSITION).n > 0) {
+        *chosen = 0;
+        return true;
+    }
+    if (path_is_explicit) {
+        int own = find_schema(tables, PG_OWN_SCHEMA);
+        bool is_public = str_eq(pg_field(server, 0, SERVER_SCHEMA), STR("public"));
+        *chosen = is_public && own >= 0 && pg_is_true(tables, own, TABLE_GRANTED) ? own : -1;
         return true;
     }
     for (int row = 0; row < n; row++) {
@@ -164,6 +192,25 @@ static bool choose_tables(const struct pg_sql *sql, const PGresult *tables, bool
         }
     }
     return true;
+}
+
+/* Selects the schema for new tables, and records what could prevent their creation. */
+static void plan_tables(struct pg_sql *sql, const PGresult *tables, const PGresult *row,
+                        struct pg_server *server)
+{
+    if (!pg_sql_prefix_has_schema(sql)) {
+        (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(row, 0, SERVER_SCHEMA).p);
+    }
+    bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
+    int rival = is_own && libpq.ntuples(tables) > 0 ? 0 : find_schema(tables, PG_OWN_SCHEMA);
+    if (rival >= 0 && find_schema(tables, sql->schema) < 0) {
+        (void)snprintf(server->rival_schema, sizeof server->rival_schema, "%s",
+                       pg_field(tables, rival, TABLE_QUOTED_SCHEMA).p);
+    }
+    server->lacks_schema = is_own && pg_is_true(row, 0, SERVER_LACKS_OWN_SCHEMA);
+    server->may_create_schema = pg_is_true(row, 0, SERVER_MAY_CREATE_SCHEMA);
+    (void)snprintf(server->publication, sizeof server->publication, "%s",
+                   pg_field(row, 0, SERVER_PUBLICATION).p);
 }
 
 bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection, PGresult *const *results,
@@ -189,28 +236,22 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         server->uptime_ms = INT64_MAX;
     }
     (void)snprintf(server->started, sizeof server->started, "%s", pg_field(row, 0, SERVER_STARTED).p);
-    (void)snprintf(server->publication, sizeof server->publication, "%s",
-                   pg_field(row, 0, SERVER_PUBLICATION).p);
-    if (!choose_tables(sql, tables, has_explicit_path(connection, row), &chosen, failure)) {
+    if (!choose_tables(sql, tables, row, has_explicit_path(connection, row), &chosen, failure)) {
         return false;
     }
-    if (chosen >= 0) {
-        server->has_tables = pg_is_true(tables, chosen, TABLE_HAS_EPOCH);
-        server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
-        server->epoch_is_logged = pg_is_true(tables, chosen, TABLE_EPOCH_IS_LOGGED);
-        server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
-        /*
-         * server->publication matters only if creating the tables would add one to that publication. That
-         * cannot happen here. The records table already exists, and a new epoch table is unlogged, so it is
-         * not published.
-         */
-        server->publication[0] = '\0';
+    server->uses_plain_channel =
+        !pg_sql_prefix_has_schema(sql) || libpq.ntuples(tables) == (chosen >= 0 ? 1 : 0);
+    if (chosen < 0) {
+        plan_tables(sql, tables, row, server);
+        return true;
     }
-    if (!prefix_has_schema(sql)) {
-        struct str schema =
-            chosen >= 0 ? pg_field(tables, chosen, TABLE_SCHEMA) : pg_field(row, 0, SERVER_SCHEMA);
-        (void)snprintf(sql->schema, sizeof sql->schema, "%.*s", STR_ARG(schema));
-    }
+    /* If only the epoch table is missing, no publication prevents its creation, because it is unlogged. */
+    server->has_tables = pg_is_true(tables, chosen, TABLE_HAS_EPOCH);
+    server->has_index = pg_is_true(tables, chosen, TABLE_HAS_INDEX);
+    server->epoch_is_logged = pg_is_true(tables, chosen, TABLE_EPOCH_IS_LOGGED);
+    server->owns_tables = pg_is_true(tables, chosen, TABLE_OWNED);
+    sql->table_oid = table_oid(tables, chosen);
+    (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(tables, chosen, TABLE_SCHEMA).p);
     return true;
 }
 
@@ -240,12 +281,39 @@ bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *s
             "another one with the key prefix SCHEMA.PREFIX");
         return false;
     }
+    const char *base = pg_sql_base(sql);
+    if (strcmp(server->rival_schema, PG_OWN_SCHEMA) == 0) {
+        pg_failure_set(failure, PG_PERMANENT,
+                       "tables not created: %s_records exists in schema " PG_OWN_SCHEMA
+                       "; select it with the key prefix " PG_OWN_SCHEMA
+                       ".%s, or choose another prefix than %s for a separate store",
+                       base, base, base);
+        return false;
+    }
+    if (server->rival_schema[0] != '\0') {
+        pg_failure_set(failure, PG_PERMANENT,
+                       "tables not created: they exist in schema %s; move them in one transaction: %s"
+                       "ALTER TABLE %s.\"%s_records\" SET SCHEMA " PG_OWN_SCHEMA "; "
+                       "ALTER TABLE %s.\"%s_epoch\" SET SCHEMA " PG_OWN_SCHEMA ";",
+                       server->rival_schema, server->lacks_schema ? "CREATE SCHEMA " PG_OWN_SCHEMA "; " : "",
+                       server->rival_schema, base, server->rival_schema, base);
+        return false;
+    }
+    if (server->lacks_schema && !server->may_create_schema) {
+        pg_failure_set(failure, PG_PERMANENT,
+                       "permission denied to create schema " PG_OWN_SCHEMA
+                       ": the role lacks CREATE on the database; have the database owner run the output of "
+                       "\"electctl store schema ROLE " PG_OWN_SCHEMA ".%s\"",
+                       base);
+        return false;
+    }
     if (server->publication[0] != '\0') {
         pg_failure_set(
             failure, PG_PERMANENT,
             "tables not created: publication \"%s\" would include %s_records, which stops subscribers that "
-            "lack the table; run the output of \"electctl store schema ROLE\" on each subscriber, then here",
-            server->publication, sql->prefix);
+            "lack the table; run the output of \"electctl store schema ROLE %s.%s\" on each subscriber, then "
+            "here",
+            server->publication, sql->prefix, sql->schema, base);
         return false;
     }
     return true;

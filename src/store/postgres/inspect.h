@@ -8,6 +8,14 @@
 #include "store/postgres/connection.h"
 #include "store/postgres/sql.h"
 
+/*
+ * Selects the records tables that forbid creating one in the selected schema. Tables in PG_OWN_SCHEMA exclude
+ * all others with the same prefix, so that a rolling change to or from that schema cannot split an election.
+ */
+#define PG_RIVAL_TABLES                                                                 \
+    "pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = '$P_records'" \
+    " AND relpersistence <> 't' AND nspname <> $S AND '" PG_OWN_SCHEMA "' IN (nspname, $S)"
+
 struct pg_server {
     char started[40]; /* the server's start time; used to recognize one server under several addresses */
     int64_t uptime_ms;
@@ -20,6 +28,15 @@ struct pg_server {
     bool has_index;
     bool epoch_is_logged; /* a crash or failover starts no new epoch */
     bool owns_tables;
+    bool lacks_schema; /* PG_OWN_SCHEMA is selected and does not exist yet */
+    bool may_create_schema;
+    /*
+     * True if the store also uses the NOTIFY channel without a schema. Earlier releases use only that channel,
+     * unless their key prefix has a schema. It is avoided if it would wake the processes of another store.
+     */
+    bool uses_plain_channel;
+    /* a schema whose tables forbid creating new ones (see PG_RIVAL_TABLES), as an SQL identifier; or empty */
+    char rival_schema[PG_SCHEMA_BYTES];
     /*
      * Some logical replication publications automatically include new tables. If one would include this
      * store's tables, this is its name. Otherwise the string is empty.

@@ -142,6 +142,7 @@ static struct pg_check *new_check(struct postgres *pg, const struct pg_host *hos
                                                .on_failure = on_failure};
     memcpy(check->sql.prefix, pg->sql.prefix, sizeof check->sql.prefix);
     memcpy(check->sql.schema, pg->sql.schema, sizeof check->sql.schema);
+    check->sql.table_oid = pg->sql.table_oid;
     check->message = PG_CONNECT;
     check->is_lookup = address == NULL;
     check->is_running = true;

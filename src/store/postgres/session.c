@@ -58,6 +58,23 @@ static const char changed_sql[] = USE_INDEXES CHANGED;
 static const char all_changed_sql[] = CHANGED IN_ORDER;
 static const char changed_without_index_sql[] = POLLED "$R r WHERE NOT pg_visible_in_snapshot(version, $1) AND " FEED_ROWS;
 
+/*
+ * Serializes DDL, because concurrent CREATE ... IF NOT EXISTS statements can fail. Earlier releases take one of the
+ * last two locks, which they name after their key prefix ($1).
+ */
+#define LOCK(name) "pg_advisory_xact_lock(hashtext(" name "))"
+static const char lock_sql[] = "SELECT " LOCK("'election-agent DDL'") ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
+
+/*
+ * Repeats the inspection's check under the lock. The invalid cast aborts the transaction without procedural code,
+ * which the role may not be allowed to run.
+ */
+#define LOST_RACE_STATE "22P02"
+static const char no_rival_sql[] =
+    "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_RIVAL_TABLES
+    " AND to_regclass($r) IS NULL;";
+static const char is_new_sql[] = "SELECT to_regclass($r) IS NULL;";
+
 static const char new_epoch_sql[] =
     "INSERT INTO $E AS e VALUES (true, gen_random_uuid(), pg_current_xact_id(), clock_timestamp())"
     " ON CONFLICT (one) DO UPDATE SET id = excluded.id, xact = excluded.xact, began = excluded.began"
@@ -136,9 +153,11 @@ static void send_inspect(struct postgres *pg)
 static void send_ddl(struct postgres *pg, enum pg_message message)
 {
     begin(pg, begin_sql);
-    /* Serialize with other processes, because concurrent CREATE ... IF NOT EXISTS statements can fail. */
-    pg_add(pg, "SELECT pg_advisory_xact_lock(hashtext('$C'));", STR(""));
+    pg_add(pg, lock_sql, str_of(pg->sql.prefix));
     if (message == PG_CREATE_TABLES) {
+        pg_add(pg, no_rival_sql, STR(""));
+        pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));
+        pg_add(pg, is_new_sql, STR(""));
         pg_add(pg, pg_sql_schema, STR(""));
         /*
          * pg_sql_schema inserts an epoch row that declares the store new, so that no hold-off is needed. That
@@ -158,7 +177,10 @@ static void send_ddl(struct postgres *pg, enum pg_message message)
 static void send_probe(struct postgres *pg)
 {
     begin(pg, begin_sql);
-    pg_add(pg, pg->pooled ? "" : "LISTEN \"$C\";", STR(""));
+    if (!pg->pooled) {
+        pg_add(pg, pg->server.uses_plain_channel ? "LISTEN $C; LISTEN \"$P_changes\";" : "LISTEN $C;",
+               STR(""));
+    }
     pg_probe_build(pg);
     send_message(pg, PG_PROBE);
 }
@@ -443,8 +465,16 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         handle_inspection(pg, results, n);
         break;
     case PG_CREATE_TABLES:
-        server->has_tables = server->has_index = true;
-        send_probe(pg);
+        if (pg_is_true(results[n - 1], 0, 0) && !pg_sql_prefix_has_schema(&pg->sql) &&
+            strcmp(pg->sql.schema, "public") == 0) {
+            log_warning("postgres",
+                        "tables created in schema public, where migration tools can reject or drop them; "
+                        "move them to schema " PG_OWN_SCHEMA,
+                        LOG_TEXT("prefix", pg->sql.prefix));
+        }
+        /* Inspect the new tables, so that this process recognizes them if they are moved. */
+        pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
+        send_message(pg, PG_INSPECT);
         break;
     case PG_PROBE:
         /*
@@ -498,7 +528,8 @@ static void on_failure(struct pg_connection *connection, const struct pg_failure
         log_warning("postgres", "cannot add the index of the records table; polls read the whole table",
                     LOG_TEXT("why", with_host.text));
         pg_reconnect(pg);
-    } else if (pg->message == PG_INSPECT && pg_inspect_omit(&pg->denied_catalogs, failure)) {
+    } else if ((pg->message == PG_INSPECT && pg_inspect_omit(&pg->denied_catalogs, failure)) ||
+               (pg->message == PG_CREATE_TABLES && strcmp(failure->sqlstate, LOST_RACE_STATE) == 0)) {
         pg_reconnect(pg);
     } else if (failure->cause == PG_SHARED && !pg->session_is_shared) {
         log_info("postgres", "a pooler shares the session; statements are no longer prepared",

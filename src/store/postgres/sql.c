@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/map.h"
 #include "store/postgres/options.h"
@@ -25,6 +26,20 @@ const char pg_sql_schema[] =
  */
 const char pg_sql_upgrade[] = "CREATE INDEX IF NOT EXISTS \"$P_version\" ON $R (version);\n"
                               "ALTER TABLE $R RESET (vacuum_truncate);\n";
+
+/*
+ * The start of the script for PG_OWN_SCHEMA. CREATE SCHEMA IF NOT EXISTS would need a privilege on the database
+ * even if the schema exists. After the exception, the rest of the script fails for lack of the schema.
+ */
+static const char own_schema_script[] =
+    "DO $$BEGIN\n"
+    "  IF to_regnamespace('" PG_OWN_SCHEMA "') IS NULL THEN\n"
+    "    IF EXISTS (SELECT FROM pg_class WHERE relname = '%s_records' AND relpersistence <> 't') THEN\n"
+    "      RAISE 'the tables exist in another schema; move them with ALTER TABLE ... SET SCHEMA';\n"
+    "    END IF;\n"
+    "    CREATE SCHEMA " PG_OWN_SCHEMA ";\n"
+    "  END IF;\n"
+    "END$$;\n";
 
 enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error)
 {
@@ -94,8 +109,14 @@ static void expand(struct pg_sql *sql, PGconn *conn, const char *template, const
             buf_fini(&name);
         } else if (mark[1] == 'P') {
             buf_add_str(&sql->text, str_of(pg_sql_base(sql)));
-        } else if (mark[1] == 'C') {
-            buf_format(&sql->text, "%s_changes", sql->prefix);
+        } else if (mark[1] == 'C' || mark[1] == 'c') {
+            char channel[sizeof sql->schema + sizeof sql->prefix + sizeof "._changes"];
+            (void)snprintf(channel, sizeof channel, "%s.%s_changes", sql->schema, pg_sql_base(sql));
+            if (mark[1] == 'C') {
+                add_identifier(&sql->text, channel);
+            } else {
+                add_literal(sql, conn, str_of(channel));
+            }
         } else if (mark[1] == 'S') {
             add_literal(sql, conn, str_of(sql->schema));
         } else if (value == NULL) {
@@ -157,6 +178,9 @@ enum err postgres_schema(const char *prefix, const char *role, struct buf *out, 
     }
     struct buf quoted = BUF_EMPTY;
     add_identifier(&quoted, role);
+    if (strcmp(sql.schema, PG_OWN_SCHEMA) == 0) {
+        buf_format(out, own_schema_script, pg_sql_base(&sql));
+    }
     pg_sql_add(&sql, NULL, pg_sql_schema, STR(""));
     pg_sql_add(&sql, NULL, pg_sql_upgrade, STR(""));
     pg_sql_add(&sql, NULL, "GRANT SELECT, INSERT, UPDATE, DELETE ON $R, $E", STR(""));

@@ -15,11 +15,14 @@
 #define PG_UUID_BYTES       37
 #define PG_SCHEMA_BYTES     256 /* fits a name of 63 characters in any client encoding */
 #define PG_PREPARED_MAX     16
+/* The only schema that is created on demand. Any other must exist, so that a typo creates no second store. */
+#define PG_OWN_SCHEMA "election"
 
 struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];
     /* the schema of the tables; while it is empty, table names are unqualified */
     char schema[PG_SCHEMA_BYTES];
+    uint64_t table_oid; /* of the records table, which keeps it in another schema; 0 until it is found */
     /* the ID of the epoch (a period without lost commits); empty until the first poll */
     char epoch[PG_UUID_BYTES];
     struct buf text;  /* the message being built, NUL-terminated */
@@ -33,6 +36,11 @@ enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error
 /* The prefix without its schema. */
 const char *pg_sql_base(const struct pg_sql *sql);
 
+static inline bool pg_sql_prefix_has_schema(const struct pg_sql *sql)
+{
+    return pg_sql_base(sql) != sql->prefix;
+}
+
 /*
  * Appends `template` to sql->text, and replaces these placeholders. `conn` is needed only to escape string
  * literals.
@@ -41,7 +49,7 @@ const char *pg_sql_base(const struct pg_sql *sql);
  *  $r, $e  the same two names, as string literals
  *  $P      the key prefix without its schema
  *  $S      the schema, as a string literal
- *  $C      the name of the NOTIFY channel
+ *  $C, $c  the NOTIFY channel that includes the schema, as an identifier and as a string literal
  *  $I      the epoch ID, as a string literal
  *  $1      `value`, as a string literal
  */
