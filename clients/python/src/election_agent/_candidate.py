@@ -13,11 +13,12 @@ from functools import partial
 from typing import TypeVar
 
 from . import _connections
+from ._client import MIN_BACKOFF
 from ._config import Config
 from ._errors import LeaseLostError
 from ._leadership import Leadership
 from ._lease import Lease
-from ._session import MIN_BACKOFF, Health, Session
+from ._session import Health, Session
 from ._timing import Flag, Stopwatch
 
 T = TypeVar("T")
@@ -47,6 +48,7 @@ class Candidate:
         self._began = Stopwatch()
         self._granted = False
         self._retiring = False
+        self._ending = False  # run() is about to return or raise
         self._pause = 0.0  # before the next campaign
         self._warn_about_uwsgi()
 
@@ -90,6 +92,7 @@ class Candidate:
                         self._failed_after_cancellation(error)
                     else:
                         if lease.is_valid():
+                            self._ending = True
                             return result
         return None
 
@@ -169,11 +172,17 @@ class Candidate:
         try:
             with self.stop.on_set(leadership.lease.cancel):
                 yield leadership
+        except BaseException:
+            self._ending = True
+            raise
         finally:
             if not self.forked:
                 leadership.end()
-                if not self.session.resign(token) and self._config.exact_name:
-                    self._pause = self._config.term  # the resignation could end the next lease
+                if self._ending:
+                    self.stop.set()
+                resigning = Stopwatch()
+                self.session.resign(token, self.stop)
+                self._pause -= resigning.elapsed()
 
     def _announce(self, leadership: Leadership) -> bool:
         """Return whether the lease is still valid, because a log handler can block."""
@@ -183,7 +192,7 @@ class Candidate:
         return leadership.lease.is_valid()
 
     def _back_off(self) -> None:
-        self._pause = random.uniform(MIN_BACKOFF, self._config.term / 6)
+        self._pause = random.uniform(MIN_BACKOFF, self._config.max_backoff)
 
     def _failed_after_cancellation(self, error: BaseException) -> None:
         if not isinstance(error, LeaseLostError):

@@ -2,38 +2,75 @@
 
 from __future__ import annotations
 
-from ._client import Client, Reply
+import random
+from collections.abc import Callable
+
+from . import _limits
+from ._client import MAX_RENEWAL_BACKOFF, MIN_BACKOFF, Client, Reply
+from ._config import Config
 from ._errors import AuthError, ConfigError, LeaseLostError, NotLeaderError, UnavailableError
+from ._log import FailureLog
+from ._timing import Flag, Stopwatch
 
 _TIMEOUT = 5.0
 
 
 class Checkpoint:
-    """The checkpoint, as seen by the holder of one lease. Thread-safe."""
+    """The checkpoint, as seen by the holder of one lease. Thread-safe.
 
-    def __init__(self, client: Client, path: str, leader: str, token: int) -> None:
+    A call waits out an outage until `cancel` is set or `left`, in seconds, reaches 0.
+    """
+
+    def __init__(self, client: Client, config: Config, leader: str, token: int) -> None:
         self._client = client
-        self._path = path.replace("/election/", "/elections/", 1) + "/checkpoint"
+        self._config = config
+        self._path = config.path.replace("/election/", "/elections/", 1) + "/checkpoint"
         self._lease = {"leader": leader, "token": token}
+        self._checks_text = config.local  # until the first warning
 
-    def read(self) -> str | None:
+    def read(self, left: Callable[[], float], cancel: Flag) -> str | None:
         try:
-            return self._call("GET", None).value
+            return self._call("GET", None, left, cancel).value
         except NotLeaderError:
             return None
 
-    def write(self, value: str) -> None:
+    def write(self, value: str, left: Callable[[], float], cancel: Flag) -> None:
+        if self._checks_text:
+            self._checks_text = _limits.check_text(self._config, "checkpoint", value)
         try:
-            self._call("PUT", {**self._lease, "value": value})
+            self._call("PUT", {**self._lease, "value": value}, left, cancel)
         except NotLeaderError as error:
             raise LeaseLostError(str(error)) from None
 
-    def _call(self, method: str, body: dict[str, object] | None) -> Reply:
-        client, failures = self._client.for_path(self._path), 0
+    def _call(
+        self, method: str, body: dict[str, object] | None, left: Callable[[], float], cancel: Flag
+    ) -> Reply:
+        client, failures = self._client.for_path(self._path), FailureLog(self._config.log)
+        began = Stopwatch()
         while True:
             try:
-                return client.call(method, body, _TIMEOUT)
-            except (AuthError, ConfigError, UnavailableError):
-                failures += 1
-                if failures >= client.round_length:
+                reply = _try_each_endpoint(client, method, body)
+            except UnavailableError as error:
+                # No lease survives an outage of a whole term, so only this request is failing.
+                if left() <= 0 or began.elapsed() >= self._config.term:
                     raise
+                failures.failed(error)
+                delay = random.uniform(MIN_BACKOFF, MAX_RENEWAL_BACKOFF)
+                if cancel.wait(min(delay, left())) or left() <= 0:
+                    raise
+            else:
+                failures.succeeded()
+                return reply
+
+
+def _try_each_endpoint(client: Client, method: str, body: dict[str, object] | None) -> Reply:
+    """If all endpoints fail, raise a rejection in preference to an outage."""
+    errors: list[Exception] = []
+    while len(errors) < client.round_length:
+        try:
+            return client.call(method, body, _TIMEOUT)
+        except (AuthError, ConfigError) as error:
+            errors.insert(0, error)
+        except UnavailableError as error:
+            errors.append(error)
+    raise errors[0]

@@ -19,6 +19,8 @@ from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, Unav
 from ._http import Address, Operation, Wait
 from ._timing import Flag, Stopwatch
 
+MIN_BACKOFF = 0.1
+MAX_RENEWAL_BACKOFF = 0.8  # a lease must not expire in a backoff after the store has recovered
 _CONNECT_TIMEOUT = 1.0  # for each address of a name but the last
 _ATTEMPTS_PER_CALL = 5
 _MIN_ATTEMPT_INTERVAL = 0.1
@@ -120,7 +122,8 @@ class Client:
         finally:
             for attempt in attempts:
                 attempt.close()
-        errors.append(UnavailableError(f"{self._origin(first)}: no response within {timeout:g} s"))
+        silence = f"{self._origin(first)}: no response within {timeout:g} s{self._config.hint}"
+        errors.append(UnavailableError(silence))
         raise errors[0]
 
     def events(self, on_data: Callable[[], object]) -> Operation[None]:
@@ -154,12 +157,12 @@ class Client:
                 if bearer.token != token:
                     request = self._request(index, method, "", headers, data)
                     response = yield from self._exchange(index, request, reuse)
-            return _decode(origin, method, response.status, response.body)
+            return _decode(origin, method, response.status, response.body, self._config.hint)
         except ElectionError:
             raise
         except _NETWORK_ERRORS as error:
             kind = AuthError if _is_tls_rejection(error) else UnavailableError
-            raise kind(f"{origin}: {error}") from error
+            raise kind(f"{origin}: {error}{self._config.hint}") from error
 
     def _exchange(self, index: int, request: bytes, reuse: bool) -> Operation[_http.Response]:
         if reuse and (sock := self._pool.take(self._key(index))):
@@ -231,7 +234,7 @@ def _is_tls_rejection(error: Exception) -> bool:
     return is_alert or isinstance(error, ssl.SSLCertVerificationError)
 
 
-def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
+def _decode(origin: str, method: str, status: int, data: bytes, hint: str) -> Reply:
     try:
         fields = dict(json.loads(data))
         is_json = True
@@ -242,6 +245,8 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
     # A status without a code may come from a proxy, and implies nothing about the lease.
     code = fields.get("code")
     message = f"{origin}: HTTP {status}: {fields.get('message', 'unexpected response')}"
+    if not isinstance(code, str):
+        message += hint
     if code in ("HELD", "NOT_FOUND"):
         raise NotLeaderError(message, code)
     if code == "UNKNOWN_METHOD":
@@ -250,7 +255,9 @@ def _decode(origin: str, method: str, status: int, data: bytes) -> Reply:
         raise ConfigError(message)
     if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
         raise AuthError(message)
-    raise UnavailableError(message)
+    outage = UnavailableError(message)
+    outage._of_store = code in ("UNAVAILABLE", "DEADLINE")
+    raise outage
 
 
 def _reply(fields: dict[str, Any]) -> Reply:
@@ -273,4 +280,6 @@ def _is_complete(method: str, fields: dict[str, object]) -> bool:
     has_token = int(str(fields.get("token", 0))) > 0
     if method == "POST" and not fields.get("slot"):
         return fields.get("elected") is False or (fields.get("elected") is True and has_token)
-    return method == "DELETE" or has_token or (method == "GET" and bool(fields.get("value")))
+    if method == "GET":  # a leader that another program has elected can have the token 0
+        return has_token or bool(fields.get("leader") or fields.get("value"))
+    return method == "DELETE" or has_token

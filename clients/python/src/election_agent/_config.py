@@ -16,6 +16,9 @@ from ._errors import ConfigError
 from ._log import Log
 
 _LOCAL = "local://"
+_UNSET_HINT = (
+    "; ELECTION_ENDPOINTS is not set, so set it or start the program with election-agent exec"
+)
 _MAX_SECONDS = 2_147_483  # the API takes milliseconds as a 32-bit integer
 
 
@@ -105,10 +108,16 @@ class Config:
     bearer: Bearer
     tls: Tls
     log: Log
+    hint: str = ""  # appended to an error that does not come from an agent
 
     @property
     def term_ms(self) -> int:
         return round(self.term * 1000)
+
+    @property
+    def max_backoff(self) -> float:
+        """Also with a long term, the work must resume soon after an outage."""
+        return min(self.term / 6, 2.0)
 
     @property
     def resign_timeout(self) -> float:
@@ -144,6 +153,10 @@ def list_endpoints(endpoints: str | Sequence[str] | None) -> tuple[list[str], bo
     if _LOCAL in texts and len(texts) > 1:
         raise ConfigError("endpoints: local:// must be the only endpoint; it is never a fallback")
     return texts, _LOCAL in texts
+
+
+def endpoint_hint(endpoints: str | Sequence[str] | None) -> str:
+    return _UNSET_HINT if endpoints is None and not os.getenv("ELECTION_ENDPOINTS") else ""
 
 
 def parse_endpoint(text: str, scheme: str) -> SplitResult:

@@ -15,8 +15,18 @@ from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
 
+from . import _limits
 from ._candidate import Candidate
-from ._config import Bearer, Config, Tls, list_endpoints, milliseconds, parse_endpoint, path_segment
+from ._config import (
+    Bearer,
+    Config,
+    Tls,
+    endpoint_hint,
+    list_endpoints,
+    milliseconds,
+    parse_endpoint,
+    path_segment,
+)
 from ._errors import ConfigError, LeaseLostError
 from ._leadership import Leadership
 from ._lease import Lease
@@ -135,7 +145,10 @@ class BaseElection:
             bearer=Bearer(bearer, bearer_file, ignore=local),
             tls=tls,
             log=Log(logger or logging.getLogger("election_agent"), f"{kind}/{election}"),
+            hint=endpoint_hint(endpoints),
         )
+        if local:
+            _limits.check_election(self._config, kind, election)
         self._lookups = Lookups(self._config)
         self._health = Health(term)
         self._lock = threading.Lock()

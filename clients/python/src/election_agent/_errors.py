@@ -13,6 +13,8 @@ class AuthError(ElectionError):
 class UnavailableError(ElectionError):
     """The agent or its store is unavailable. A retry may succeed."""
 
+    _of_store = False  # an agent responded that it cannot use its store
+
 
 class LeaseLostError(ElectionError):
     """The agent rejected a checkpoint, because the lease has ended."""

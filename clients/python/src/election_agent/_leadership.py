@@ -9,10 +9,11 @@ import random
 import threading
 from collections.abc import Callable
 
+from ._client import MAX_RENEWAL_BACKOFF
 from ._config import Config
 from ._errors import ElectionError, NotLeaderError
 from ._lease import CancelReason
-from ._session import MAX_RENEWAL_BACKOFF, Session
+from ._session import Session
 from ._timing import TICK, Flag, Stopwatch
 
 

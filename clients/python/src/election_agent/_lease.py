@@ -7,11 +7,31 @@ import math
 import os
 from collections.abc import Callable
 from contextlib import suppress
+from contextvars import ContextVar
+from typing import TypeVar
 
 from ._checkpoint import Checkpoint
 from ._errors import LeaseLostError
 from ._log import Log
 from ._timing import Flag, Stopwatch
+
+T = TypeVar("T")
+
+_task_canceled: ContextVar[Flag] = ContextVar("task_canceled")
+
+
+async def _in_thread(function: Callable[..., T], *arguments: object) -> T:
+    """End the retries with the task, or an old value could replace the one that on_stop writes."""
+    canceled = Flag()
+
+    def call() -> T:
+        _task_canceled.set(canceled)
+        return function(*arguments)
+
+    try:
+        return await asyncio.to_thread(call)
+    finally:
+        canceled.set()
 
 
 class CancelReason(enum.Enum):
@@ -94,6 +114,8 @@ class Lease:
     def read_checkpoint(self) -> str | None:
         """Request the text that this or an earlier leader last stored. None if there is none.
 
+        Waits out an outage for as long as the lease survives it.
+
         Raises:
             UnavailableError, AuthError: Every endpoint failed.
         """
@@ -101,6 +123,8 @@ class Lease:
 
     def write_checkpoint(self, value: str) -> None:
         """Store 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.
+
+        Waits out an outage for as long as the lease survives it.
 
         Raises:
             LeaseLostError: The lease has ended. It is then canceled.
@@ -111,18 +135,21 @@ class Lease:
 
     async def read_checkpoint_async(self) -> str | None:
         """Like read_checkpoint(), without blocking the event loop."""
-        return await asyncio.to_thread(self.read_checkpoint)
+        return await _in_thread(self.read_checkpoint)
 
     async def write_checkpoint_async(self, value: str) -> None:
         """Like write_checkpoint(), without blocking the event loop."""
-        await asyncio.to_thread(self.write_checkpoint, value)
+        await _in_thread(self.write_checkpoint, value)
 
     def _wait_until(self, left: Callable[[], float]) -> bool:
         while self.is_valid():
             if left() <= 0:
                 return False
-            self._canceled.wait_until(lambda: min(left(), self.remaining() - self._grace))
+            self._canceled.wait_until(lambda: min(left(), self._until_grace()))
         return True
+
+    def _until_grace(self) -> float:
+        return self.remaining() - self._grace
 
     def _notify(self) -> None:
         with suppress(IndexError):  # pop() is atomic, so each callback runs once
@@ -144,7 +171,7 @@ class RenewableLease(Lease):
         self._checkpoint = checkpoint
 
     def read_checkpoint(self) -> str | None:
-        return self._checkpoint.read()
+        return self._checkpoint.read(self._until_grace, _task_canceled.get(Flag()))
 
     def write_checkpoint(self, value: str) -> None:
         if not isinstance(value, str):
@@ -152,7 +179,7 @@ class RenewableLease(Lease):
         if self._pid != os.getpid():
             raise LeaseLostError("checkpoint rejected: the lease belongs to the parent process")
         try:
-            self._checkpoint.write(value)
+            self._checkpoint.write(value, self._until_grace, _task_canceled.get(Flag()))
         except LeaseLostError:
             self.revoke(CancelReason.LOST)
             raise

@@ -81,7 +81,8 @@ class Member:
     def _leave(self) -> None:
         self.stop.set()
         try:
-            self._membership.leave()  # first, so that the successors are already waiting
+            # First, so that the successors are already waiting, unless there is an outage.
+            self._membership.leave(self.stop, meanwhile=self._stop_candidates)
         finally:
             self._stop_candidates()
         for thread in self._threads:

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 
-from ._client import Reply
+from ._client import MAX_RENEWAL_BACKOFF, Reply
 from ._config import Config, path_segment
 from ._connections import Pool
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError
 from ._log import FailureLog, Log
-from ._session import MAX_RENEWAL_BACKOFF, Health, Session
+from ._session import Health, Session
 from ._timing import Flag
 
 _MAX_WAIT_MS = 20_000  # below the idle timeout of common proxies
@@ -82,10 +82,10 @@ class Membership(Session):
                 self._succeeded()
                 yield self._last.assigned
 
-    def leave(self) -> None:
+    def leave(self, stop: Flag, meanwhile: Callable[[], object]) -> None:
         if last := self._last:
             config = replace(self.config_for(last.slot), exact_name=True)
-            Session(config, self._pool, self._health).resign(last.token)
+            Session(config, self._pool, self._health).resign(last.token, stop, meanwhile)
 
     def _assign(self, stop: Flag) -> Reply:
         config, wait_ms, margin = self._config, 0, _MAX_MARGIN

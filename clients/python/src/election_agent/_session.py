@@ -11,7 +11,7 @@ from collections.abc import Callable
 from contextlib import suppress
 
 from ._checkpoint import Checkpoint
-from ._client import Client, Reply
+from ._client import MAX_RENEWAL_BACKOFF, MIN_BACKOFF, Client, Reply
 from ._config import Config
 from ._connections import Pool
 from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, UnavailableError
@@ -20,8 +20,7 @@ from ._lease import CancelReason, RenewableLease
 from ._log import FailureLog
 from ._timing import Flag, Stopwatch
 
-MIN_BACKOFF = 0.1
-MAX_RENEWAL_BACKOFF = 0.8  # a lease must not expire in a backoff after the store has recovered
+_MAX_EXIT_DELAY = 15.0  # for a resignation; process managers commonly allow 30 s
 _MAX_WAIT = 20.0  # below the idle timeout of common proxies
 _MAX_WAIT_MARGIN = 5.0
 _MAX_WAITED = 3600.0
@@ -94,7 +93,7 @@ class Session:
         return None
 
     def new_lease(self, token: int) -> RenewableLease:
-        checkpoint = Checkpoint(self._client, self._config.path, self._name, token)
+        checkpoint = Checkpoint(self._client, self._config, self._name, token)
         return RenewableLease(token, self._config.grace, self._config.log, checkpoint)
 
     def renew(
@@ -113,28 +112,42 @@ class Session:
             lease.cancel(CancelReason.PREEMPTED)
         self._succeeded()
 
-    def resign(self, token: int) -> bool:
-        """Return whether an agent confirmed that the lease has ended."""
+    def resign(self, token: int, stop: Flag, meanwhile: Callable[[], object] = lambda: 0) -> None:
+        """Repeat the resignation until an agent confirms it, or the lease must have expired.
+
+        Until then, the lease keeps every candidate from working. Once `stop` is set, the process
+        may be exiting, and waits only for a store that an agent has reported as unavailable.
+        `meanwhile` is called before each backoff.
+        """
         body = {"leader": self._name, "token": token}
         self._past, self._name = token, self._new_name()
-        for _ in range(len(self._config.endpoints) + 1):
+        began, attempts, exit_delay = Stopwatch(), 0, 0.0
+        while True:
             try:
                 with suppress(NotLeaderError):
                     self._client.call("DELETE", body, self._config.resign_timeout)
-                return True
+                self._failures.succeeded()
+                return
             except ElectionError as error:
-                self._health.record(error)
-                cause = str(error)
+                failure, attempts = error, attempts + 1
+            self._health.record(failure)
+            if isinstance(failure, UnavailableError) and failure._of_store:
+                exit_delay = min(_MAX_EXIT_DELAY, self._config.term)
+            if attempts <= len(self._config.endpoints):
+                continue
+            if began.elapsed() >= (exit_delay if stop.is_set else self._config.term):
+                break
+            meanwhile()
+            Flag().wait(min(self.failed(failure), MAX_RENEWAL_BACKOFF))
         message = "resignation failed; the lease will expire"
-        self._config.log.write(logging.WARNING, message, error=cause)
-        return False
+        self._config.log.write(logging.WARNING, message, error=str(failure))
 
     def failed(self, error: ElectionError) -> float:
         """Return the delay before the next attempt, which is 0 until every endpoint has failed."""
         self._health.record(error)
         self._failures.failed(error)
         rounds, partial = divmod(self._failures.count, len(self._config.endpoints))
-        limit = min(MIN_BACKOFF * 2 ** min(rounds, 16), self._config.term / 6)
+        limit = min(MIN_BACKOFF * 2 ** min(rounds, 16), self._config.max_backoff)
         return 0 if partial else random.uniform(MIN_BACKOFF, limit)
 
     def _succeeded(self) -> None:

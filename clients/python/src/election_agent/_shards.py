@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
+from . import _limits
 from ._candidate import Candidate
 from ._config import path_segment
 from ._connections import Pool
@@ -97,6 +98,8 @@ class BaseShards:
             ssl_context=ssl_context,
             logger=logger,
         )._config
+        if config.local:
+            _limits.check_group(config, group)
         self._group = Group(kind, group, count, config, logger)
         pool = Pool()
         elections = map(self._group.shard_election, range(count))
