@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "base/map.h"
 #include "base/mem.h"
 #include "net/dns.h"
 
@@ -15,6 +16,8 @@
  * kernel accepts promptly, and TCP's own retries become rare.
  */
 #define ACCEPT_MS 2000
+/* How often a login that waits for other logins of this process checks whether it may continue. */
+#define ADMISSION_MS 10
 
 /* --- descriptors --- */
 
@@ -59,6 +62,8 @@ static void disconnect(struct pg_connection *c)
 {
     unwatch(c);
     loop_timer_stop(c->loop, &c->timeout);
+    loop_timer_stop(c->loop, &c->admission);
+    pg_login_end(&c->login, loop_now(c->loop), PG_LOGIN_ABANDONED, NULL);
     if (c->lookup != NULL) {
         dns_lookup_close(c->lookup);
         c->lookup = NULL;
@@ -313,16 +318,24 @@ void pg_send(struct pg_connection *c, const char *sql)
 
 static void on_login_socket(uv_poll_t *handle, int status, int events);
 
+static void fail_login(struct pg_connection *c, const struct pg_failure *failure)
+{
+    if (!resume_session(c)) {
+        pg_fail(c, failure);
+    }
+}
+
 static void continue_login(struct pg_connection *c, PostgresPollingStatusType state)
 {
+    struct pg_failure failure;
     unwatch(c); /* libpq may have replaced its socket */
-    if (state == PGRES_POLLING_FAILED ||
+    pg_failure_of_login(&failure, libpq.errorMessage(c->attempt));
+    /* With sslmode=prefer, libpq would send a rejected password again without TLS. */
+    if (state == PGRES_POLLING_FAILED || failure.rejects_password ||
         (state == PGRES_POLLING_OK && libpq.setnonblocking(c->attempt, 1) != 0)) {
-        struct pg_failure failure;
-        pg_failure_of_login(&failure, libpq.errorMessage(c->attempt), c->reached);
-        if (!resume_session(c)) {
-            pg_fail(c, &failure);
-        }
+        pg_login_end(&c->login, loop_now(c->loop),
+                     failure.rejects_password ? PG_LOGIN_REJECTED : PG_LOGIN_FAILED, &failure);
+        fail_login(c, &failure);
         return;
     }
     ConnStatusType status = libpq.status(c->attempt);
@@ -333,6 +346,7 @@ static void continue_login(struct pg_connection *c, PostgresPollingStatusType st
     if (failed != 0) {
         fail(c, "", strerror(failed));
     } else if (state == PGRES_POLLING_OK) {
+        pg_login_end(&c->login, loop_now(c->loop), PG_LOGIN_SUCCEEDED, NULL);
         c->conn = c->attempt;
         c->attempt = NULL;
         c->resumed = false;
@@ -344,11 +358,63 @@ static void continue_login(struct pg_connection *c, PostgresPollingStatusType st
     }
 }
 
+/*
+ * Continues the login after the server's first response, which usually requests the password. Admission is
+ * delayed until then, so that a silent host delays no other login.
+ */
+static void admit(struct loop *loop, struct loop_timer *timer)
+{
+    struct pg_connection *c = CONTAINER_OF(timer, struct pg_connection, admission);
+    struct pg_failure failure;
+    enum pg_admission admission = pg_login_begin(&c->login, loop_now(loop), &failure);
+    if (admission == PG_LOGIN_ADMITTED) {
+        continue_login(c, libpq.connectPoll(c->attempt));
+    } else if (admission == PG_LOGIN_REFUSED) {
+        fail_login(c, &failure);
+    } else {
+        unwatch(c);
+        start_timeout(c); /* the server is not the cause of this wait */
+        timer->fire = admit;
+        loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), ADMISSION_MS));
+    }
+}
+
 static void on_login_socket(uv_poll_t *handle, int status, int events)
 {
     struct pg_connection *c = handle->data;
     loop_enter(c->loop);
-    continue_login(c, libpq.connectPoll(c->attempt));
+    if (c->login.password != 0 && c->login.ticket == 0 &&
+        libpq.status(c->attempt) == CONNECTION_AWAITING_RESPONSE) {
+        admit(c->loop, &c->admission);
+    } else {
+        continue_login(c, libpq.connectPoll(c->attempt));
+    }
+}
+
+static void identify_login(struct pg_connection *c, const PGconn *conn)
+{
+    struct str password = str_of(libpq.pass(conn));
+    const char *address = c->addresses[c->address];
+    c->login.password = password.n > 0 ? str_hash(password, str_hash(str_of(libpq.user(conn)), 0)) | 1 : 0;
+    c->login.server =
+        str_hash(str_of(address[0] != '\0' ? address : c->host->name), str_hash(str_of(c->host->port), 0));
+}
+
+/*
+ * libpq reads the password file only when it starts a connection. An invalid numeric address makes that
+ * connection fail before it opens a socket.
+ */
+static bool is_login_refused(struct pg_connection *c, struct pg_failure *failure)
+{
+    if (!pg_login_any_rejected(loop_now(c->loop))) {
+        return false;
+    }
+    struct pg_host host = *c->host;
+    host.name = host.name[0] != '\0' ? host.name : host.address[0] != '\0' ? host.address : "localhost";
+    PGconn *conn = pg_target_connect(c->target, &host, "dry-run");
+    identify_login(c, conn);
+    libpq.finish(conn);
+    return pg_login_is_refused(&c->login, loop_now(c->loop), failure);
 }
 
 void pg_connect_again(struct pg_connection *c)
@@ -358,7 +424,14 @@ void pg_connect_again(struct pg_connection *c)
     if (mono_before(loop_now(c->loop), c->kept.preferred_until) && resume_session(c)) {
         return;
     }
+    struct pg_failure failure;
+    if (is_login_refused(c, &failure)) {
+        c->reached = true; /* the failure is the server's response to an earlier attempt */
+        fail_login(c, &failure);
+        return;
+    }
     c->attempt = pg_target_connect(c->target, c->host, c->addresses[c->address]);
+    identify_login(c, c->attempt);
     (void)libpq.setNoticeReceiver(c->attempt, on_notice, c);
     (void)libpq.setErrorVerbosity(c->attempt,
                                   PQERRORS_VERBOSE); /* the only way to get a login error's SQLSTATE */

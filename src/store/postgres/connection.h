@@ -6,6 +6,7 @@
 
 #include "net/loop.h"
 #include "store/postgres/failure.h"
+#include "store/postgres/login_limit.h"
 #include "store/postgres/target.h"
 
 #define PG_RESULTS_MAX   12
@@ -49,6 +50,8 @@ struct pg_connection {
     struct dns_lookup *lookup;
     PGconn *attempt;
     bool reached; /* true if the server accepted the socket of the latest connection attempt */
+    struct pg_login login;
+    struct loop_timer admission; /* repeats pg_login_begin() */
     uv_poll_t *poll;
     struct loop_timer timeout;
     struct mono began;                 /* when the login or message began, on the system clock */

@@ -8,14 +8,20 @@
 #define SQLSTATE_BYTES 5
 #define DENIED_STATE   "42501"
 #define POOLER_STATE   "08P01" /* PgBouncer reports every error with this code */
+#define INTERNAL_STATE "XX000" /* Supavisor and Neon's proxy report their own errors with this code */
 
 #define USE_PRIMARY "connect to a writable primary, or list all servers in the URL"
 #define ADD_SLOTS   "raise the connection limit or use a pooler"
+#define FIX_TLS     "check sslmode, sslrootcert and the host name in the URL"
+#define FIX_NAMES   "check the user and database names in the URL"
+#define FIX_PORT    "check that the host and port belong to a PostgreSQL server"
+
+static const char fix_password[] = "check the user name and password";
 
 /*
  * Maps errors to their cause and fix. The first matching entry applies. Errors from the server are matched by
  * `sqlstate`. Errors from libpq and poolers have no meaningful SQLSTATE, so they are matched by searching the
- * message for `text`.
+ * message for `text`. Any other error is temporary.
  */
 static const struct {
     const char *sqlstate; /* a complete code, or the two characters of its class */
@@ -33,7 +39,8 @@ static const struct {
     {"57014", NULL, PG_TIMEOUT, "check for a missing synchronous standby and for locks on the tables"},
     {"55P03", NULL, PG_TRANSIENT, "another session has locked the tables, see pg_locks"},
     {"25006", NULL, PG_STANDBY, USE_PRIMARY},
-    {"0A000", NULL, PG_STANDBY, USE_PRIMARY},
+    {"0A000", NULL, PG_PERMANENT,
+     "the store requires PostgreSQL, not a server that is only compatible with it"},
     {"53300", "too many", PG_NO_SLOT, ADD_SLOTS},
     {NULL, "slots are reserved", PG_NO_SLOT, ADD_SLOTS},
     {NULL, "no more connections", PG_NO_SLOT, "raise max_client_conn in PgBouncer"},
@@ -42,31 +49,32 @@ static const struct {
     /* libpq reports these two errors if the URL sets target_session_attrs */
     {NULL, "session is read-only", PG_STANDBY, USE_PRIMARY},
     {NULL, "hot standby mode", PG_STANDBY, USE_PRIMARY},
-    {"28P01", "authentication failed", PG_PERMANENT, "check the user name and password"},
-    {NULL, "no password supplied", PG_PERMANENT, "set PGPASSWORD or use a password file"},
+    {"28P01", "authentication failed", PG_PERMANENT, fix_password},
+    {NULL, "rong password", PG_PERMANENT, fix_password}, /* the first letter's case varies */
+    {NULL, "no password supplied", PG_PERMANENT, "set PGPASSWORD or use a password file with mode 0600"},
     {NULL, "pg_hba.conf", PG_PERMANENT, "allow this host, user and TLS mode in pg_hba.conf"},
-    {NULL, "certificate", PG_PERMANENT, "check sslmode, sslrootcert and the host name in the URL"},
+    {NULL, "certificate", PG_PERMANENT, FIX_TLS},
     {NULL, "does not support SSL", PG_PERMANENT, "enable TLS on the server, or change sslmode"},
-    {"3D000", "no such database", PG_PERMANENT, "check the user and database names in the URL"},
+    {"3D000", "no such database", PG_PERMANENT, FIX_NAMES},
     {"28", NULL, PG_PERMANENT, "check the role and its entry in pg_hba.conf"},
     {"42", NULL, PG_PERMANENT, NULL},
-    {"40", NULL, PG_TRANSIENT, NULL},
-    {"53", NULL, PG_TRANSIENT, NULL},
-    {"57", "the database system is", PG_TRANSIENT, NULL},
-    {"58", NULL, PG_TRANSIENT, NULL},
-    {"08", "closed the connection", PG_TRANSIENT, NULL},
-    {NULL, "has been closed", PG_TRANSIENT, NULL},
-    {NULL, "could not receive", PG_TRANSIENT, NULL},
-    {NULL, "could not send", PG_TRANSIENT, NULL},
-    {NULL, "could not fork", PG_TRANSIENT, NULL},
-    {NULL, "error response during", PG_TRANSIENT, NULL},
-    {NULL, "SYSCALL", PG_TRANSIENT, NULL},
-    {NULL, "unexpected eof", PG_TRANSIENT, NULL},
-    {NULL, "timeout", PG_TRANSIENT, NULL},
-    {NULL, "server conn crashed", PG_TRANSIENT, NULL},
-    {NULL, "shutting down", PG_TRANSIENT, NULL},
-    {NULL, "is disabled", PG_TRANSIENT, NULL},
-    {NULL, "does not allow connections", PG_TRANSIENT, NULL},
+    {"22023", "unsupported startup parameter", PG_PERMANENT, "check the options in the URL"},
+    {"55P02", NULL, PG_PERMANENT, "check the options in the URL"},
+    {NULL, "no such user", PG_PERMANENT, FIX_NAMES},
+    {NULL, "user not found", PG_PERMANENT, FIX_NAMES},
+    {NULL, "\" does not exist", PG_PERMANENT, FIX_NAMES},
+    {NULL, "login rejected", PG_PERMANENT, "allow this host and user in the pooler"},
+    {NULL, "SSL required", PG_PERMANENT, FIX_TLS},
+    {NULL, "SSL connection is required", PG_PERMANENT, FIX_TLS},
+    {NULL, "unknown ca", PG_PERMANENT, "check sslcert in the URL"},
+    {NULL, "private key", PG_PERMANENT, "check sslkey in the URL"},
+    {NULL, "protocol version", PG_PERMANENT, NULL},
+    {NULL, "channel binding", PG_PERMANENT, NULL},
+    {NULL, "authentication method", PG_PERMANENT, NULL},
+    {NULL, "GSSAPI encryption required", PG_PERMANENT, NULL},
+    {NULL, "requirepeer", PG_PERMANENT, NULL},
+    {NULL, "invalid response to", PG_PERMANENT, FIX_PORT},
+    {NULL, "expected authentication request", PG_PERMANENT, FIX_PORT},
 };
 
 void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char *format, ...)
@@ -88,11 +96,16 @@ void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char 
     }
 }
 
-static void classify(struct pg_failure *failure, struct str sqlstate, struct str message,
-                     enum pg_cause otherwise, const char *privileges_fix)
+static bool contains(struct str message, const char *text)
 {
-    bool has_state = sqlstate.n > 0 && !str_eq(sqlstate, STR(POOLER_STATE));
-    enum pg_cause cause = otherwise;
+    return memmem(message.p, message.n, text, strlen(text)) != NULL;
+}
+
+static void classify(struct pg_failure *failure, struct str sqlstate, struct str message, bool is_login)
+{
+    bool has_state = sqlstate.n > 0 && !str_eq(sqlstate, STR(POOLER_STATE)) &&
+                     !(is_login && str_eq(sqlstate, STR(INTERNAL_STATE)));
+    enum pg_cause cause = PG_TRANSIENT;
     const char *fix = NULL;
     for (size_t i = 0; i < ARRAY_LENGTH(causes); i++) {
         const char *text = causes[i].text;
@@ -102,7 +115,7 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
          */
         bool by_text = text != NULL &&
                        (!has_state || (str_starts(sqlstate, STR("28")) && causes[i].cause == PG_PERMANENT));
-        if ((by_text && memmem(message.p, message.n, text, strlen(text)) != NULL) ||
+        if ((by_text && contains(message, text)) ||
             (has_state && causes[i].sqlstate != NULL && str_starts(sqlstate, str_of(causes[i].sqlstate)))) {
             cause = causes[i].cause;
             fix = causes[i].fix;
@@ -110,8 +123,15 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
         }
     }
     if (str_eq(sqlstate, STR(DENIED_STATE))) {
-        bool is_catalog = memmem(message.p, message.n, " pg_", strlen(" pg_")) != NULL;
-        fix = is_catalog ? "grant the role access to this system catalog" : privileges_fix;
+        fix = contains(message, " pg_") ? "grant the role access to this system catalog"
+              : is_login
+                  ? "grant the role CONNECT on the database"
+                  : "have the database owner run the output of \"electctl store schema ROLE [PREFIX]\"";
+    } else if (str_eq(sqlstate, STR("0A000")) &&
+               (contains(message, "recovery") || contains(message, "standby"))) {
+        /* A standby rejects unlogged tables and serializable transactions as unsupported. */
+        cause = PG_STANDBY;
+        fix = USE_PRIMARY;
     }
     message = str_trim(message);
     if (message.n > 400) {
@@ -120,6 +140,8 @@ static void classify(struct pg_failure *failure, struct str sqlstate, struct str
     pg_failure_set(failure, cause, "%.*s%s%s", STR_ARG(message), fix != NULL ? "; " : "",
                    fix != NULL ? fix : "");
     (void)snprintf(failure->sqlstate, sizeof failure->sqlstate, "%.*s", STR_ARG(sqlstate));
+    failure->rejects_password =
+        fix == fix_password && !contains(message, "certificate") && !contains(message, "GSSAPI");
 }
 
 bool pg_failure_is_denial(const struct pg_failure *failure)
@@ -135,8 +157,7 @@ bool pg_failure_spares_session(const struct pg_failure *failure)
 
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message)
 {
-    classify(failure, str_of(sqlstate != NULL ? sqlstate : ""), str_of(message), PG_TRANSIENT,
-             "have the database owner run the output of \"electctl store schema ROLE [PREFIX]\"");
+    classify(failure, str_of(sqlstate != NULL ? sqlstate : ""), str_of(message), false);
 }
 
 /*
@@ -155,7 +176,7 @@ static const char *find_sqlstate(const char *message)
     return NULL;
 }
 
-void pg_failure_of_login(struct pg_failure *failure, const char *message, bool reached)
+void pg_failure_of_login(struct pg_failure *failure, const char *message)
 {
     const char *sqlstate = find_sqlstate(message);
     const char *address_end = strstr(message, " failed: ");
@@ -167,6 +188,7 @@ void pg_failure_of_login(struct pg_failure *failure, const char *message, bool r
     }
     /* Use only the first line of the message. The others hold generic hints and the source location. */
     classify(failure, sqlstate != NULL ? str_from(sqlstate, SQLSTATE_BYTES) : STR(""),
-             str_from(message, strcspn(message, "\n")), reached ? PG_PERMANENT : PG_TRANSIENT,
-             "grant the role CONNECT on the database");
+             str_from(message, strcspn(message, "\n")), true);
+    /* libpq appends the error of its second attempt, without TLS. */
+    failure->rejects_password = failure->rejects_password || strstr(message, ":  28P01: ") != NULL;
 }

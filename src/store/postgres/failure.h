@@ -18,7 +18,8 @@ enum pg_cause {
 struct pg_failure {
     enum pg_cause cause;
     char sqlstate[6]; /* empty if the server reported none */
-    char text[700];   /* the cause and the fix, on one line */
+    bool rejects_password;
+    char text[700]; /* the cause and the fix, on one line */
 };
 
 void pg_failure_set(struct pg_failure *failure, enum pg_cause cause, const char *format, ...)
@@ -33,8 +34,5 @@ bool pg_failure_spares_session(const struct pg_failure *failure);
 /* Classifies an error on an established connection. `sqlstate` may be NULL. */
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message);
 
-/*
- * Classifies a failed connection attempt from libpq's verbose message. `reached` is true if the server
- * accepted the socket.
- */
-void pg_failure_of_login(struct pg_failure *failure, const char *message, bool reached);
+/* Classifies a failed connection attempt from libpq's verbose message. */
+void pg_failure_of_login(struct pg_failure *failure, const char *message);

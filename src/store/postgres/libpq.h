@@ -15,7 +15,7 @@
     F(conninfoFree) F(conninfoParse) F(consumeInput) F(errorMessage) F(escapeLiteral) F(finish) F(flush) \
     F(fname) F(freemem) F(getResult) F(getvalue) F(isBusy) F(notifies) F(ntuples) F(resultErrorField) \
     F(resultErrorMessage) F(resultStatus) F(sendQuery) F(serverVersion) F(setErrorVerbosity) \
-    F(options) F(setNoticeReceiver) F(setnonblocking) F(socket) F(status)
+    F(options) F(pass) F(user) F(setNoticeReceiver) F(setnonblocking) F(socket) F(status)
 /* clang-format on */
 
 /* libpq.finish is PQfinish, and so on. Valid after libpq_load() has succeeded. */

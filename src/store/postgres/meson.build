@@ -11,6 +11,7 @@ store_postgres_lib = static_library(
     'failure.c',
     'inspect.c',
     'libpq.c',
+    'login_limit.c',
     'peers.c',
     'postgres.c',
     'reconnect.c',

@@ -4,6 +4,9 @@
  * Servers are tried in rounds. A round tries each address of each host once, without pausing. It ends early
  * when a server commits a test write. While one server does not respond, search.c checks the others.
  *
+ * A rejected password does not slow the rounds down. Its logins fail without a connection until login_limit.h
+ * admits the next one, so that a changed password file is noticed in the next round.
+ *
  * libpq's target_session_attrs cannot replace the test write. That option accepts a former primary, and can
  * reject a newly promoted server behind PgBouncer.
  */
