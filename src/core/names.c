@@ -3,6 +3,8 @@
 #include <inttypes.h>
 #include <stdbool.h>
 
+#define SUFFIX_DIGITS_MIN 6
+
 static bool is_kind_char(char c)
 {
     return (c >= 'A' && c <= 'Z') || (c >= 'a' && c <= 'z') || (c >= '0' && c <= '9') || c == '.' ||
@@ -54,4 +56,15 @@ enum err range_check(const char *field, int64_t v, int64_t min, int64_t max, str
 enum err range_check_ms(const char *field, int64_t v, int64_t min, int64_t max, struct error *error)
 {
     return check_bounds(field, v, min, max, " milliseconds", error);
+}
+
+struct str name_stem(struct str candidate)
+{
+    size_t n = candidate.n;
+    while (n > 0 && ((candidate.p[n - 1] >= '0' && candidate.p[n - 1] <= '9') ||
+                     (candidate.p[n - 1] >= 'a' && candidate.p[n - 1] <= 'f'))) {
+        n--;
+    }
+    bool has_suffix = n > 1 && candidate.p[n - 1] == '.' && candidate.n - n >= SUFFIX_DIGITS_MIN;
+    return has_suffix ? str_from(candidate.p, n - 1) : candidate;
 }

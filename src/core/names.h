@@ -29,6 +29,12 @@ enum err name_check_kind(struct str kind, struct error *error) EA_MUST_CHECK;
  */
 enum err name_check(const char *field, struct str name, struct error *error) EA_MUST_CHECK;
 
+/*
+ * Returns a candidate's name without the random suffix that the client libraries append: a dot and at least 6
+ * hexadecimal digits. By default, the rest is the host name.
+ */
+struct str name_stem(struct str candidate);
+
 /* Checks that min <= v <= max. The error message states the field, the value and the bounds. */
 enum err range_check(const char *field, int64_t v, int64_t min, int64_t max,
                      struct error *error) EA_MUST_CHECK;

@@ -14,6 +14,9 @@
 #include "base/error.h"
 #include "core/request.h"
 
+/* `electctl elect step-down` is a handover with drain to this placeholder, which then resigns. */
+#define STEP_DOWN_NAME "electctl/step-down"
+
 enum peer_message_type {
     /*
      * Asks the leader to step down for `candidate`. The candidate has a better priority or is the target of a

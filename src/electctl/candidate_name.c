@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/names.h"
 #include "electctl/output.h"
 
 /*
@@ -12,15 +13,9 @@
  */
 #define LIVE_S 25
 
-#define SUFFIX_DIGITS_MIN 6
-
 struct str candidate_name_stem(const char *candidate)
 {
-    const char *dot = strrchr(candidate, '.');
-    size_t digits = dot != NULL && dot != candidate ? strspn(dot + 1, "0123456789abcdef") : 0;
-    return digits >= SUFFIX_DIGITS_MIN && dot[1 + digits] == '\0'
-               ? str_from(candidate, (size_t)(dot - candidate))
-               : str_of(candidate);
+    return name_stem(str_of(candidate));
 }
 
 bool candidate_name_matches(const char *candidate, const char *name)

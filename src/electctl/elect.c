@@ -11,11 +11,11 @@
 
 #include "base/mem.h"
 #include "core/names.h"
+#include "core/peer_message.h"
 #include "electctl/candidate_name.h"
 #include "electctl/output.h"
 
 #define PAGE_SIZE         100
-#define STEP_DOWN_NAME    "electctl/step-down"
 #define STEP_DOWN_TERM_MS 10000
 /*
  * The extra request timeout for a handover with --drain. If the leader is unresponsive, the handover waits
@@ -310,7 +310,8 @@ static enum outcome check_placeholder(struct ctl_session *session)
 
 /*
  * Makes the leader step down by handing its lease over to a placeholder candidate, with a drain timeout. The
- * placeholder then resigns. This works with every client that supports handovers.
+ * placeholder then resigns. This works with every client that supports handovers. Agents recognize the
+ * placeholder's name, and leave the vacancy to another replica (scheduler/DESIGN.md, H2).
  */
 int command_step_down(const struct invocation *invocation)
 {

@@ -1,7 +1,17 @@
 scheduler_deps = [store_dep, net_dep, core_dep, base_dep]
 scheduler_lib = static_library(
   'scheduler',
-  files('peers.c', 'queue.c', 'remote.c', 'scheduler.c', 'succession.c', 'wait_queue.c', 'waiter.c', 'withdrawal.c'),
+  files(
+    'departure.c',
+    'peers.c',
+    'queue.c',
+    'remote.c',
+    'scheduler.c',
+    'succession.c',
+    'wait_queue.c',
+    'waiter.c',
+    'withdrawal.c',
+  ),
   include_directories: src_inc,
   dependencies: scheduler_deps,
 )

@@ -49,6 +49,21 @@ static struct waiter *find_leader(const struct scheduler *scheduler, const struc
     return leader;
 }
 
+struct departure *peers_note_departure(struct scheduler *scheduler, const struct peer_message *handover,
+                                       struct str leader, struct mono now)
+{
+    const struct waiter *holder = find_leader(scheduler, handover);
+    struct str name = holder != NULL ? holder->candidacy.candidate : leader;
+    departures_expire(&scheduler->departures, now);
+    struct departure *departure = departure_put(&scheduler->departures, handover, now);
+    if (departure != NULL && name.n > 0) {
+        departure->is_local = true;
+        departure_note_lease(&scheduler->departures, handover->kind, handover->election, name,
+                             handover->token);
+    }
+    return departure;
+}
+
 /* --- Completed handovers --- */
 
 static uint64_t hash_handover(const struct scheduler *scheduler, const struct peer_message *message)
@@ -162,6 +177,11 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     uv_mutex_lock(&scheduler->lock);
     struct peer_message step_down = announcement_of(waiter, PEER_STEP_DOWN, lease->token, now);
     struct peer_message query = step_down;
+    if (waiter->drain_ms > 0) {
+        (void)peers_note_departure(scheduler, &step_down, STR(""), now);
+    }
+    departure_note_lease(&scheduler->departures, step_down.kind, step_down.election, lease->leader,
+                         lease->token);
     bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
     /*
      * A namesake is a candidate that waits at this agent and has the same name as the lease's leader. A
@@ -266,6 +286,9 @@ static bool on_step_down(struct scheduler *scheduler, const struct peer_message 
 {
     struct waiter *leader = find_leader(scheduler, message);
     bool is_remote = record_announcement(scheduler, message, now);
+    if (message->by_handover) {
+        (void)peers_note_departure(scheduler, message, STR(""), now);
+    }
     if (!message->by_handover && leader == NULL && was_handed_over(scheduler, message, now)) {
         reply->type = PEER_TAKE_OVER;
         reply->by_handover = true;

@@ -41,6 +41,12 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease);
  */
 void peers_retract(const struct waiter *waiter, bool elected);
 /*
+ * Records the handover with drain in a PEER_STEP_DOWN message. `leader` is the lease's holder if this agent is
+ * telling it to stop, and otherwise empty. Unlike the other functions, this one requires the scheduler's lock.
+ */
+struct departure *peers_note_departure(struct scheduler *scheduler, const struct peer_message *handover,
+                                       struct str leader, struct mono now);
+/*
  * Sends PEER_TAKE_OVER to notify the target of a handover that it now has the lease. Also records the
  * handover, so that this agent can send the message again if the target missed it.
  */

@@ -188,6 +188,56 @@ void queue_set_successor(struct waiter *waiter, uint64_t token)
 
 /* --- Choosing the next store operation --- */
 
+static struct departure *departure_of(const struct waiter *waiter)
+{
+    return departure_find(&scheduler_of(waiter)->departures, waiter->candidacy.kind,
+                          waiter->candidacy.election);
+}
+
+static int64_t pause_ms(const struct waiter *waiter, const struct departure *departure)
+{
+    return waiter->is_handover ? 0
+                               : departure_pause_ms(&scheduler_of(waiter)->departures, departure,
+                                                    waiter->candidacy.candidate, waiter->work->past);
+}
+
+/* Returns the first of the waiters with the shortest pause, in the queue that `waiter` is in. */
+static struct waiter *find_next(const struct waiter *waiter, const struct departure *departure)
+{
+    struct waiter *next =
+        queue_first(&scheduler_of(waiter)->queues, waiter->candidacy.kind, waiter->candidacy.election);
+    int64_t shortest_ms = pause_ms(next, departure);
+    for (struct waiter *at = queue_next(next); at != NULL && shortest_ms > 0; at = queue_next(at)) {
+        int64_t ms = pause_ms(at, departure);
+        if (ms < shortest_ms) {
+            next = at;
+            shortest_ms = ms;
+        }
+    }
+    return next;
+}
+
+bool queue_is_next(const struct waiter *waiter)
+{
+    const struct departure *departure = waiter->entry.queue != NULL ? departure_of(waiter) : NULL;
+    return departure != NULL ? find_next(waiter, departure) == waiter : wait_queue_is_first(&waiter->entry);
+}
+
+/*
+ * Only the first waiter is notified of a vacancy. If another waiter campaigns in its place, this function
+ * passes the notification on and returns true.
+ */
+static bool delegate_to_next(const struct waiter *waiter)
+{
+    if (!wait_queue_is_first(&waiter->entry) || queue_is_next(waiter)) {
+        return false;
+    }
+    struct waiter *next = find_next(waiter, departure_of(waiter));
+    next->saw_vacancy = true;
+    queue_wake(next);
+    return true;
+}
+
 /*
  * Lets the target of a handover campaign even if it is not first in the queue. The target must be waiting at
  * this agent. There are two cases:
@@ -239,7 +289,12 @@ static struct remote_candidate *find_preferred_remote(const struct waiter *waite
 struct mono queue_yields_until(const struct waiter *waiter)
 {
     const struct remote_candidate *remote = find_preferred_remote(waiter);
-    return remote != NULL ? remote->reserved_until : (struct mono){0};
+    struct mono until = remote != NULL ? remote->reserved_until : (struct mono){0};
+    if (waiter->is_handover || waiter->is_handover_target) {
+        return until;
+    }
+    return mono_max(until, departure_paused_until(&scheduler_of(waiter)->departures, departure_of(waiter),
+                                                  waiter->candidacy.candidate, waiter->work->past));
 }
 
 /*
@@ -257,7 +312,8 @@ struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agen
     struct scheduler *scheduler = scheduler_of(waiter);
     struct queue_action action = {.should_campaign = false};
     uv_mutex_lock(&scheduler->lock);
-    bool is_eligible = waiter->is_handover_target || wait_queue_is_first(&waiter->entry);
+    departures_expire(&scheduler->departures, loop_now(waiter->worker->loop));
+    bool is_eligible = waiter->is_handover_target || queue_is_next(waiter);
     if (is_active_agent && waiter->entry.queue != NULL) {
         action.offered_token = waiter->offered_token;
         if (waiter->offered_token != 0) {
@@ -285,17 +341,22 @@ struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent)
     struct scheduler *scheduler = scheduler_of(waiter);
     struct mono now = loop_now(waiter->worker->loop);
     uv_mutex_lock(&scheduler->lock);
-    bool is_next = is_active_agent && (waiter->saw_vacancy || wait_queue_is_first(&waiter->entry)) &&
+    bool is_open = is_active_agent &&
+                   (waiter->saw_vacancy || wait_queue_is_first(&waiter->entry) || queue_is_next(waiter)) &&
                    !is_blocked_by_handover(scheduler, waiter) && !delegate_to_target(scheduler, waiter);
+    if (is_open && !waiter->is_handover) {
+        departure_note_vacancy(departure_of(waiter), now);
+    }
+    bool is_next = is_open && (waiter->is_handover_target || !delegate_to_next(waiter));
     struct remote_candidate *remote = is_next ? find_preferred_remote(waiter) : NULL;
     if (remote != NULL && remote->reserved_until.us == MONO_NEVER.us) {
         remote->reserved_until = mono_add_ms(now, remote->is_handover ? YIELD_HANDOVER_MS : YIELD_MS);
     }
-    bool yields = remote != NULL && mono_before(now, remote->reserved_until);
-    struct mono until = yields ? remote->reserved_until : MONO_NEVER;
+    struct mono until = is_next ? queue_yields_until(waiter) : (struct mono){0};
+    bool yields = mono_before(now, until);
     waiter->saw_vacancy = is_next && !yields;
     uv_mutex_unlock(&scheduler->lock);
-    return until;
+    return yields ? until : MONO_NEVER;
 }
 
 void queue_note_lock_delay(struct waiter *waiter, struct mono until)
@@ -321,7 +382,7 @@ struct queue_status queue_get_status(struct waiter *waiter)
 {
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
-    bool first = wait_queue_is_first(&waiter->entry);
+    bool first = wait_queue_is_first(&waiter->entry) || queue_is_next(waiter);
     struct queue_status status = {
         .is_first = first,
         .was_woken =

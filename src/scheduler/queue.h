@@ -10,6 +10,7 @@
 #include <stdatomic.h>
 #include <uv.h>
 
+#include "scheduler/departure.h"
 #include "scheduler/remote.h"
 #include "scheduler/waiter.h"
 
@@ -60,6 +61,7 @@ struct scheduler {
     struct wait_queues abandoned; /* Waiters whose client left during a store operation. */
     struct remote_table remote_waiters;
     struct remote_table remote_handovers;
+    struct departures departures;
     struct {
         uint64_t hash;
         struct mono at;
@@ -96,10 +98,16 @@ struct waiter *queue_find_challenger(const struct scheduler *scheduler, const st
 /* Returns whether a candidate with this priority, waiting since `since`, should preempt the leader. */
 bool queue_outranks(const struct waiter *leader, int32_t priority, struct mono since);
 /*
- * When an election becomes vacant, a preferred candidate at another agent gets a head start. Returns the time
- * at which that head start ends, so that this waiter can campaign. Two results are special:
+ * Returns whether the waiter is the one that campaigns for its queue. That is the first waiter, unless it
+ * pauses after a step-down and another waiter does not.
+ */
+bool queue_is_next(const struct waiter *waiter);
+/*
+ * When an election becomes vacant, a preferred candidate at another agent gets a head start. After a step-down,
+ * so do the other replicas. Returns the time at which that head start ends, so that this waiter can campaign.
+ * Two results are special:
  *
- *  0           campaign now, because no preferred candidate waits at another agent
+ *  0           campaign now, because no candidate gets a head start
  *  MONO_NEVER  keep waiting, because the head start begins only when a vacancy is seen
  */
 struct mono queue_yields_until(const struct waiter *waiter);
@@ -144,7 +152,7 @@ struct queue_action {
 struct queue_action queue_next_action(struct waiter *waiter, bool is_active_agent);
 
 struct queue_status {
-    bool is_first; /* The waiter is first in its queue, so it must poll the store. */
+    bool is_first; /* The waiter is first in its queue or campaigns next, so it must poll the store. */
     /*
      * True if the waiter must act again immediately. During its last store operation, either a lease was
      * offered to it or the election became vacant.
@@ -154,9 +162,8 @@ struct queue_status {
 struct queue_status queue_get_status(struct waiter *waiter);
 
 /*
- * Call when the waiter has found the election vacant. A preferred candidate at another agent gets a short
- * time to campaign first. Returns the end of that time, or MONO_NEVER if the waiter has no such candidate to
- * wait for.
+ * Call when the waiter has found the election vacant. Begins the head start of queue_yields_until(). Returns
+ * its end, or MONO_NEVER if the waiter has no candidate to wait for.
  */
 struct mono queue_note_vacancy(struct waiter *waiter, bool is_active_agent);
 /*

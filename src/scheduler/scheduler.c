@@ -7,6 +7,8 @@
 #include "scheduler/withdrawal.h"
 
 #define LISTED_WAITERS_MAX 64 /* Maximum number of local waiters in the result of an OP_INFO. */
+/* Added to a drain timeout, for the time until the leader has received the rejection of its renewal. */
+#define DRAIN_MARGIN_MS 500
 
 /* --- Inputs from the store --- */
 
@@ -29,10 +31,15 @@ static void notify_leaders(struct scheduler *scheduler, const struct election_ev
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event)
 {
     bool has_ended = event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER;
-    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0) {
+    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0 && scheduler->departures.n == 0) {
         return;
     }
     uv_mutex_lock(&scheduler->lock);
+    if (scheduler->departures.n > 0) {
+        /* This can be any worker's thread, so the cached time of a loop is not available. */
+        struct mono now = clock_mono(loop_clock(scheduler->workers[0].loop));
+        departure_note_event(&scheduler->departures, event, now);
+    }
     struct waiter *first = queue_first(&scheduler->queues, event->kind, event->election);
     if (first != NULL && (has_ended || first->is_handover)) {
         first->saw_vacancy = first->saw_vacancy || has_ended;
@@ -78,15 +85,33 @@ static void note_renewal(struct waiter *leader, const struct election_request *r
     }
 }
 
+/*
+ * Returns whether the request is a campaign that must leave the election to another replica after a step-down.
+ * The campaign does not read the lease first, so it counts as a vacancy. The caller holds the lock.
+ */
+static bool is_paused(const struct scheduler *scheduler, const struct election_request *request,
+                      struct mono now)
+{
+    const struct departures *table = &scheduler->departures;
+    struct departure *departure = departure_find(table, request->kind, request->election);
+    if (request->op != OP_CAMPAIGN ||
+        departure_pause_ms(table, departure, request->candidate, request->past) == 0) {
+        return false;
+    }
+    departure_note_vacancy(departure, now);
+    return mono_before(now, departure_paused_until(table, departure, request->candidate, request->past));
+}
+
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now)
 {
-    if (scheduler->n_guarded == 0 && scheduler->remote_handovers.n == 0) {
+    if (scheduler->n_guarded == 0 && scheduler->remote_handovers.n == 0 && scheduler->departures.n == 0) {
         return MONO_NEVER;
     }
     uv_mutex_lock(&scheduler->lock);
     struct mono until = MONO_NEVER;
     remote_expire(&scheduler->remote_handovers, now);
+    departures_expire(&scheduler->departures, now);
     const struct waiter *first = queue_first(&scheduler->queues, request->kind, request->election);
     bool has_local_handover =
         first != NULL && first->is_handover && !str_eq(first->candidacy.candidate, request->candidate);
@@ -103,11 +128,62 @@ struct mono scheduler_allow(struct scheduler *scheduler, const struct election_r
          * rejects its request.
          */
         until = leader != NULL ? mono_add_ms(now, first->drain_ms) : now;
-    } else if (has_remote_handover && leader == NULL) {
+    } else if (leader == NULL && (has_remote_handover || is_paused(scheduler, request, now))) {
         until = now;
     }
     uv_mutex_unlock(&scheduler->lock);
     return until;
+}
+
+/*
+ * Describes the handover that rejects this renewal. Its drain_ms is 0 if there is none, or if the leader's
+ * Hold stream keeps the lease alive. The caller holds the lock.
+ */
+static struct peer_message rejecting_handover(const struct scheduler *scheduler,
+                                              const struct election_request *request, struct mono now)
+{
+    struct peer_message handover = {.kind = request->kind, .election = request->election};
+    const struct waiter *local = queue_first(&scheduler->queues, request->kind, request->election);
+    struct waiter *leaders = queue_first(&scheduler->leaders, request->kind, request->election);
+    if (queue_find(leaders, request->candidate) != NULL) {
+        return handover;
+    }
+    if (local != NULL && local->is_handover) {
+        handover.candidate = local->candidacy.candidate;
+        handover.drain_ms = local->drain_ms;
+    } else if (remote_blocks(&scheduler->remote_handovers, request, now)) {
+        const struct remote_candidate *remote =
+            remote_first(&scheduler->remote_handovers, request->kind, request->election);
+        handover.candidate = remote->candidate;
+        handover.drain_ms = remote->drain_ms;
+    }
+    return handover;
+}
+
+int64_t scheduler_drain_term_ms(struct scheduler *scheduler, const struct election_request *request,
+                                struct mono now)
+{
+    uv_mutex_lock(&scheduler->lock);
+    const struct departure *departure =
+        departure_find(&scheduler->departures, request->kind, request->election);
+    bool has_begun = departure != NULL && departure->is_extended && request->token <= departure->token;
+    int64_t drain_ms = has_begun ? 0 : rejecting_handover(scheduler, request, now).drain_ms;
+    uv_mutex_unlock(&scheduler->lock);
+    return drain_ms > 0 ? drain_ms + DRAIN_MARGIN_MS : 0;
+}
+
+void scheduler_drain_began(struct scheduler *scheduler, const struct election_request *request,
+                           struct mono now)
+{
+    uv_mutex_lock(&scheduler->lock);
+    struct peer_message handover = rejecting_handover(scheduler, request, now);
+    handover.token = request->lease.token;
+    struct departure *departure =
+        handover.drain_ms > 0 ? peers_note_departure(scheduler, &handover, request->candidate, now) : NULL;
+    if (departure != NULL) {
+        departure->is_extended = true;
+    }
+    uv_mutex_unlock(&scheduler->lock);
 }
 
 /*
@@ -238,6 +314,7 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
     wait_queues_init(&scheduler->abandoned, seed);
     remote_init(&scheduler->remote_waiters, seed);
     remote_init(&scheduler->remote_handovers, seed);
+    departures_init(&scheduler->departures, seed, options->is_private);
     for (unsigned i = 0; i < options->n_workers; i++) {
         scheduler->workers[i] = (struct scheduler_worker){
             .scheduler = scheduler, .loop = options->loops[i], .store = options->store, .index = i};
@@ -262,6 +339,7 @@ bool scheduler_is_busy(struct scheduler *scheduler, unsigned index)
 
 void scheduler_free(struct scheduler *scheduler)
 {
+    departures_fini(&scheduler->departures);
     remote_fini(&scheduler->remote_handovers);
     remote_fini(&scheduler->remote_waiters);
     wait_queues_fini(&scheduler->abandoned);

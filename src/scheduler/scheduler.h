@@ -20,6 +20,7 @@ struct scheduler_options {
     struct loop *const *loops;
     unsigned n_workers;
     int64_t operation_timeout_ms;
+    bool is_private;               /* The agent serves only one replica, as under `exec`. */
     bool (*is_active)(void *user); /* Returns false on a standby agent, which elects no leaders. */
     /* Optional. Called on a waiter's worker thread after it has campaigned or read the leader. */
     void (*on_attempt)(void *user, const struct election_request *request, struct mono now);
@@ -41,11 +42,20 @@ void scheduler_message(struct scheduler *scheduler, struct str text);
 
 /*
  * Call before submitting a client's campaign or renewal. Returns an upper limit for the lease deadline in the
- * response. A limit applies while the client is draining, and during a handover to another candidate. At all
- * other times the result is MONO_NEVER.
+ * response. A limit applies while the client is draining, during a handover to another candidate, and to a
+ * campaign that pauses after a step-down. At all other times the result is MONO_NEVER.
  */
 struct mono scheduler_allow(struct scheduler *scheduler, const struct election_request *request,
                             struct mono now);
+/*
+ * Call before rejecting a renewal because of scheduler_allow(). The rejection tells the leader to stop, so its
+ * drain timeout begins now. If the result is positive, first renew the lease in the store with that term, and
+ * call scheduler_drain_began() if that succeeds (DESIGN.md, H1).
+ */
+int64_t scheduler_drain_term_ms(struct scheduler *scheduler, const struct election_request *request,
+                                struct mono now);
+void scheduler_drain_began(struct scheduler *scheduler, const struct election_request *request,
+                           struct mono now);
 /*
  * Keeps the scheduler from resigning request->lease. Call this function before telling a candidate that it
  * already holds that lease.

@@ -457,8 +457,11 @@ void waiter_init(struct waiter *waiter, struct scheduler_worker *worker,
 void waiter_begin(struct waiter *waiter, int64_t waited_ms)
 {
     struct scheduler_worker *worker = waiter->worker;
-    *waiter->work = (struct waiter_work){
-        .waiter = waiter, .timer.fire = on_timer, .task.run = on_settle, .earlier_wait_ms = waited_ms};
+    *waiter->work = (struct waiter_work){.waiter = waiter,
+                                         .timer.fire = on_timer,
+                                         .task.run = on_settle,
+                                         .earlier_wait_ms = waited_ms,
+                                         .past = waiter->request->past};
     waiter->saw_vacancy = false;
     waiter->is_handover_target = false;
     waiter->offered_token = 0;
@@ -502,8 +505,7 @@ bool waiter_may_campaign(struct waiter *waiter)
     struct scheduler *scheduler = scheduler_of(waiter);
     uv_mutex_lock(&scheduler->lock);
     bool is_allowed =
-        wait_queue_is_first(&waiter->entry) &&
-        !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
+        queue_is_next(waiter) && !mono_before(loop_now(waiter->worker->loop), queue_yields_until(waiter)) &&
         !remote_blocks(&scheduler->remote_handovers, waiter->request, loop_now(waiter->worker->loop));
     uv_mutex_unlock(&scheduler->lock);
     return is_allowed;
