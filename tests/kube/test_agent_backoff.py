@@ -66,12 +66,24 @@ def test_a_waiting_read_does_not_delay_a_renewal(agent, kube, clock):
 
 
 def test_rejected_renewals_do_not_extend_a_pause_forever(agent, kube, clock):
-    kube.fault(verb="update", name="e0", status=429, retry_after=30)
+    kube.fault(verb="update", status=429, retry_after=30)
     for _ in range(3):
-        assert clock.call(extend, agent, "e0", "leader", TERM)[0] == 412
-        assert read(agent, "e1")[0] == 412
+        for election in ELECTIONS[:3]:
+            assert clock.call(extend, agent, election, "leader", TERM)[0] == 412
+        assert read(agent, "e3")[0] == 412
         clock.advance(21, step=1)
-    assert clock.call(read, agent, "e1")[0] == 200
+    assert clock.call(read, agent, "e3")[0] == 200
+
+
+def test_a_few_rejected_renewals_do_not_delay_a_failover(agent, kube, clock):
+    assert campaign(agent, "job", "crashed", 8000)[1]["elected"]
+    fault = kube.fault(verb="update", name="e0", status=429, retry_after=4)
+    for _ in range(5):
+        clock.advance(2, step=1)
+        for election in reversed(ELECTIONS):
+            assert clock.call(extend, agent, election, "leader", TERM)[0] == (412 if election == "e0" else 200)
+    assert fault.hits >= 5 and clock.call(campaign, agent, "job", "successor", TERM)[1].get("elected")
+    assert not says(agent, THROTTLING)
 
 
 def requests_under_load(agent, kube, clock, seconds):

@@ -3,7 +3,9 @@
  * request does not reduce the load, because the next request starts immediately. Two rules hold an attempt
  * back:
  *
- *  - After a 429, requests of normal priority wait until Retry-After has passed.
+ *  - After a 429, requests of normal priority wait until Retry-After has passed. Other requests continue
+ *    during that pause, so their 429s count only after several failures in a row. Otherwise a few rejected
+ *    renewals would sustain the pause while the server handles most requests.
  *  - After several failures in a row, one attempt is sent per second. The first success releases the others.
  *
  * Reads and writes are counted separately, because a server can reject all writes and still serve reads.
@@ -167,12 +169,13 @@ void kube_backoff_record_failure(struct kube_transfer *t)
     if (!backoff->enabled) {
         return;
     }
-    if (t->request->status == KUBE_STATUS_THROTTLED) {
-        start_pause(kube, t->request);
-    }
     bool was_failing = kube_is_failing(kube);
     backoff->causes[direction] = t->request->error;
     backoff->failures[direction] += is_failing(backoff, direction) ? 0 : 1;
+    if (t->request->status == KUBE_STATUS_THROTTLED &&
+        (t->request->priority == KUBE_NORMAL || kube_is_failing(kube))) {
+        start_pause(kube, t->request);
+    }
     if (!was_failing && kube_is_failing(kube)) {
         backoff->interval_ms = INTERVAL_FIRST_MS;
         start_interval(kube);
