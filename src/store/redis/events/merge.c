@@ -56,7 +56,9 @@ struct merge_item {
     struct wheel_entry timer;
     bool known;
     bool has_leader;
+    bool has_resigned; /* the last reported lease ended by resignation, so no read can restore it */
     bool reading;
+    bool is_read_stale; /* a lease was reported after the current read began */
     uint64_t token;
     /*
      * The fencing token of a lease whose resignation was dropped because the `pending` list was full. When
@@ -262,7 +264,8 @@ static void end_lease(struct merge *merge, struct merge_item *item, enum electio
                       struct wall at)
 {
     item->has_leader = false;
-    emit_event(merge, item, item->resigned_token == item->token ? ACTION_RESIGNED : action, leader_of(item),
+    item->has_resigned = action == ACTION_RESIGNED || item->resigned_token == item->token;
+    emit_event(merge, item, item->has_resigned ? ACTION_RESIGNED : action, leader_of(item),
                (struct str){NULL, 0}, item->token, at);
 }
 
@@ -295,6 +298,7 @@ static void begin_lease(struct merge *merge, struct merge_item *item, enum elect
     item->known = true;
     item->has_leader = true;
     item->token = token;
+    item->is_read_stale = true;
 }
 
 static void apply(struct merge *merge, struct merge_item *item, const struct merge_change *change,
@@ -494,6 +498,8 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
          * event with that token as a duplicate, so make them reread the election.
          */
         report_lag(merge, item);
+    } else if (lease->token == item->token && !item->has_leader && item->has_resigned) {
+        return true;
     } else if (is_new_lease) {
         begin_lease(merge, item, ACTION_ELECTED, lease->leader, (struct str){NULL, 0}, lease->token,
                     now.wall);
@@ -507,13 +513,22 @@ static bool apply_leader(struct merge *merge, struct merge_item *item, struct me
     return true;
 }
 
-static void apply_vacancy(struct merge *merge, struct merge_item *item, struct merge_now now)
+/* Returns false if the read should be repeated, because it has released the report of a newer lease. */
+static bool apply_vacancy(struct merge *merge, struct merge_item *item, struct merge_now now)
 {
     reconcile_pending(item, now, 0, STR(""));
     emit_confirmed(merge, item, now.mono);
-    if (item->has_leader) {
+    if (item->has_leader && !item->is_read_stale) {
         end_lease(merge, item, ACTION_EXPIRED, earlier(now.wall, item->expires_at));
     }
+    return !item->has_leader;
+}
+
+/* Returns true if the read has found the last reported lease, or one with a higher fencing token. */
+static bool is_current(const struct merge_item *item, const struct merge_lease *lease)
+{
+    return lease->result == MERGE_HAS_LEADER && lease->token >= item->token &&
+           !contradicts(item, lease->token, lease->leader);
 }
 
 void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item *item,
@@ -523,13 +538,15 @@ void merge_on_read(struct merge *merge, struct merge_now now, struct merge_item 
     item->reading = false;
     item->read_at = MONO_NEVER;
     bool decided = false;
-    if (lease->result == MERGE_HAS_LEADER) {
+    bool is_usable = !item->is_read_stale || is_current(item, lease);
+    if (is_usable && lease->result == MERGE_HAS_LEADER) {
         decided = apply_leader(merge, item, now, lease);
-    } else if (lease->result == MERGE_VACANT) {
-        apply_vacancy(merge, item, now);
-        decided = true;
+    } else if (is_usable && lease->result == MERGE_VACANT) {
+        decided = apply_vacancy(merge, item, now);
     }
-    if (!decided || item->pending != NULL) {
+    if (!decided && item->is_read_stale) {
+        item->read_at = mono_add_ms(now.mono, CONFIRM_WAIT_MS);
+    } else if (!decided || item->pending != NULL) {
         item->read_at = mono_add_ms(now.mono, RETRY_MS);
     }
     schedule(merge, item, now.mono);
@@ -542,10 +559,15 @@ void merge_track(struct merge *merge, struct merge_now now, struct str kind, str
         return;
     }
     struct merge_item *item = find_or_add(merge, kind, election);
-    if (item != NULL && !item->reading && (!item->known || lease->token >= item->token)) {
-        (void)apply_leader(merge, item, now, lease);
-        schedule(merge, item, now.mono);
+    if (item == NULL || item->reading || lease->token < item->token) {
+        return;
     }
+    if (lease->token > item->token || (item->has_leader && is_current(item, lease))) {
+        (void)apply_leader(merge, item, now, lease);
+    } else { /* The client's read may be older than the last report, so only a new read can correct it. */
+        item->read_at = mono_min(item->read_at, now.mono);
+    }
+    schedule(merge, item, now.mono);
 }
 
 /* --- Timers --- */
@@ -581,6 +603,7 @@ static void on_item_timer(struct merge *merge, struct merge_item *item, struct m
         return;
     }
     item->reading = true;
+    item->is_read_stale = false;
     if (!merge->hooks.read(merge->hooks.arg, item, item->key.kind, item->key.election)) {
         item->reading = false;
         item->read_at = mono_add_ms(now.mono, BUSY_RETRY_MS);

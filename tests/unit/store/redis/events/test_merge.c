@@ -428,6 +428,67 @@ static void only_whole_notices_are_read(void **state)
     }
 }
 
+static void track(struct table *t, const char *leader, uint64_t token)
+{
+    merge_track(
+        &t->merge, t->now, STR("default"), STR("e"),
+        &(struct merge_lease){MERGE_HAS_LEADER, str_of(leader), token, mono_add_ms(t->now.mono, 500)});
+}
+
+static void read_that_is_overtaken_by_an_election_is_repeated(void **state)
+{
+    struct table *t = *state;
+    const struct merge_lease stale[] = {
+        {MERGE_VACANT}, {MERGE_HAS_LEADER, STR("foreign"), 0}, {MERGE_HAS_LEADER, STR("undone"), 8}};
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    for (unsigned i = 0; i < 3; i++) {
+        advance_ms(t, TERM_MS);
+        heard_by_two(t, ACTION_ELECTED, "B", 6 + i);
+        t->told[0] = '\0';
+        answer(t, stale[i].result, stale[i].leader.p, stale[i].token, 0);
+        advance_ms(t, 100);
+        answer(t, MERGE_HAS_LEADER, "B", 6 + i, TERM_MS);
+        expect(t, "");
+        assert_int_equal(t->lags, 0);
+    }
+}
+
+static void vacancy_does_not_end_a_lease_that_waited_behind_a_resignation(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    heard(t, 0, ACTION_RESIGNED, "A", 5);
+    advance_ms(t, 100);
+    heard_by_two(t, ACTION_ELECTED, "B", 6);
+    expect(t, "elected A 5 after P; ");
+    answer(t, MERGE_VACANT, "", 0, 0);
+    expect(t, "resigned A 5; elected B 6 after A; ");
+}
+
+static void read_does_not_restore_a_resigned_lease(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    advance_ms(t, TERM_MS);
+    heard_by_two(t, ACTION_RESIGNED, "A", 5);
+    answer(t, MERGE_HAS_LEADER, "A", 5, TERM_MS);
+    track(t, "A", 5);
+    expect(t, "elected A 5 after P; resigned A 5; ");
+}
+
+static void expired_lease_is_restored_only_by_a_new_read(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    advance_ms(t, TERM_MS);
+    answer(t, MERGE_VACANT, "", 0, 0);
+    track(t, "A", 5);
+    expect(t, "elected A 5 after P; expired A 5; ");
+    advance_ms(t, 1);
+    answer(t, MERGE_HAS_LEADER, "A", 5, TERM_MS);
+    expect(t, "elected A 5 after A; ");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -454,6 +515,10 @@ int main(void)
         TEST(a_foreign_leader_ends_a_tenure_of_ours),
         TEST(an_election_without_a_leader_is_forgotten_after_a_minute),
         TEST(hints_of_a_lying_node_are_bounded),
+        TEST(read_that_is_overtaken_by_an_election_is_repeated),
+        TEST(vacancy_does_not_end_a_lease_that_waited_behind_a_resignation),
+        TEST(read_does_not_restore_a_resigned_lease),
+        TEST(expired_lease_is_restored_only_by_a_new_read),
         TEST(only_whole_notices_are_read),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
