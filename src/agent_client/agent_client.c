@@ -175,10 +175,17 @@ void agent_watch_stop(struct agent_watch *watch)
 
 /* --- calls --- */
 
-/* Returns true if executing the request twice has the same effect as executing it once. */
-static bool is_idempotent(const struct election_request *request)
+static bool is_withdrawal(const struct agent_call *call)
 {
+    return call->request->op == OP_RESIGN && call->fields.campaign_id != 0;
+}
+
+/* Returns true if executing the request twice has the same effect as executing it once. */
+static bool is_idempotent(const struct agent_call *call)
+{
+    const struct election_request *request = call->request;
     return request->op == OP_GET || request->op == OP_GET_CHECKPOINT || request->op == OP_SET_CHECKPOINT ||
+           is_withdrawal(call) ||
            ((request->op == OP_RENEW || request->op == OP_RESIGN) && request->token != 0);
 }
 
@@ -195,7 +202,7 @@ static void send_request(struct agent_call *call)
      * If the request can be retried, give this attempt only half of the remaining time. If this agent does
      * not respond, the other half is left for trying another agent.
      */
-    bool last = ++call->tries >= http_client_servers(client->http_client) || !is_idempotent(request);
+    bool last = ++call->tries >= http_client_servers(client->http_client) || !is_idempotent(call);
     struct mono deadline =
         last ? request->deadline : mono_add_us(call->sent, mono_sub(request->deadline, call->sent) / 2);
     const char *method = agent_request_encode(request, &call->fields, &path, &json);
@@ -203,8 +210,8 @@ static void send_request(struct agent_call *call)
                                        .path = buf_str(&path),
                                        .json = buf_str(&json),
                                        .deadline = deadline,
-                                       .idempotent = is_idempotent(request) || request->op == OP_CAMPAIGN,
-                                       .caller_retries = is_idempotent(request),
+                                       .idempotent = is_idempotent(call) || request->op == OP_CAMPAIGN,
+                                       .caller_retries = is_idempotent(call),
                                        .done = on_response,
                                        .user = call};
     http_send(client->http_client, &call->http);
@@ -269,8 +276,7 @@ static bool retry_or_report(struct agent_call *call, enum err err, const char *m
      * Authentication errors are retried too, because another agent may already have loaded a rotated bearer
      * token.
      */
-    if (err != EA_INVALID && is_idempotent(call->request) &&
-        call->tries < http_client_servers(client->http_client) &&
+    if (err != EA_INVALID && is_idempotent(call) && call->tries < http_client_servers(client->http_client) &&
         mono_before(loop_refresh(client->options.http.loop), call->request->deadline)) {
         send_request(call);
         return true;
@@ -289,10 +295,12 @@ static void on_response(struct http_request *http)
     bool decided = err == EA_OK || err == EA_NOT_FOUND || err == EA_HELD;
     call->outcome_unknown =
         http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
-    if (decided) {
-        set_state(call->client, AGENT_CLIENT_HEALTHY, EA_OK, "");
-    } else if (retry_or_report(call, err, response.message)) {
+    if (!decided && retry_or_report(call, err, response.message)) {
         return;
+    }
+    /* A withdrawal follows a failed campaign, and does not show that campaigns succeed again. */
+    if (decided && !is_withdrawal(call)) {
+        set_state(call->client, AGENT_CLIENT_HEALTHY, EA_OK, "");
     }
     election_request_clear(request, err, decided ? STR("") : str_of(call->client->reason));
     if (err == EA_OK) {

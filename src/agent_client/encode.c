@@ -69,11 +69,13 @@ static void add_body(struct buf *json, const struct election_request *request,
     }
     if (op == OP_CAMPAIGN) {
         add_token(json, "past", request->past);
+        add_token(json, "campaign_id", fields->campaign_id);
         add_number(json, "wait", fields->wait_ms);
         add_number(json, "waited", fields->waited_ms);
         buf_add_str(json, fields->exclusive ? STR(",\"exclusive\":true") : STR(""));
     } else {
         add_token(json, "token", request->token);
+        add_token(json, "withdraw", op == OP_RESIGN ? fields->campaign_id : 0);
         add_text(json, "from", request->from);
         add_text(json, "value", request->checkpoint);
         add_number(json, "retries", fields->retries);

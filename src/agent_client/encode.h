@@ -5,7 +5,18 @@
 #pragma once
 
 #include "base/buf.h"
+#include "base/hlc.h"
+#include "base/random.h"
 #include "core/request.h"
+
+/*
+ * The fencing token of a resignation that must only withdraw a campaign. No lease has this token. Token 1 is
+ * not safe: a Kubernetes Lease can have it, and agents up to commit 4864f631 then resign that lease.
+ */
+#define AGENT_TOKEN_NO_LEASE (HLC_LIMIT - 1)
+
+/* How long a process that is stopping waits for the response to a withdrawal. */
+#define AGENT_WITHDRAW_TIMEOUT_MS 1000
 
 /* Request fields that the agent handles itself instead of passing them to its store. Zero values are omitted. */
 struct agent_request_fields {
@@ -16,11 +27,17 @@ struct agent_request_fields {
      * do not renew it.
      */
     bool exclusive;
+    uint64_t campaign_id; /* Campaign: its ID. Resignation: the ID of the campaign to withdraw. */
     bool preemptible; /* Renewal: send the priority, so that the agent can report a preferred candidate. */
     int64_t retries;  /* Renewal: the number of retries while the store is unavailable. */
     int64_t retry_interval_ms; /* Renewal: the delay between retries while the store is unavailable. */
     int64_t drain_ms;          /* Handover: how long the current leader has to stop its work. */
 };
+
+static inline uint64_t agent_new_campaign_id(struct rng *rng)
+{
+    return 1 + rng_next(rng) % (HLC_LIMIT - 1);
+}
 
 /* Appends "/<root>/<kind>/<election>", percent-encoded. An empty election is omitted. */
 void agent_request_path(struct buf *path, const char *root, struct str kind, struct str election);

@@ -58,7 +58,12 @@ const char *agent_store_successor(struct store *store)
     return agent_store_of(store)->call.successor;
 }
 
-void agent_store_cancel_campaign(struct store *store)
+bool agent_store_is_outcome_unknown(struct store *store)
+{
+    return agent_store_of(store)->call.outcome_unknown;
+}
+
+void agent_store_cancel(struct store *store)
 {
     struct agent_call *call = &agent_store_of(store)->call;
     agent_call_cancel(call);

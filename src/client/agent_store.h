@@ -39,11 +39,11 @@ void agent_store_set_fields(struct store *store, struct agent_request_fields fie
  */
 const char *agent_store_successor(struct store *store);
 
-/*
- * Cancels the pending campaign, which completes with EA_CANCELLED. The agent may have just granted the lease.
- * The agent releases that lease if it then fails to deliver its response.
- */
-void agent_store_cancel_campaign(struct store *store);
+/* Returns true if the last lease request has failed, but an agent may have received it. */
+bool agent_store_is_outcome_unknown(struct store *store);
+
+/* Cancels the pending lease request, which completes with EA_CANCELLED. */
+void agent_store_cancel(struct store *store);
 
 /* Requests the ID of the agent's store in the background. The ID then appears in store_status(). */
 void agent_store_request_id(struct store *store);

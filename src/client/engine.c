@@ -233,6 +233,7 @@ static void on_response(struct election_request *request)
                                          .token = has_leader ? request->lease.token : 0,
                                          .adopted = request->op == OP_CAMPAIGN && request->renewed,
                                          .options = request->lease.options};
+    response.may_be_open = e->settings.uses_agent && agent_store_is_outcome_unknown(e->store);
     if (e->settings.uses_agent && request->err == EA_OK) {
         response.until = request->lease.expires;
         response.successor = agent_store_successor(e->store);
@@ -250,9 +251,9 @@ static void on_response(struct election_request *request)
 static void send_request(struct election *e, const struct failover_request *next)
 {
     static const enum election_op ops[] = {
-        [FAILOVER_READ] = OP_GET,      [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_RENEW] = OP_RENEW,
-        [FAILOVER_RESIGN] = OP_RESIGN, [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_RENEW,
-        [FAILOVER_CLAIM] = OP_HANDOVER};
+        [FAILOVER_READ] = OP_GET,       [FAILOVER_CAMPAIGN] = OP_CAMPAIGN,  [FAILOVER_RENEW] = OP_RENEW,
+        [FAILOVER_RESIGN] = OP_RESIGN,  [FAILOVER_HAND_OVER] = OP_HANDOVER, [FAILOVER_CONFIRM] = OP_RENEW,
+        [FAILOVER_CLAIM] = OP_HANDOVER, [FAILOVER_RELEASE] = OP_RESIGN};
     const struct failover_settings *settings = &e->settings.failover;
     struct election_request *request = &e->request;
     struct str self = str_of(e->settings.node_id);
@@ -281,11 +282,11 @@ static void send_request(struct election *e, const struct failover_request *next
         .user = e,
     };
     if (e->settings.uses_agent) {
-        agent_store_set_fields(
-            e->store, (struct agent_request_fields){.wait_ms = next->wait_ms,
-                                                    .waited_ms = next->waited_ms,
-                                                    .exclusive = next->exclusive,
-                                                    .preemptible = settings->strategy == ELECTION_PRIORITY});
+        agent_store_set_fields(e->store, (struct agent_request_fields){.wait_ms = next->wait_ms,
+                                                                       .waited_ms = next->waited_ms,
+                                                                       .exclusive = true, /* invariant F4 */
+                                                                       .campaign_id = next->campaign_id,
+                                                                       .preemptible = true});
     }
     store_submit(e->store, 0, request);
 }
@@ -345,16 +346,15 @@ static void step(struct loop *loop, struct loop_task *task)
     bool is_heartbeat_due = failover_take_heartbeat(&e->failover);
     bool is_candidate = failover_is_candidate(&e->failover, now);
     bool is_over = failover_state(&e->failover) == ELECTION_OVER;
-    bool cancels_campaign = e->settings.uses_agent && e->failover.is_closing &&
-                            e->failover.has_lost_campaign && e->failover.pending_op == FAILOVER_CAMPAIGN;
+    bool should_cancel = failover_should_cancel(&e->failover);
     int32_t priority = failover_priority(&e->failover, now);
     struct mono wake = is_over ? mono_add_ms(now, RETIRED_POLL_MS) : failover_next_wakeup(&e->failover);
     unlock(e);
     loop_timer_start(loop, &e->timer, wake);
     if (next.op != FAILOVER_NONE) {
         send_request(e, &next);
-    } else if (cancels_campaign) {
-        agent_store_cancel_campaign(e->store);
+    } else if (should_cancel) {
+        agent_store_cancel(e->store);
     }
     if (!is_candidate) {
         peers_withdraw(e);

@@ -194,6 +194,13 @@ void job_declare_unique_name(struct election *e)
     (void)pthread_mutex_unlock(&e->lock);
 }
 
+void job_declare_finite_work(struct election *e)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    e->failover.is_finite_work = true;
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
 static void on_retire(struct loop *loop, struct loop_message *message)
 {
     struct election *e = CONTAINER_OF(message, struct election, retire);

@@ -46,10 +46,15 @@ void job_demote(struct election *e, int64_t ms);
 
 /*
  * Declares that no other process has this node's name. This helps when the response to a campaign is lost. If
- * the store then has a lease with this node's name, the node can use that lease instead of waiting for it to
- * expire.
+ * the store then has a lease with this node's name, the node need not wait for that lease to expire.
  */
 void job_declare_unique_name(struct election *e);
+
+/*
+ * Declares that the work ends by itself, and would have to be repeated if it were interrupted. The node then
+ * keeps leading when the private agent of `election-agent exec` asks it to stop.
+ */
+void job_declare_finite_work(struct election *e);
 
 /* Resigns and stops campaigning, but keeps the store open until election_close(). Call it at most once. */
 void job_retire(struct election *e);

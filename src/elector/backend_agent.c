@@ -124,7 +124,9 @@ static void send_request(struct agent_backend *self, enum candidacy_action actio
                                               .term_ms = (int32_t)(c->term_us / 1000),
                                               .priority = PRIORITY_DEFAULT,
                                               .deadline = mono_add_us(now_of(self), timeout_us(c, action))};
+    /* A resignation without a token follows an abandoned campaign, and withdraws it. */
     self->call = (struct agent_call){.request = &self->request,
+                                     .fields.campaign_id = c->token == 0 ? c->campaign_id : 0,
                                      .fields.wait_ms = candidacy_campaign_wait_us(c) / 1000,
                                      .done = on_response,
                                      .user = self};

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "agent_client/encode.h"
 #include "core/lease.h"
 
 #define VACANCY_DELAY_US INT64_C(1000000)
@@ -33,6 +34,7 @@ static void generate_name(struct candidacy *c)
     assert(n + CANDIDACY_SUFFIX_BYTES < sizeof c->name);
     memcpy(c->name, c->pod, n);
     (void)snprintf(c->name + n, sizeof c->name - n, ".%016llx", (unsigned long long)rng_next(&c->rng));
+    c->campaign_id = agent_new_campaign_id(&c->rng);
 }
 
 /* Removes the random suffix that generate_name() adds, if the name has one. */

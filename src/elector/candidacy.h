@@ -6,7 +6,7 @@
  * State transitions:
  *
  *   CAMPAIGNING -> HOLDING      The candidate was elected. It now renews the lease.
- *   CAMPAIGNING -> RESIGNING    A campaign's outcome is unknown, so a lease may exist.
+ *   CAMPAIGNING -> RESIGNING    A campaign was abandoned. It is withdrawn, with any lease that it has won.
  *   CAMPAIGNING -> STOPPED      candidacy_stop() was called.
  *   HOLDING     -> CAMPAIGNING  The lease was lost.
  *   HOLDING     -> RESIGNING    The application is unhealthy, or candidacy_stop() was called.
@@ -64,6 +64,7 @@ struct candidacy_result {
 struct candidacy {
     char pod[CANDIDACY_NAME_BYTES];
     char name[CANDIDACY_NAME_BYTES]; /* The candidate name: the pod's name with a random suffix. */
+    uint64_t campaign_id;            /* The ID of all campaigns under this name. */
     int64_t term_us;
     struct sm state;
     struct rng rng;

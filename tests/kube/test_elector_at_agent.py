@@ -6,7 +6,9 @@ import pytest
 
 from elector import SLOW, Elector, Subscriber, leading, one_leads, wait_for
 from harness.agent import Agent
+from harness.faulty_proxy import LingeringProxy
 from harness.redis import Server
+from harness.rest_calls import campaign
 
 
 @pytest.fixture
@@ -66,6 +68,17 @@ def test_the_next_one_leads_when_the_leader_stops(agent, stand):
     assert agent.json("GET", "/election/Nightly%20backup")[0] == 404  # nothing is left to run out
 
 
+def test_a_stopped_follower_is_not_elected_behind_a_proxy(agent, stand, programs):
+    leader = stand("a", agent, lease_duration="1h")
+    wait_for(leader.leads, "the first to lead")
+    proxy = programs(LingeringProxy(agent))
+    follower = stand("b", lease_duration="1h", agent=proxy.url)
+    wait_for(lambda: agent.metric("election_agent_requests_in_flight", action="campaign") == 1, "a waiting campaign")
+    follower.stop()
+    leader.stop()
+    assert campaign(agent, "Nightly%20backup", "c", wait=5000)[1]["elected"]
+
+
 def test_two_of_one_name_are_never_taken_for_each_other(agent, stand, clock):
     twins = [stand("same", agent, folder=f"twin-{i}") for i in range(2)]
     clock.wait_for(lambda: all(twin.leader for twin in twins), "a result", 5)
@@ -116,17 +129,12 @@ def test_an_elector_fails_over_to_another_agent_and_back(pair, stand, clock):
     clock.advance(30, step=0.8)
     assert one_leads([first, second]) is first
     token = pair[1].json("GET", "/election/Nightly%20backup")[1]["token"]
-
-    def keeps_its_lease_at(agent):
+    for fail, recover, healthy in (pair[0].kill, pair[0].start, pair[1]), (pair[1].pause, pair[1].go_on, pair[0]):
+        fail()
         clock.advance(32, each=lambda: leading([first, second]), step=0.8)
-        assert agent.json("GET", "/election/Nightly%20backup")[1]["token"] == token
+        assert healthy.json("GET", "/election/Nightly%20backup")[1]["token"] == token
         assert first.metric("elector_elections_lost") == 0 and not second.leads()
-
-    pair[0].kill()
-    keeps_its_lease_at(pair[1])
-    pair[0].start()
-    pair[1].pause()
-    keeps_its_lease_at(pair[0])
+        recover()
     first.stop()
     clock.wait_for(second.leads, "the second to lead", 15)
 

@@ -460,6 +460,20 @@ void failover_preempt(struct failover *f, const char *successor, struct mono now
     confirm_successor(f, successor, now);
 }
 
+/*
+ * Steps down because the agent is shutting down. This is a handover whose successor is never alive, so the
+ * node resigns. Neither min_tenure nor fail_back_delay applies.
+ */
+void failover_on_agent_exiting(struct failover *f, struct mono now)
+{
+    if (sm_now(&f->state) == ELECTION_LEADING && !f->is_finite_work) {
+        set_name(f->successor, "");
+        f->is_handing_over = true;
+        f->successor_valid_until = now;
+        step_down(f, now, true, "the agent is shutting down");
+    }
+}
+
 static void yield_to_preferred_node(struct failover *f, struct mono now)
 {
     const struct failover_node *preferred = failover_preferred_node(f, now);
@@ -543,7 +557,8 @@ void failover_tick(struct failover *f, struct mono now)
     if (sm_now(&f->state) == ELECTION_STOPPING) {
         tick_stopping(f, now);
     }
-    if (f->is_closing && f->pending_op == FAILOVER_NONE && sm_now(&f->state) == ELECTION_FOLLOWING) {
+    if (f->is_closing && f->pending_op == FAILOVER_NONE && !failover_has_release(f) &&
+        sm_now(&f->state) == ELECTION_FOLLOWING) {
         f->has_abandoned_callback = f->has_abandoned_callback || f->is_in_on_start || f->is_in_on_stop;
         failover_set_state(f, ELECTION_OVER);
     }
@@ -580,6 +595,11 @@ struct mono failover_next_wakeup(const struct failover *f)
 {
     struct mono at = f->tick_at;
     switch (sm_now(&f->state)) {
+    case ELECTION_FOLLOWING:
+        if (failover_has_release(f) && f->pending_op == FAILOVER_NONE) {
+            at = mono_min(at, f->release.retry_at);
+        }
+        break;
     case ELECTION_LEADING:
         at = mono_min(at, mono_add_ms(f->renewed_at, f->settings.max_drift_ms));
         break;

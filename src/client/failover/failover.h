@@ -12,6 +12,9 @@
  *   3. If no agent is used, the old leader publishes the new fencing token (peers.c). The successor then
  *      claims the lease with a compare-and-set.
  *
+ * A follower does not campaign while something of its own may be left behind: a lease whose resignation
+ * failed, or a campaign that it abandoned at an agent. It repeats FAILOVER_RELEASE first.
+ *
  * Safety depends on four invariants, which are marked where the code maintains them:
  *   F1  hooks.set_deadline never receives a deadline later than T + lease_ttl_ms - D. T is the send time
  *       of the last successful renewal, and D is the allowance for clock drift.
@@ -67,7 +70,9 @@ enum failover_op {
      * Takes possession of a lease that was handed over to this node's name. If several processes have that
      * name, only one claim succeeds (invariant F4).
      */
-    FAILOVER_CLAIM
+    FAILOVER_CLAIM,
+    /* Repeats a failed resignation, or withdraws an abandoned campaign. Only a follower sends it. */
+    FAILOVER_RELEASE
 };
 
 /* A request for the caller to send to the store. Its strings remain valid until the response is applied. */
@@ -88,10 +93,9 @@ struct failover_request {
      */
     struct lease_version version;
     int32_t priority;
-    /* For a campaign: if true, the store must not renew an existing lease that has this node's name. */
-    bool exclusive;
-    int64_t wait_ms;   /* for a campaign: how long the agent may wait for the lease */
-    int64_t waited_ms; /* for a campaign: how long this node has been a candidate */
+    uint64_t campaign_id; /* with an agent: the ID of a campaign, or the ID that a release withdraws */
+    int64_t wait_ms;      /* for a campaign: how long the agent may wait for the lease */
+    int64_t waited_ms;    /* for a campaign: how long this node has been a candidate */
 };
 
 enum failover_outcome {
@@ -119,7 +123,9 @@ struct failover_response {
      * is earlier than the deadline that the node computes from the term.
      */
     struct mono until;
-    bool adopted; /* the campaign renewed an existing lease with this node's name */
+    bool
+        may_be_open; /* for FAILOVER_UNKNOWN: an agent may have received the campaign, and may still grant it */
+    bool adopted;    /* the campaign renewed an existing lease with this node's name */
     /*
      * A waiting candidate with a better priority, as reported by an agent in response to a renewal. May be
      * NULL or empty.
@@ -169,6 +175,14 @@ struct failover_settings {
     struct failover_hooks hooks;
 };
 
+/* What a follower has to release before its next campaign. */
+struct failover_release {
+    uint64_t token;       /* fencing token of the lease to resign, or 0 */
+    uint64_t campaign_id; /* the campaign to withdraw, or 0 */
+    struct mono retry_at;
+    struct mono until; /* when to give up, because a term has passed */
+};
+
 /* A node whose heartbeats are arriving. */
 struct failover_node {
     char name[ELECTION_NAME_BYTES];
@@ -191,6 +205,7 @@ struct failover {
 
     enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */
     struct mono sent_at;
+    bool was_sent_while_closing;
     bool is_request_due; /* true to send the next request now instead of at tick_at */
 
     uint64_t token; /* The fencing token of this node's lease, or 0 if the node has no lease. */
@@ -207,9 +222,12 @@ struct failover {
     bool is_safe_to_campaign;
     bool is_held_by_same_name; /* another process with this node's name holds the lease */
     bool has_unique_name;      /* true if no other process can have this node's name */
+    bool is_finite_work;       /* the work ends by itself, so the node keeps leading while its agent exits */
     bool is_campaign_in_doubt; /* the outcome of the last campaign is unknown */
     bool has_campaigned;       /* true once the store has responded to a campaign, whether elected or not */
     int64_t wait_ms;           /* the wait limit that the last campaign sent to the agent */
+    uint64_t campaign_id;      /* the ID of the last campaign at an agent */
+    struct failover_release release;
     /* True if the last campaign was lost. The next campaign then uses a longer wait_ms. */
     bool has_lost_campaign;
     uint64_t offered_token; /* token of a lease that was handed to this node, or 0 */
@@ -325,6 +343,12 @@ int32_t failover_waited_ms(const struct failover *f, struct mono now);
  * failover_on_response().
  */
 struct failover_request failover_next_request(struct failover *f, struct mono now);
+
+/*
+ * Returns true if a closing node must not wait for its pending request to an agent. The caller then cancels
+ * the request, and passes FAILOVER_UNKNOWN to failover_on_response().
+ */
+bool failover_should_cancel(const struct failover *f);
 
 /* Returns true if a heartbeat is due, and marks it as sent. A heartbeat is due about every tick_ms. */
 bool failover_take_heartbeat(struct failover *f);

@@ -15,4 +15,6 @@ void failover_lose_lease(struct failover *f, struct mono now, const char *reason
 void failover_begin_leading(struct failover *f, uint64_t token, struct mono now, struct wall wall);
 bool failover_has_elapsed(struct mono since, struct mono now, int64_t setting_ms, int64_t option_ms);
 const struct failover_node *failover_preferred_node(const struct failover *f, struct mono now);
+bool failover_has_release(const struct failover *f);
+void failover_on_agent_exiting(struct failover *f, struct mono now);
 void failover_preempt(struct failover *f, const char *successor, struct mono now);

@@ -1,8 +1,10 @@
 /* Chooses a node's next request to the store, and applies the response (failover.h). */
 #include <assert.h>
 
+#include "agent_client/encode.h"
 #include "client/failover/internal.h"
 #include "core/lease.h"
+#include "core/placeholders.h"
 
 /*
  * If the election is vacant and a node with a better priority is alive, this node lets that node campaign
@@ -15,6 +17,64 @@
  */
 #define POLL_FIRST_MS INT64_C(100)
 #define POLL_MAX_MS   INT64_C(20000)
+
+/* --- releasing what a failed request has left behind --- */
+
+bool failover_has_release(const struct failover *f)
+{
+    return f->release.token != 0 || f->release.campaign_id != 0;
+}
+
+static void begin_release(struct failover *f, uint64_t token, uint64_t campaign_id, struct mono at)
+{
+    failover_exclude_token(f, token);
+    f->release = (struct failover_release){.token = token,
+                                           .campaign_id = campaign_id,
+                                           .retry_at = at,
+                                           .until = mono_add_ms(at, f->settings.ttl_ms)};
+}
+
+static struct mono next_release_attempt(const struct failover *f, struct mono now)
+{
+    return mono_add_ms(now,
+                       f->settings.tick_ms < LEASE_RETRY_MAX_MS ? f->settings.tick_ms : LEASE_RETRY_MAX_MS);
+}
+
+static void describe_release(const struct failover *f, struct failover_request *request)
+{
+    request->token = f->release.token;
+    request->campaign_id = f->release.campaign_id;
+    /*
+     * A withdrawal without a token also resigns by name, which covers a lease that an older or restarted agent
+     * cannot attribute to the campaign. That is safe only if nobody will lead under this name again.
+     */
+    if (request->token == 0 && !(f->is_closing && f->has_unique_name)) {
+        request->token = AGENT_TOKEN_NO_LEASE;
+    }
+    if (f->is_closing) {
+        request->deadline = mono_add_ms(request->start, AGENT_WITHDRAW_TIMEOUT_MS);
+    }
+}
+
+/* A closing node makes only one attempt. */
+static void on_release_response(struct failover *f, const struct failover_response *response, struct mono now)
+{
+    f->release.retry_at = next_release_attempt(f, now);
+    if (response->outcome == FAILOVER_OK && f->release.token != 0) {
+        failover_record(f, ELECTION_ACT_RESIGNED, f->settings.node_id, f->release.token, "");
+    }
+    if (response->outcome != FAILOVER_UNKNOWN || f->was_sent_while_closing ||
+        !mono_before(now, f->release.until)) {
+        f->release = (struct failover_release){.token = 0};
+    }
+}
+
+bool failover_should_cancel(const struct failover *f)
+{
+    return f->settings.long_poll && f->is_closing && !f->was_sent_while_closing &&
+           (f->pending_op == FAILOVER_CAMPAIGN || f->pending_op == FAILOVER_RELEASE ||
+            f->pending_op == FAILOVER_READ);
+}
 
 /* --- choosing the next request --- */
 
@@ -53,6 +113,9 @@ static enum failover_op choose_op(struct failover *f, struct mono now)
         f->is_request_due = false;
         return is_due && f->holds_lease && mono_before(now, f->renew_until) ? FAILOVER_RENEW : FAILOVER_NONE;
     case ELECTION_FOLLOWING:
+        if (failover_has_release(f)) {
+            return f->is_closing || !mono_before(now, f->release.retry_at) ? FAILOVER_RELEASE : FAILOVER_NONE;
+        }
         f->is_request_due = false;
         if (!is_due || f->is_closing) {
             return FAILOVER_NONE;
@@ -84,18 +147,25 @@ struct failover_request failover_next_request(struct failover *f, struct mono no
     int64_t half_ms = f->settings.max_drift_ms / 2;
     f->pending_op = request.op;
     f->sent_at = now;
+    f->was_sent_while_closing = f->is_closing;
     request.start = now;
     request.deadline = mono_add_ms(now, half_ms > f->settings.tick_ms ? half_ms : f->settings.tick_ms);
     request.token = f->token;
     request.past = f->past;
     request.successor = f->successor;
-    request.exclusive = !(f->has_unique_name && f->is_campaign_in_doubt);
-    request.priority = failover_priority(f, now);
+    /* A renewal with the best priority is never preempted, but its response can name SUCCESSOR_EXITING. */
+    bool renews = request.op == FAILOVER_RENEW || request.op == FAILOVER_CONFIRM;
+    bool is_preemptible = f->settings.strategy == ELECTION_PRIORITY;
+    request.priority = renews && f->settings.long_poll && !is_preemptible ? 0 : failover_priority(f, now);
     if (request.op == FAILOVER_CLAIM) {
         request.token = f->offered_token;
         request.version = f->offered_version;
         f->offered_token = 0;
+    } else if (request.op == FAILOVER_RELEASE) {
+        describe_release(f, &request);
     } else if (request.op == FAILOVER_CAMPAIGN && f->settings.long_poll) {
+        f->campaign_id = agent_new_campaign_id(&f->rng);
+        request.campaign_id = f->campaign_id;
         /*
          * Limit the wait at the agent to a third of the term, so that a dead agent is detected within a term.
          */
@@ -164,13 +234,25 @@ static void accept_grant(struct failover *f, const struct failover_response *res
 static void on_campaign_response(struct failover *f, const struct failover_response *response,
                                  struct mono now, struct wall wall)
 {
+    bool was_in_doubt = f->is_campaign_in_doubt;
     f->is_campaign_in_doubt = response->outcome == FAILOVER_UNKNOWN;
     f->has_lost_campaign = response->outcome == FAILOVER_LOST;
     if (response->outcome == FAILOVER_UNKNOWN) {
         failover_set_state(f, ELECTION_FOLLOWING);
+        if (response->may_be_open) {
+            begin_release(f, 0, f->campaign_id, now);
+        }
         return;
     }
     f->has_campaigned = true;
+    /*
+     * A failed campaign has won this lease. Resign it instead of adopting it, because that campaign's
+     * withdrawal could still arrive and end it.
+     */
+    if (response->outcome == FAILOVER_LOST && f->settings.long_poll && was_in_doubt && f->has_unique_name &&
+        failover_is_self(f, response->leader)) {
+        begin_release(f, response->token, 0, now);
+    }
     /*
      * `adopted` means that the campaign renewed an existing lease with this node's name. Another process with
      * the same name may own that lease. Treat the campaign as lost, unless this node's name is known to be
@@ -238,7 +320,9 @@ static void on_renew_response(struct failover *f, const struct failover_response
             f->settings.hooks.set_deadline(f->settings.hooks.arg, until, f->token);
         }
     }
-    if (response->outcome == FAILOVER_OK && str_of(response->successor).n > 0) {
+    if (response->outcome == FAILOVER_OK && str_eq(str_of(response->successor), STR(SUCCESSOR_EXITING))) {
+        failover_on_agent_exiting(f, now);
+    } else if (response->outcome == FAILOVER_OK && str_of(response->successor).n > 0) {
         if (f->challenged_at.us == 0) {
             f->challenged_at = now;
         }
@@ -250,8 +334,8 @@ static void on_renew_response(struct failover *f, const struct failover_response
     }
 }
 
-static void on_release_response(struct failover *f, enum failover_op op,
-                                const struct failover_response *response, struct mono now)
+static void on_giving_response(struct failover *f, enum failover_op op,
+                               const struct failover_response *response, struct mono now)
 {
     if (op == FAILOVER_HAND_OVER) {
         f->is_handing_over = false;
@@ -265,6 +349,9 @@ static void on_release_response(struct failover *f, enum failover_op op,
         failover_record(f, ELECTION_ACT_HANDED_OVER, f->successor, response->token, "");
         failover_set_leader(f, f->successor, response->token, now);
         failover_pause_for_ms(f, now, f->settings.tick_ms);
+    } else if (response->outcome == FAILOVER_UNKNOWN && !f->is_closing) {
+        failover_record(f, ELECTION_ACT_RESIGNED, f->settings.node_id, f->token, "not confirmed; retrying");
+        begin_release(f, f->token, 0, next_release_attempt(f, now));
     } else {
         failover_record(f, ELECTION_ACT_RESIGNED, f->settings.node_id, f->token,
                         response->outcome == FAILOVER_OK ? "" : "not confirmed; the lease will expire");
@@ -316,7 +403,10 @@ void failover_on_response(struct failover *f, const struct failover_response *re
         break;
     case FAILOVER_RESIGN:
     case FAILOVER_HAND_OVER:
-        on_release_response(f, op, response, now);
+        on_giving_response(f, op, response, now);
+        break;
+    case FAILOVER_RELEASE:
+        on_release_response(f, response, now);
         break;
     default:
         on_read_response(f, response, now);

@@ -130,6 +130,9 @@ int leadership_begin(struct leadership *l, const struct run_state *run)
         if (options->candidate == NULL) {
             job_declare_unique_name(l->election);
         }
+        if (options->once || run->is_job) {
+            job_declare_finite_work(l->election);
+        }
         return 0;
     }
     target_translate(run->invocation, text, sizeof text, message);

@@ -1,4 +1,5 @@
 """A proxy in front of an agent that fails or delays selected HTTP requests, while renewals and all other requests succeed."""
+import contextlib
 import dataclasses
 import json
 import math
@@ -52,3 +53,15 @@ class FaultyProxy(Endpoint):
             self.agent.http(*text.split()[:2], text.partition("\r\n\r\n")[2])
         fault.hits += 1
         source.sendall(RESPONSE)
+
+
+class LingeringProxy(FaultyProxy):
+    """Keeps a request open at the agent after its client has disconnected, as HAProxy does by default."""
+
+    def forward(self, source, sink):
+        with contextlib.suppress(OSError):
+            while data := source.recv(65536):
+                self.relay(data, source, sink)
+
+    def drop_clients(self):
+        self.disconnect(*self.sockets[::2])

@@ -8,8 +8,10 @@
 #include <cmocka.h>
 
 #include "../../base/sm_table.h"
+#include "agent_client/encode.h"
 #include "client/failover/failover.h"
 #include "core/lease.h"
+#include "core/placeholders.h"
 
 #define MS INT64_C(1000)
 
@@ -642,7 +644,6 @@ static void unique_name_adopts_a_grant_whose_response_was_lost(void **state)
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
     answer(&s, FAILOVER_UNKNOWN, "", 0);
     assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
-    assert_false(s.question.exclusive);
     reply(&s, (struct failover_response){.leader = "me", .token = 5, .adopted = true});
     assert_int_equal(s.starts, 1);
 }
@@ -714,11 +715,121 @@ static void successor_or_rejected_renewal_releases_the_lease_after_the_work(void
     }
 }
 
+static void finish_work(struct scene *s)
+{
+    failover_on_start_returned(&s->f, 0, s->now);
+    failover_on_stop_returned(&s->f, s->now);
+}
+
+static void failed_resignation_is_repeated_for_at_most_a_term(void **state)
+{
+    for (unsigned recovers = 0; recovers < 2; recovers++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        s.f.settings.ttl_ms = 60000;
+        s.f.settings.tick_ms = 10000;
+        elect(&s, 11);
+        failover_step_down(&s.f, s.now);
+        finish_work(&s);
+        assert_int_equal(until_question(&s), FAILOVER_RESIGN);
+        struct mono end_at = mono_add_ms(s.now, recovers ? 4000 : 60000);
+        while (mono_before(s.now, end_at)) {
+            struct mono failed_at = s.now;
+            answer(&s, FAILOVER_UNKNOWN, "", 0);
+            assert_int_equal(until_question(&s), FAILOVER_RELEASE);
+            assert_int_equal(s.question.token, 11);
+            assert_int_equal(mono_sub(s.now, failed_at), LEASE_RETRY_MAX_MS * MS);
+        }
+        answer(&s, recovers ? FAILOVER_OK : FAILOVER_UNKNOWN, "", 0);
+        if (!recovers) {
+            assert_int_equal(until_question(&s), FAILOVER_RELEASE);
+            answer(&s, FAILOVER_UNKNOWN, "", 0);
+        }
+        assert_int_equal(until_question(&s), recovers ? FAILOVER_READ : FAILOVER_CAMPAIGN);
+    }
+}
+
+static uint64_t abandon_campaign(struct scene *s)
+{
+    uint64_t id = s->question.campaign_id;
+    assert_int_equal(s->question.op, FAILOVER_CAMPAIGN);
+    assert_in_range(id, 1, HLC_LIMIT - 1);
+    reply(s, (struct failover_response){.outcome = FAILOVER_UNKNOWN, .leader = "", .may_be_open = true});
+    assert_int_equal(until_question(s), FAILOVER_RELEASE);
+    assert_int_equal(s->question.campaign_id, id);
+    return id;
+}
+
+static void lease_of_an_abandoned_campaign_is_resigned_only_under_a_unique_name(void **state)
+{
+    for (unsigned unique = 0; unique < 2; unique++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        s.f.settings.long_poll = true;
+        s.f.has_unique_name = unique;
+        (void)until_question(&s);
+        uint64_t id = abandon_campaign(&s);
+        assert_int_equal(s.question.token, AGENT_TOKEN_NO_LEASE);
+        answer(&s, FAILOVER_LOST, "", 0);
+        assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
+        assert_int_not_equal(s.question.campaign_id, id);
+        answer(&s, FAILOVER_LOST, "me", 5);
+        assert_int_equal(until_question(&s), unique ? FAILOVER_RELEASE : FAILOVER_CAMPAIGN);
+        assert_int_equal(s.question.token, unique ? 5 : 0);
+    }
+}
+
+static void closing_node_makes_one_short_attempt_to_withdraw(void **state)
+{
+    for (unsigned unique = 0; unique < 2; unique++) {
+        struct scene s;
+        init(&s, ELECTION_RACE, 1);
+        s.f.settings.long_poll = true;
+        s.f.has_unique_name = unique;
+        (void)until_question(&s);
+        failover_close(&s.f, s.now);
+        assert_true(failover_should_cancel(&s.f));
+        (void)abandon_campaign(&s);
+        assert_false(failover_should_cancel(&s.f));
+        assert_int_equal(s.question.token, unique ? 0 : AGENT_TOKEN_NO_LEASE);
+        assert_int_equal(mono_sub(s.question.deadline, s.now), AGENT_WITHDRAW_TIMEOUT_MS * MS);
+        answer(&s, FAILOVER_UNKNOWN, "", 0);
+        assert_false(step(&s, s.now));
+        assert_int_equal(failover_state(&s.f), ELECTION_OVER);
+    }
+}
+
+static void leader_resigns_when_its_agent_exits_unless_the_work_is_finite(void **state)
+{
+    for (unsigned i = 0; i < 3; i++) {
+        struct scene s;
+        init(&s, i == 0 ? ELECTION_PRIORITY : ELECTION_RACE, 5);
+        s.f.settings.long_poll = true;
+        s.f.settings.min_tenure_ms = s.f.settings.fail_back_delay_ms = 60000;
+        s.f.is_finite_work = i == 2;
+        elect(&s, 5);
+        for (unsigned renewal = 0; renewal < 2; renewal++) {
+            assert_int_equal(until_question(&s), FAILOVER_RENEW);
+            assert_int_equal(s.question.priority, i == 0 ? 5 : 0);
+            reply(&s, (struct failover_response){.leader = "me", .successor = SUCCESSOR_EXITING});
+            assert_int_equal(s.ends, !s.f.is_finite_work);
+        }
+        if (!s.f.is_finite_work) {
+            finish_work(&s);
+            assert_int_equal(until_question(&s), FAILOVER_RESIGN);
+        }
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_table_is_sound),
         cmocka_unit_test(lease_of_a_namesake_is_neither_used_nor_renewed),
+        cmocka_unit_test(failed_resignation_is_repeated_for_at_most_a_term),
+        cmocka_unit_test(lease_of_an_abandoned_campaign_is_resigned_only_under_a_unique_name),
+        cmocka_unit_test(closing_node_makes_one_short_attempt_to_withdraw),
+        cmocka_unit_test(leader_resigns_when_its_agent_exits_unless_the_work_is_finite),
         cmocka_unit_test(unique_name_adopts_a_grant_whose_response_was_lost),
         cmocka_unit_test(preempted_leader_resigns_if_its_heir_has_left),
         cmocka_unit_test(offered_lease_is_used_only_after_a_successful_claim),
