@@ -18,6 +18,9 @@
 
 #include <stdio.h>
 
+#include "base/map.h"
+#include "base/mem.h"
+
 #define OLDEST_VERSION              130000
 #define SCHEMA_PUBLICATIONS_VERSION 150000
 
@@ -45,7 +48,8 @@ static const char server_sql[] =
  * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
  * privileges before it evaluates any condition, so a denied column has to be left out of the text.
  */
-enum { WAL_SENDERS, ACTIVITY, SETTINGS, PUBLICATIONS, N_OPTIONAL };
+enum { WAL_SENDERS, ACTIVITY, SETTINGS, SYSTEM_ID, TIMELINE, PUBLICATIONS, N_OPTIONAL };
+#define WAL_COLUMNS (1U << SYSTEM_ID | 1U << TIMELINE)
 static const struct {
     const char *name; /* occurs in the error, in any language */
     const char *sql;
@@ -58,6 +62,9 @@ static const struct {
         " > current_setting('max_connections')::int * 0.9"},
     [SETTINGS] = {"_settings", /* the view pg_settings, or its function pg_show_all_settings */
         ", (SELECT source = 'client' FROM pg_settings WHERE name = 'search_path')"},
+    [SYSTEM_ID] = {"pg_control_system", ", (pg_control_system()).system_identifier"},
+    [TIMELINE] = {"pg_walfile_name", /* a WAL file's name begins with the current timeline */
+        ", ('x' || left(pg_walfile_name(CASE WHEN NOT pg_is_in_recovery() THEN '0/1'::pg_lsn END), 8))::bit(32)::int8"},
     [PUBLICATIONS] = {"pg_publication", ", (SELECT min(pubname::text) FROM pg_publication WHERE puballtables"},
 };
 
@@ -89,6 +96,8 @@ enum {
     SERVER_LACKS_STANDBY,
     SERVER_FEW_SLOTS_FREE,
     SERVER_PATH_FROM_CLIENT,
+    SERVER_SYSTEM_ID,
+    SERVER_TIMELINE,
     SERVER_PUBLICATION,
 };
 
@@ -122,6 +131,14 @@ bool pg_inspect_omit(unsigned *denied, const struct pg_failure *failure)
     for (unsigned i = 0; i < N_OPTIONAL && pg_failure_is_denial(failure); i++) {
         if (!(*denied & 1U << i) && strstr(failure->text, optional[i].name) != NULL) {
             *denied |= 1U << i;
+            return true;
+        }
+    }
+    /* Services with their own storage layer, such as Aurora, remove or disable functions for the WAL. */
+    static const char *const unsupported[] = {"0A000", "42883", "55000", "58P01", "XX000"};
+    for (size_t i = 0; i < ARRAY_LENGTH(unsupported) && failure->cause != PG_STANDBY; i++) {
+        if (strcmp(failure->sqlstate, unsupported[i]) == 0 && (*denied & WAL_COLUMNS) != WAL_COLUMNS) {
+            *denied |= WAL_COLUMNS;
             return true;
         }
     }
@@ -234,6 +251,12 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     };
     if (!str_to_i64(pg_field(row, 0, SERVER_UPTIME), &server->uptime_ms) || server->uptime_ms < 0) {
         server->uptime_ms = INT64_MAX;
+    }
+    uint64_t timeline;
+    if (pg_field(row, 0, SERVER_SYSTEM_ID).n > 0 &&
+        str_to_u64(pg_field(row, 0, SERVER_TIMELINE), &timeline)) {
+        server->system_id = str_hash(pg_field(row, 0, SERVER_SYSTEM_ID), 0);
+        server->timeline = (uint32_t)timeline;
     }
     (void)snprintf(server->started, sizeof server->started, "%s", pg_field(row, 0, SERVER_STARTED).p);
     if (!choose_tables(sql, tables, row, has_explicit_path(connection, row), &chosen, failure)) {

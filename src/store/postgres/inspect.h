@@ -19,6 +19,8 @@
 struct pg_server {
     char started[40]; /* the server's start time; used to recognize one server under several addresses */
     int64_t uptime_ms;
+    uint64_t system_id; /* a hash of the system identifier, which a primary shares with its standbys */
+    uint32_t timeline;  /* 0 on a standby, or if the server does not reveal it */
     bool standby;
     bool read_only;     /* the server is a standby, or has default_transaction_read_only set */
     bool lacks_standby; /* commits wait for a synchronous standby, and none is connected */

@@ -6,6 +6,7 @@
  *   session.c     the order of messages to the server, epochs, and the change feed
  *   reconnect.c   the choice of a server, backoff and time limits
  *   search.c      the search for another primary while a server does not respond
+ *   timeline.c    the rejection of a primary that has been replaced
  *   batch.c       queued reads and writes as one transaction
  *   peers.c       messages between processes, heartbeats and the agents' standby state
  */
@@ -104,7 +105,9 @@ struct postgres {
     struct loop_timer timer; /* starts the next poll or connection attempt */
     struct pg_server server;
     char last_started[sizeof((struct pg_server *)NULL)->started]; /* of the last server that worked */
-    unsigned denied_catalogs;                                     /* see pg_inspect_omit() */
+    char
+        replaced_started[sizeof((struct pg_server *)NULL)->started]; /* of the last former primary reported */
+    unsigned denied_catalogs;                                        /* see pg_inspect_omit() */
     bool session_is_shared; /* a pooler that the inspection cannot detect, such as Pgpool-II, was noticed */
     bool upgrade_tried;
     bool polled;   /* a poll has succeeded on this connection in the current epoch */
@@ -207,6 +210,13 @@ void pg_search_init(struct postgres *pg);
 void pg_search_schedule(struct postgres *pg);
 void pg_search_stop(struct postgres *pg);
 void pg_search_fini(struct postgres *pg);
+
+/* timeline.c */
+/* Records that the store's server is in use. Call when it is first verified, and when its connection fails. */
+void pg_timeline_record(const struct postgres *pg);
+/* Returns false and sets `failure` if this process has used a primary that replaced `server`. */
+bool pg_timeline_admits(struct postgres *pg, const struct pg_connection *connection,
+                        const struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
 
 /* batch.c */
 /*

@@ -20,6 +20,7 @@ store_postgres_lib = static_library(
     'settings.c',
     'sql.c',
     'target.c',
+    'timeline.c',
     'url.c',
   ),
   include_directories: src_inc,

@@ -4,7 +4,7 @@
  * A dead host cannot be told from a slow one, so the connection keeps its time limits. Meanwhile every other
  * address is checked on a connection of its own, and host names are resolved again because a failover can
  * change their addresses. The store moves to a server that commits a test write before the current one
- * responds. Any response ends the search.
+ * responds, unless it is a former primary (timeline.c). Any response ends the search.
  */
 #include "base/log.h"
 #include "store/postgres/internal.h"
@@ -64,11 +64,12 @@ static void move_to(struct pg_check *check)
 
 static void handle_inspection(struct pg_check *check, PGresult *const *results, size_t n)
 {
-    const struct postgres *pg = check->pg;
+    struct postgres *pg = check->pg;
     struct pg_server server;
     struct pg_failure failure;
     if (!pg_inspect_read(&check->sql, &check->connection, results, n, &server, &failure) ||
-        !pg_server_is_primary(&server, true, &failure)) {
+        !pg_server_is_primary(&server, true, &failure) ||
+        !pg_timeline_admits(pg, &check->connection, &server, &failure)) {
         end_check(check);
     } else if (pg->message != PG_CONNECT && pg->message != PG_INSPECT &&
                strcmp(server.started, pg->server.started) == 0) {
@@ -104,7 +105,9 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
 static void on_failure(struct pg_connection *connection, const struct pg_failure *failure)
 {
     struct pg_check *check = CONTAINER_OF(connection, struct pg_check, connection);
-    (void)pg_inspect_omit(&check->pg->denied_catalogs, failure);
+    if (check->message == PG_INSPECT) {
+        (void)pg_inspect_omit(&check->pg->denied_catalogs, failure);
+    }
     end_check(check);
 }
 

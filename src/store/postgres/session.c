@@ -289,6 +289,7 @@ static void mark_available(struct postgres *pg)
         const struct pg_host *host = pg->connection.host;
         pg->verified = true;
         pg_close_kept(&pg->connection);
+        pg_timeline_record(pg);
         /* Without a new epoch, a quick failover would cause no other warning. */
         if (pg->was_ever_up && pg->server.epoch_is_logged &&
             strcmp(pg->last_started, pg->server.started) != 0) {
@@ -370,6 +371,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     bool may_yield_slot = pg->scope.n > 0 && pg->was_ever_up && !cas_holds_lease(&pg->cas);
     if (!pg_inspect_read(&pg->sql, &pg->connection, results, n, server, &failure) ||
         !pg_server_is_primary(server, pg_has_alternative(pg), &failure) ||
+        !pg_timeline_admits(pg, &pg->connection, server, &failure) ||
         (!server->has_tables && !read_only && !pg_server_can_create(server, &pg->sql, &failure))) {
         pg_fail(&pg->connection, &failure);
         return;
@@ -519,6 +521,7 @@ static void on_failure(struct pg_connection *connection, const struct pg_failure
     pg_failure_set(&with_host, failure->cause, "PostgreSQL at %s: %s", connection->host->label,
                    failure->text);
     if (pg->verified) {
+        pg_timeline_record(pg);
         connection->kept.preferred_until = mono_add_ms(loop_now(pg->cas.loop), RETRY_SESSION_MS);
     }
     pg->polled = false;
