@@ -313,7 +313,7 @@ static struct metrics *make_metrics(const struct agent *agent)
     });
 }
 
-static struct api *make_api(struct agent *agent)
+static struct api *make_api(struct agent *agent, struct closing *closing)
 {
     const struct config *config = agent->config;
     return api_new(&(struct api_options){
@@ -322,6 +322,7 @@ static struct api *make_api(struct agent *agent)
         .standby = config->default_state == CONFIG_STANDBY,
         .metrics = agent->metrics,
         .change_log = agent->change_log,
+        .closing = closing,
         .loops = agent->loops,
         .n_workers = agent->n_workers,
         .min_term_ms = config->lease_min_term_us / 1000,
@@ -412,7 +413,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
         err = agent_open_kube(agent, error);
     }
     if (err == EA_OK) {
-        agent->api = make_api(agent);
+        agent->api = make_api(agent, options->closing);
         set_limits(agent);
         err = agent->private_port == NULL ? signals_open(agent, error) : EA_OK;
     }

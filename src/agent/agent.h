@@ -11,6 +11,7 @@
 #include "config/config.h"
 
 struct agent;
+struct closing;
 
 /* Hooks for test programs. No setting can enable them. */
 struct agent_test_hooks {
@@ -32,6 +33,7 @@ struct agent_options {
     struct agent_test_hooks hooks;
     /* Optional. If set, the agent handles no signals. Must outlive the agent. */
     const struct private_port *private_port;
+    struct closing *closing; /* Required with `private_port`. Must outlive the agent. */
 };
 
 /*

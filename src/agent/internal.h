@@ -49,10 +49,11 @@ struct agent_worker {
     struct http_caller admitted_caller;
     struct loop_pause_watcher late;
     struct loop_message drain_message;
+    struct loop_message close_admin_message;
     struct loop_message alive_message; /* Posted by the watchdog to check that this loop runs. */
     struct loop_message accept_message;
-    /* During shutdown, the number of this worker's servers that still have connections. */
-    unsigned undrained;
+    unsigned undrained; /* The number of this worker's servers that have not finished draining. */
+    bool is_admin_closed;
 };
 
 struct agent_signal {
@@ -218,6 +219,8 @@ void worker_join(struct agent_worker *worker);
  * call this.
  */
 void worker_drain(struct agent_worker *worker);
+/* Releases admin.port ahead of worker_drain(). Any thread can call this, but only once. */
+void worker_close_admin(struct agent_worker *worker);
 /* Any thread can call this. */
 void worker_set_limits(struct agent_worker *worker, const struct http_limits *limits);
 /*

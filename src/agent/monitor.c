@@ -2,12 +2,14 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "agent/internal.h"
+#include "api/call/closing.h"
 #include "base/flight.h"
 #include "base/log.h"
 #include "base/mem.h"
@@ -20,48 +22,69 @@
 /* How long after shutdown_timeout a hung agent is killed. */
 #define KILL_MARGIN_S 5
 
+/* How often the agent checks whether the closing phase is over. */
+#define CLOSING_POLL_MS 20
+
 struct monitor {
     struct agent_options options;
     struct private_port port;
     struct exit_watch command;
+    struct closing_leases *leases;
     int report_fd; /* The pipe that takes the result of the first start. -1 afterward. */
 };
 
 /* --- the agent's process --- */
 
 struct command_watcher {
-    struct loop_message exited;
+    struct loop_message closed;
     struct agent *agent;
+    struct closing *closing;
     const struct exit_watch *command;
     unsigned kill_after_s;
 };
 
-static void on_command_exited(struct loop *loop, struct loop_message *message)
+static void on_closed(struct loop *loop, struct loop_message *message)
 {
-    agent_shutdown(CONTAINER_OF(message, struct command_watcher, exited)->agent);
+    agent_shutdown(CONTAINER_OF(message, struct command_watcher, closed)->agent);
 }
 
+/* Runs on a thread of its own, so that the alarm also ends an agent whose workers hang. */
 static void watch_command(void *arg)
 {
     struct command_watcher *watcher = arg;
+    struct agent *agent = watcher->agent;
     (void)exit_watch_wait(watcher->command, -1);
+    closing_begin(watcher->closing, clock_mono(&clock_system));
+    api_set_draining(agent->api);
+    for (unsigned i = 0; i < agent->n_workers; i++) { /* The next command's agent needs the port. */
+        worker_close_admin(&agent->workers[i]);
+    }
+    while (!closing_try_end(watcher->closing, clock_mono(&clock_system))) {
+        (void)poll(NULL, 0, CLOSING_POLL_MS);
+    }
     (void)alarm(watcher->kill_after_s);
-    watcher->exited.deliver = on_command_exited;
-    loop_post(watcher->agent->workers[0].loop, &watcher->exited);
+    watcher->closed.deliver = on_closed;
+    loop_post(agent->workers[0].loop, &watcher->closed);
 }
 
 static int run_agent(const struct monitor *monitor)
 {
     struct error error = ERROR_NONE;
+    struct agent_options options = monitor->options;
+    options.closing = closing_new(monitor->leases);
+    if (exit_watch_wait(&monitor->command, 0)) { /* The previous agent died during the closing phase. */
+        closing_begin(options.closing, clock_mono(&clock_system));
+        options.config->admin_port = CONFIG_NO_PORT;
+    }
     struct command_watcher watcher = {
+        .closing = options.closing,
         .command = &monitor->command,
-        .kill_after_s =
-            (unsigned)(monitor->options.config->shutdown_timeout_us / CONFIG_SECOND_US) + KILL_MARGIN_S,
+        .kill_after_s = (unsigned)(options.config->shutdown_timeout_us / CONFIG_SECOND_US) + KILL_MARGIN_S,
     };
     uv_thread_t thread;
     (void)prctl(PR_SET_NAME, "election-agent");
     flight_install();
-    enum err err = agent_new(&watcher.agent, &monitor->options, &error);
+    enum err err = agent_new(&watcher.agent, &options, &error);
     if (err == EA_OK && uv_thread_create(&thread, watch_command, &watcher) != 0) {
         agent_free(watcher.agent);
         err = error_set(&error, EA_IO, "cannot start a thread");
@@ -73,13 +96,13 @@ static int run_agent(const struct monitor *monitor)
     } else if (err != EA_OK) {
         log_error("agent", "cannot start", LOG_TEXT("why", error.text));
     }
-    if (err != EA_OK) {
-        return err_exit(err);
+    if (err == EA_OK) {
+        agent_run(watcher.agent);
+        (void)uv_thread_join(&thread);
+        agent_free(watcher.agent);
     }
-    agent_run(watcher.agent);
-    (void)uv_thread_join(&thread);
-    agent_free(watcher.agent);
-    return 0;
+    closing_free(options.closing);
+    return err_exit(err);
 }
 
 /* --- the monitor's process --- */
@@ -106,13 +129,19 @@ static int run_child(struct monitor *monitor)
     return status;
 }
 
+static bool needs_agent(const struct monitor *monitor)
+{
+    return !exit_watch_wait(&monitor->command, 0) ||
+           closing_leases_need_agent(monitor->leases, clock_mono(&clock_system));
+}
+
 static void run_monitor(struct monitor *monitor)
 {
     int delay_ms = 0;
-    for (bool is_first = true; !exit_watch_wait(&monitor->command, delay_ms); is_first = false) {
+    for (bool is_first = true; needs_agent(monitor); is_first = false) {
         struct mono stable_at = mono_add_ms(clock_mono(&clock_system), STABLE_MS);
         int status = run_child(monitor);
-        if ((is_first && WIFEXITED(status)) || exit_watch_wait(&monitor->command, 0)) {
+        if ((is_first && WIFEXITED(status)) || !needs_agent(monitor)) {
             return;
         }
         if (WIFSIGNALED(status)) {
@@ -121,6 +150,9 @@ static void run_monitor(struct monitor *monitor)
         }
         delay_ms = mono_before(clock_mono(&clock_system), stable_at) ? 2 * delay_ms + DELAY_MIN_MS : 0;
         delay_ms = delay_ms < DELAY_MAX_MS ? delay_ms : DELAY_MAX_MS;
+        if (exit_watch_wait(&monitor->command, delay_ms) && needs_agent(monitor)) {
+            (void)poll(NULL, 0, delay_ms);
+        }
     }
 }
 
@@ -158,7 +190,10 @@ static _Noreturn void detach(struct monitor *monitor)
             (void)unsetenv(systemd_variables[i]);
         }
         close_inherited(monitor);
-        run_monitor(monitor);
+        monitor->leases = closing_leases_new();
+        if (monitor->leases != NULL) {
+            run_monitor(monitor);
+        }
     }
     _exit(0);
 }
@@ -182,7 +217,8 @@ enum err monitor_start(const struct agent_options *options, struct exit_watch co
     if (pipe2(report, O_CLOEXEC) != 0) {
         return error_set_errno(error, EA_IO, errno, "cannot create a pipe");
     }
-    struct monitor monitor = {*options, *options->private_port, command, report[1]};
+    struct monitor monitor = {
+        .options = *options, .port = *options->private_port, .command = command, .report_fd = report[1]};
     monitor.options.private_port = &monitor.port;
     sigset_t before;
     block_signals(&before);

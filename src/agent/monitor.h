@@ -4,6 +4,7 @@
  *
  * Both processes have a session of their own and block the signals that stop a service, so that the command
  * can still resign while it shuts down. The agent watches the command itself, and so needs no monitor to stop.
+ * It outlives the command while other processes finish their work (api/call/closing.h).
  */
 #pragma once
 

@@ -114,8 +114,7 @@ enum err agent_check_sockets(const struct agent *agent, struct error *error)
 static void poll_readiness(struct loop *loop, struct loop_timer *timer)
 {
     struct agent *agent = CONTAINER_OF(timer, struct agent, ready_timer);
-    char reason[API_REASON_BYTES];
-    if (agent->n_passed > 0 && !api_ready(agent->api, reason) &&
+    if (agent->n_passed > 0 && !api_store_ready(agent->api) &&
         mono_before(loop_now(loop), agent->ready_deadline)) {
         loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), READY_POLL_MS));
         return;

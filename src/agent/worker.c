@@ -95,7 +95,7 @@ static struct http_server *make_server(struct agent_worker *worker, const struct
         .limits = agent_limits(worker->agent->config),
         .handler = handler,
         .user = api_worker(worker->agent->api, worker->index),
-        .on_leave = api_release_connection,
+        .on_leave = handler == &api_handler ? api_release_connection : NULL,
     });
 }
 
@@ -105,6 +105,7 @@ enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_po
     const struct config *config = worker->agent->config;
     enum err err = EA_OK;
     worker->server = make_server(worker, &api_handler);
+    worker->undrained = 1;
     /* With a Unix socket, one listener serves both gRPC and HTTP. */
     bool is_unix = strncmp(config->bind, "unix:", 5) == 0;
     bool same = is_unix || (*grpc_port == *http_port && *grpc_port != 0);
@@ -116,6 +117,7 @@ enum err worker_listen(struct agent_worker *worker, int *grpc_port, int *http_po
     }
     if (err == EA_OK && *admin_port != CONFIG_NO_PORT && !is_unix) {
         worker->admin = make_server(worker, &api_admin_handler);
+        worker->undrained++;
         err = listen_on(worker, admin_port, true, error);
     }
     return err;
@@ -183,9 +185,8 @@ static void drain(struct loop *loop, struct loop_message *message)
         listener_close(worker->listeners[i]);
     }
     worker->n_listeners = 0;
-    worker->undrained = worker->admin != NULL ? 2 : 1;
     http_server_drain(worker->server, deadline, server_drained, worker);
-    if (worker->admin != NULL) {
+    if (worker->admin != NULL && !worker->is_admin_closed) {
         http_server_drain(worker->admin, deadline, server_drained, worker);
     }
 }
@@ -194,6 +195,27 @@ void worker_drain(struct agent_worker *worker)
 {
     worker->drain_message.deliver = drain;
     loop_post(worker->loop, &worker->drain_message);
+}
+
+static void close_admin(struct loop *loop, struct loop_message *message)
+{
+    struct agent_worker *worker = CONTAINER_OF(message, struct agent_worker, close_admin_message);
+    if (worker->admin == NULL) {
+        return;
+    }
+    /* A private agent has one admin listener, which worker_listen() opens last. */
+    struct listener *listener = worker->listeners[--worker->n_listeners];
+    listener_accept_queued(listener);
+    listener_close(listener);
+    worker->is_admin_closed = true;
+    http_server_drain(worker->admin, mono_add_us(loop_now(loop), worker->agent->config->shutdown_timeout_us),
+                      server_drained, worker);
+}
+
+void worker_close_admin(struct agent_worker *worker)
+{
+    worker->close_admin_message.deliver = close_admin;
+    loop_post(worker->loop, &worker->close_admin_message);
 }
 
 /*

@@ -5,6 +5,7 @@
 #include "api/access/authorize.h"
 #include "api/access/connection_limit.h"
 #include "api/access/quota.h"
+#include "api/call/closing.h"
 #include "api/call/worker.h"
 #include "api/codec/json_decode.h"
 #include "api/methods.h"
@@ -51,14 +52,26 @@ bool api_ready(const struct api *api, char reason[API_REASON_BYTES])
     return readiness_check(api, reason) == EA_OK;
 }
 
+bool api_store_ready(const struct api *api)
+{
+    char reason[API_REASON_BYTES];
+    return readiness_check_store(api, reason) == EA_OK;
+}
+
 bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection)
 {
-    return connection_limit_acquire(worker, address_key, connection);
+    if (!connection_limit_acquire(worker, address_key, connection)) {
+        return false;
+    }
+    closing_note_connect(worker->api->options.closing);
+    return true;
 }
 
 void api_release_connection(void *user, const struct http_caller *connection)
 {
-    connection_limit_release(user, connection);
+    const struct api_worker *worker = user;
+    connection_limit_release(worker, connection);
+    closing_note_disconnect(worker->api->options.closing, loop_now(worker->loop));
 }
 
 void api_event(struct api *api, const struct election_event *event)

@@ -46,7 +46,10 @@ extern const struct http_handler api_handler;
  */
 extern const struct http_handler api_admin_handler;
 
-/* Begins a graceful shutdown: /readyz returns 503, and streams are notified and ended. Thread-safe. */
+/*
+ * Begins a graceful shutdown: /readyz returns 503, and streams are notified and ended. After closing_begin(), the Hold
+ * streams of leaders stay open. Thread-safe.
+ */
 void api_set_draining(struct api *api);
 
 /*
@@ -107,3 +110,5 @@ void api_set_rate(struct api *api, uint64_t rate);
  * If not, writes the cause to `reason`. Thread-safe.
  */
 bool api_ready(const struct api *api, char reason[API_REASON_BYTES]);
+/* The same, but also true after api_set_draining(). */
+bool api_store_ready(const struct api *api);

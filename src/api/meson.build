@@ -87,6 +87,7 @@ api_lib = static_library(
     'access/quota.c',
     'api.c',
     'call/call.c',
+    'call/closing.c',
     'call/readiness.c',
     'codec/json_decode.c',
     'codec/json_encode.c',

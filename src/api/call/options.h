@@ -9,6 +9,7 @@ struct api;
 struct api_worker;
 struct auth;
 struct change_log;
+struct closing;
 struct kube;
 struct kube_cache;
 
@@ -32,6 +33,7 @@ struct api_options {
     bool standby;
     struct metrics *metrics;       /* Must have `n_workers` workers, and outlive the API. */
     struct change_log *change_log; /* Optional. Logs leader changes, and must outlive the API. */
+    struct closing *closing;       /* NULL unless the agent is private. Must outlive the API. */
     struct loop **loops; /* The workers' loops, in the same order as the store's. The array is copied. */
     unsigned n_workers;
     int64_t min_term_ms;          /* The lease.min_term setting. */

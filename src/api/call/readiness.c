@@ -9,11 +9,16 @@ enum readiness_state readiness_state(const struct api *api)
 
 enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES])
 {
-    struct store_status status;
     if (atomic_load(&api->draining)) {
         snprintf(reason, API_REASON_BYTES, "%s", err_text(EA_LEAVING));
         return EA_LEAVING;
     }
+    return readiness_check_store(api, reason);
+}
+
+enum err readiness_check_store(const struct api *api, char reason[API_REASON_BYTES])
+{
+    struct store_status status;
     store_status(api->options.store, &status);
     if (status.state == STORE_UP) {
         snprintf(reason, API_REASON_BYTES, "standby state has not been read from the store yet");

@@ -15,6 +15,8 @@ enum readiness_state readiness_state(const struct api *api);
  * `reason`.
  */
 enum err readiness_check(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
+/* The same, without regard to a shutdown. */
+enum err readiness_check_store(const struct api *api, char reason[API_REASON_BYTES]) EA_MUST_CHECK;
 
 /* Notifies every worker that readiness may have changed. */
 void readiness_changed(struct api *api);

@@ -2,6 +2,7 @@
  * The handler of the Hold method. It validates the request, starts a session (session.h), and forwards the
  * client's messages and disconnection to that session.
  */
+#include "api/call/closing.h"
 #include "api/codec/pb.h"
 #include "api/hold/session.h"
 #include "api/service/election.h"
@@ -64,7 +65,10 @@ static enum err validate(const struct api *api, const PB(HoldRequest) * in,
         return error_set(error, EA_INVALID, "token: must be less than 2^53, got %llu",
                          (unsigned long long)in->token);
     }
-    return atomic_load(&api->draining) ? error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING)) : EA_OK;
+    bool resumes_closing_work = in->token != 0 && !in->fast_release && closing_has_begun(options->closing);
+    return atomic_load(&api->draining) && !resumes_closing_work
+               ? error_set(error, EA_LEAVING, "%s", err_text(EA_LEAVING))
+               : EA_OK;
 }
 
 /* Copies *text to `to` with a null terminator, and points *text at the copy. Returns the next free byte. */

@@ -1,5 +1,6 @@
 #include "api/hold/session.h"
 
+#include "api/call/closing.h"
 #include "api/observe/report.h"
 #include "api/service/control.h"
 #include "api/service/election.h"
@@ -51,6 +52,11 @@ static bool is_in(const struct hold_session *session, uint32_t set)
 static struct mono now_of(const struct hold_session *session)
 {
     return loop_now(session->call->worker->loop);
+}
+
+static struct closing *closing_of(const struct hold_session *session)
+{
+    return session->call->worker->api->options.closing;
 }
 
 static void enter(struct hold_session *session, enum session_state state, struct mono deadline)
@@ -254,6 +260,9 @@ static void on_resigned(struct election_request *request)
 {
     struct hold_session *session = request->user;
     report_result(session->call, request);
+    if (request->err != EA_UNAVAILABLE) {
+        closing_forget_lease(closing_of(session), request, request->candidate);
+    }
     end_operation(session);
     return_to_queue(session, true);
 }
@@ -439,6 +448,7 @@ static void on_renewed(struct election_request *request)
     if (err == EA_OK) {
         hold_renewed(&session->hold, request->start);
         note_version(session, &request->lease);
+        closing_note_lease(closing_of(session), request, CLOSING_BY_DRAIN, now_of(session));
     } else {
         hold_failed(&session->hold, now_of(session));
     }
@@ -447,6 +457,9 @@ static void on_renewed(struct election_request *request)
     if (should_fail_over(session)) {
         end_session(session, err, election_store_error(session->call, request));
         return;
+    }
+    if (err == EA_HELD || err == EA_NOT_FOUND) {
+        closing_forget_lease(closing_of(session), request, request->candidate);
     }
     end_operation(session);
     if (err == EA_HELD || err == EA_NOT_FOUND) {
@@ -459,6 +472,9 @@ static void on_renewed(struct election_request *request)
     if (resumed) {
         enter(session, SESSION_LEADING, MONO_NEVER);
         succession_lead(&session->waiter, session->hold.token);
+        if (closing_has_begun(closing_of(session))) {
+            hold_session_shutdown(session);
+        }
         check_challenger(session, NULL);
     } else {
         apply_ending(session);
@@ -481,6 +497,11 @@ static void on_deadline(struct hold_session *session)
         if (session->has_retried_pass || !pass_lease(session, true)) {
             resign(session, session->waiter.token);
         }
+    } else if (is_in(session, TO(CLOSING)) && closing_has_begun(closing_of(session)) &&
+               session->hold.is_monitored) {
+        /* A client that still sends heartbeats or renewals is finishing its work, and has no other agent. */
+        session->deadline = MONO_NEVER;
+        arm_timer(session);
     } else if (is_in(session, TO(CLOSING))) {
         if (!session->call->is_bidi) {
             hold_event_lost(session, HOLD_CODE_SHUTDOWN);
@@ -530,6 +551,7 @@ static void on_elected(struct waiter *waiter)
     struct hold_session *session = session_of(waiter);
     const struct election_lease lease = waiter->request->lease;
     report_result(session->call, waiter->request);
+    closing_note_lease(closing_of(session), waiter->request, CLOSING_BY_DRAIN, now_of(session));
     hold_elected(&session->hold, lease.token, waiter->request->start);
     enter(session, SESSION_LEADING, MONO_NEVER);
     end_operation(session);
@@ -582,6 +604,11 @@ static void on_notice(struct waiter *waiter, enum waiter_notice notice)
     bool leads_over_http = is_in(session, LEADS) && !session->call->is_bidi;
     if (is_in(session, TO(PASSING))) {
         if (notice == WAITER_LEASE_CHANGED) {
+            const struct election_request passed = {.kind = waiter->candidacy.kind,
+                                                    .election = waiter->candidacy.election,
+                                                    .token = waiter->token,
+                                                    .start = now_of(session)};
+            closing_forget_lease(closing_of(session), &passed, waiter->candidacy.candidate);
             return_to_queue(session, false);
         } else if (notice == WAITER_CHALLENGED &&
                    !succession_pass(waiter, session->has_retried_pass, session->version)) {
@@ -686,15 +713,20 @@ void hold_session_stop(struct hold_session *session, enum session_ending ending)
 
 void hold_session_shutdown(struct hold_session *session)
 {
-    if (session->ending != ENDING_NONE || is_in(session, TO(CLOSING))) {
+    bool is_private = closing_has_begun(closing_of(session));
+    /* At a private agent, a drain runs its course, and on_renewed() calls again after RESUMING. */
+    uint32_t unaffected = TO(CLOSING) | (is_private ? TO(DRAINING) | TO(RESUMING) : 0);
+    if (session->ending != ENDING_NONE || is_in(session, unaffected)) {
         return;
     }
     if (!is_in(session, LEADS)) {
         hold_session_stop(session, ENDING_DETACH);
         return;
     }
-    enter(session, SESSION_CLOSING, mono_add_ms(now_of(session), SHUTDOWN_MS));
-    hold_event_drain(session, HOLD_CODE_SHUTDOWN, SHUTDOWN_MS);
+    /* SHUTDOWN would tell the client to keep working, and to move its lease to another agent. */
+    int64_t drain_ms = is_private ? session->hold.term_ms : SHUTDOWN_MS;
+    enter(session, SESSION_CLOSING, mono_add_ms(now_of(session), drain_ms));
+    hold_event_drain(session, is_private ? HOLD_CODE_HANDOVER : HOLD_CODE_SHUTDOWN, drain_ms);
     succession_shutdown(&session->waiter);
     arm_timer(session);
 }

@@ -24,7 +24,7 @@ enum session_state {
     SESSION_RESUMING, /* Renewing a lease that the client won on another stream. */
     SESSION_LEADING,
     SESSION_DRAINING, /* Still leading, but asked to stop by `deadline` so that a successor can take over. */
-    SESSION_CLOSING,  /* Still leading, but asked to stop by `deadline` because the agent is shutting down. */
+    SESSION_CLOSING,  /* Still leading, but asked to stop because the agent is shutting down. */
     SESSION_PASSING,  /* The client has stopped, and the successor has until `deadline` to take the lease. */
     SESSION_RESIGNING,
     SESSION_YIELDING, /* Waiting until `deadline`, so that other candidates can campaign first. */

@@ -14,6 +14,7 @@
 #include <inttypes.h>
 
 #include "api/access/election_limit.h"
+#include "api/call/closing.h"
 #include "api/call/readiness.h"
 #include "api/codec/pb.h"
 #include "api/observe/report.h"
@@ -98,6 +99,9 @@ static void respond(struct assign_call *state)
     out.assigned = state->assigned;
     out.n_assigned = state->n_assigned;
     out.version = state->version;
+    const struct api_worker *worker = state->call->worker;
+    closing_note_lease(worker->api->options.closing, &state->request, CLOSING_BY_ASSIGN,
+                       loop_now(worker->loop));
     release(state);
     call_respond(state->call, &out.base);
 }
@@ -149,7 +153,10 @@ static void on_resigned(struct election_request *request)
  */
 static void resign_and_fail(struct assign_call *state, enum err err, struct str message)
 {
-    if (state->waiter.token == 0 || atomic_load(&state->call->worker->api->draining)) {
+    const struct api *api = state->call->worker->api;
+    /* A member can keep its slot at another agent, unless this one is private. */
+    if (state->waiter.token == 0 ||
+        (atomic_load(&api->draining) && !closing_has_begun(api->options.closing))) {
         fail(state, err, message);
         return;
     }
@@ -343,7 +350,7 @@ static void on_round(struct group_waiter *waiter, const struct group_round *roun
     struct assign_call *state = CONTAINER_OF(waiter, struct assign_call, waiter);
     struct api_call *call = state->call;
     if (round->err == EA_LEAVING) {
-        fail(state, EA_LEAVING, str_of(err_text(EA_LEAVING)));
+        resign_and_fail(state, EA_LEAVING, str_of(err_text(EA_LEAVING)));
     } else if (readiness_state(call->worker->api) != READINESS_ACTIVE) {
         fail(state, EA_STANDBY, STR(CONTROL_STANDBY_MESSAGE));
     } else if (round->err == EA_OK) {

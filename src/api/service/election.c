@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
+#include "api/call/closing.h"
 #include "api/codec/pb.h"
 #include "api/observe/report.h"
 #include "api/service/control.h"
@@ -48,6 +49,11 @@ static void fail_late(struct api_call *call)
     call_fail(
         call, EA_UNAVAILABLE,
         STR("store unavailable: the lease expired before the store responded; retry, or use a longer term"));
+}
+
+static struct closing *closing_of(const struct election_call *state)
+{
+    return state->call->worker->api->options.closing;
 }
 
 /* --- Failures --- */
@@ -154,6 +160,9 @@ static void respond_granted(struct election_call *state)
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
     value.token = state->request.lease.token;
+    if (state->request.op == OP_RENEW && closing_has_begun(closing_of(state))) {
+        state->successor = STR(SUCCESSOR_EXITING);
+    }
     if (state->successor.n > 0) {
         value.successor = call_text(state->call, state->successor);
     }
@@ -381,9 +390,32 @@ static bool find_successor(struct election_call *state)
     return true;
 }
 
+/* Keeps a private agent's record of the leases that its clients hold. */
+static void update_closing(const struct election_call *state)
+{
+    const struct election_request *request = &state->request;
+    bool has_ended = request->err == EA_HELD || request->err == EA_NOT_FOUND;
+    if (request->err == EA_OK &&
+        (request->op == OP_RENEW || (request->op == OP_CAMPAIGN && request->elected))) {
+        closing_note_lease(closing_of(state), request,
+                           state->preemptible ? CLOSING_BY_SUCCESSOR : CLOSING_NO_NOTICE,
+                           loop_now(state->call->worker->loop));
+    } else if (request->op == OP_HANDOVER && request->err == EA_OK) {
+        closing_forget_lease(closing_of(state), request, request->from);
+    } else if ((request->op == OP_RESIGN && request->err == EA_OK) ||
+               ((request->op == OP_RESIGN || request->op == OP_RENEW) && has_ended)) {
+        closing_forget_lease(closing_of(state), request, request->candidate);
+    }
+}
+
 static void on_result(struct election_request *request)
 {
     struct election_call *state = request->user;
+    /* The closing phase may end without knowing of a campaign that was at the store when it began. */
+    if (state->waiting == NULL && closing_has_begun(closing_of(state)) && election_return_grant(state)) {
+        return;
+    }
+    update_closing(state);
     if (request->op != OP_RENEW) {
         report_result(state->call, request);
     }
@@ -431,6 +463,37 @@ static void reject_during_handover(struct election_call *state)
     }
 }
 
+/*
+ * Applies the rules of a private agent whose command has exited (api/call/closing.h). Returns true if it has
+ * rejected the call. Turns a handover to the placeholder successor into a resignation.
+ */
+static bool reject_while_closing(struct election_call *state)
+{
+    struct api_call *call = state->call;
+    struct election_request *request = &state->request;
+    if (request->op == OP_CAMPAIGN) {
+        call_fail(call, EA_LEAVING, STR("campaign rejected: the command of election-agent exec has exited"));
+        return true;
+    }
+    /* A client that sends no priority does not read `successor`, and would never stop. */
+    if (request->op == OP_RENEW && !state->preemptible &&
+        !closing_is_streamed(closing_of(state), request, call->arrived)) {
+        call_fail(call, EA_HELD,
+                  STR("the command of election-agent exec has exited; stop leading, then resign"));
+        return true;
+    }
+    if (request->op == OP_HANDOVER && str_eq(request->candidate, STR(SUCCESSOR_EXITING))) {
+        if (request->from.n == 0) {
+            call_fail(call, EA_INVALID, STR("from: required for a handover to \"" SUCCESSOR_EXITING "\""));
+            return true;
+        }
+        request->op = OP_RESIGN;
+        request->candidate = request->from;
+        request->from = STR("");
+    }
+    return false;
+}
+
 /* The common handler: validates the request, then passes it to the scheduler or the store. */
 static void run(struct api_call *call, enum election_op op,
                 enum err (*validate)(struct election_call *state, struct error *error))
@@ -455,7 +518,10 @@ static void run(struct api_call *call, enum election_op op,
     if (changes_lease && control_reject_if_inactive(call)) {
         return;
     }
-    /* The store must not see this request: a Kubernetes Lease from a manifest gives its first leader that token. */
+    if (closing_has_begun(closing_of(state)) && reject_while_closing(state)) {
+        return;
+    }
+    /* Skip the store, because a Kubernetes Lease from a manifest gives its first leader this token. */
     if (op == OP_RESIGN && state->campaign_id != 0 && state->request.token == TOKEN_NO_LEASE) {
         call_fail(call, EA_NOT_FOUND, missing_message(&state->request));
         return;
@@ -473,7 +539,7 @@ static void run(struct api_call *call, enum election_op op,
     if (!mono_before(call->arrived, state->max_deadline)) {
         reject_during_handover(state);
     } else if (state->wait_ms > 0 ||
-               (op == OP_HANDOVER &&
+               (state->request.op == OP_HANDOVER &&
                 (state->drain_ms > 0 || scheduler_is_waiting(scheduler, &state->request)))) {
         wait_begin(state, on_result);
     } else {

@@ -1,0 +1,226 @@
+"""The closing phase of a private agent. The test itself is the process that outlives the command."""
+import contextlib
+import json
+import os
+import queue
+import re
+import signal
+import socket
+import threading
+import types
+
+import pytest
+
+from harness.agent import free_port, wait_for
+from harness.calls import Client
+from harness.holders import Holder, stubs
+from harness.program import SANITIZER
+from test_exec import Command
+
+EXITING = "election-agent/exiting"
+TERM_S = 600
+JOB = {"kind": "default", "election": "job"}
+CAMPAIGN = {**JOB, "candidate": "alice", "term": TERM_S * 1000}
+RENEWAL = {**JOB, "leader": "alice", "term": TERM_S * 1000}
+WARNING = "work continues after the command has exited"
+
+
+class Launcher(Command):
+    def __init__(self, directory, stack, *flags, env=None):
+        super().__init__(directory, [f"--store=embedded:{directory}/db", *flags], env=env)
+        self.stack = stack
+        port = int(self.env["ELECTION_ENDPOINTS"].rpartition(":")[2])
+        self.address = types.SimpleNamespace(http_port=port, grpc_target=f"127.0.0.1:{port}")
+        self.headers = {"authorization": f"Bearer {self.env['ELECTION_BEARER']}"}
+
+    def client(self, protocol="http1.1"):
+        return self.stack.enter_context(Client(self.address, protocol, self.headers))
+
+    def exit(self):
+        """Returns when the agent has noticed."""
+        self.process.stdin.close()
+        self.wait_for(lambda: self.call("GET", "/readyz")[0] == 503, "the closing phase")
+
+    def kill_agent(self):
+        [agent] = self.processes("election-agent")
+        os.kill(agent, signal.SIGKILL)
+        wait_for(lambda: agent not in self.processes(), "the agent to exit")
+
+
+class PrivateHolder(Holder):
+    """A gRPC Hold stream with the command's bearer token."""
+
+    def __init__(self, launcher, **first):
+        self.channel, self.out, self.told = launcher.client("grpc").channel, queue.Queue(), []
+        self.send(**CAMPAIGN, **first)
+        self.stream = stubs.ElectionStub(self.channel).Hold(iter(self.out.get, None), metadata=list(launcher.headers.items()))
+        launcher.stack.callback(self.out.put, None)
+        threading.Thread(target=self.read, daemon=True).start()
+
+
+@pytest.fixture
+def launch(tmp_path):
+    launchers = []
+    with contextlib.ExitStack() as stack:
+        def make(*flags, **options):
+            launchers.append(Launcher(tmp_path, stack, *flags, **options))
+            return launchers[-1]
+
+        yield make
+    for launcher in launchers:
+        while pids := launcher.processes():  # the monitor can restart the agent in between
+            for pid in pids:
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, signal.SIGKILL)
+        launcher.ended()
+        assert not SANITIZER.search(launcher.output), launcher.output
+
+
+def lead(client):
+    token = client.call("Campaign", **CAMPAIGN).responses[0]["token"]
+    assert "successor" not in client.call("ExtendElectedTerm", **RENEWAL, priority=1).responses[0]
+    return token
+
+
+@pytest.mark.parametrize("protocol", ["http1.1", "grpc"])
+def test_closing_work_keeps_its_lease_until_it_resigns(launch, clock, protocol):
+    launcher = launch(env=clock.environment())
+    client = launcher.client(protocol)
+    token = lead(client)
+    waiting = client.start("Campaign", **{**CAMPAIGN, "candidate": "bob"}, wait=60_000)
+    launcher.exit()
+    assert waiting.end() == client.call("Campaign", **{**CAMPAIGN, "election": "other"}).code == "LEAVING"
+    assert client.call("ExtendElectedTerm", **RENEWAL).code == "HELD"  # without a priority
+
+    for step in range(1, 6):
+        clock.jump(TERM_S / 3.5)
+        client = launcher.client(protocol)  # the agent has closed the idle connection
+        renewed = client.call("ExtendElectedTerm", **RENEWAL, priority=1).responses[0]
+        assert (renewed["token"], renewed["successor"]) == (token, EXITING)
+        assert step > 3 or launcher.warnings() == []
+    assert client.call("SetCheckpoint", **JOB, leader="alice", token=token, value="done").code == "OK"
+    assert client.call("Resign", **JOB, leader="alice", token=token).code == "OK"
+    assert launcher.finish() == 7
+    [warning] = launcher.warnings()
+    assert WARNING in warning and "alice" in warning
+
+
+def test_a_handover_to_the_placeholder_is_a_resignation(launch):
+    launcher = launch()
+    client = launcher.client()
+    token = lead(client)
+    launcher.exit()
+    handover = {**JOB, "leader": EXITING, "term": TERM_S * 1000, "token": token}
+    assert client.call("Handover", **handover).code == "INVALID"
+    assert client.call("Handover", **handover, **{"from": "alice"}).code == "OK"
+    launcher.finish()
+    assert launch().call("GET", "/election/job")[0] == 404
+
+
+def test_an_agent_that_dies_during_the_closing_phase_restarts_without_the_admin_port(launch):
+    port = free_port()
+    launcher = launch(f"--admin.port={port}")
+    token = lead(launcher.client())
+    launcher.exit()
+
+    def take_port():
+        with contextlib.suppress(OSError):
+            return socket.create_server(("127.0.0.1", port))
+
+    with wait_for(take_port, "the agent to release admin.port"):
+        for _ in range(2):
+            launcher.kill_agent()
+            client = launcher.client()
+            renewed = client.call("ExtendElectedTerm", **RENEWAL, priority=1).responses[0]
+            assert (renewed["token"], renewed["successor"]) == (token, EXITING)
+            assert client.call("Campaign", **{**CAMPAIGN, "election": "other"}).code == "LEAVING"
+    assert client.call("Resign", **JOB, leader="alice").code == "OK"
+    launcher.finish()
+    assert len(launcher.warnings()) == 2 and all("the election agent died" in line for line in launcher.warnings())
+
+
+def test_the_agent_does_not_wait_for_the_lease_of_a_client_that_died_with_the_command(launch):
+    launcher = launch()
+    client = launcher.client()
+    lead(client)
+    launcher.signal(signal.SIGKILL)
+    client.close()
+    assert launcher.finish() == -signal.SIGKILL
+
+
+@pytest.mark.parametrize("connections", ["one for each request", "closed while idle"])
+def test_a_leader_without_an_open_connection_keeps_the_agent(launch, clock, connections):
+    launcher = launch(env=clock.environment())
+    if connections == "closed while idle":
+        with launcher.client() as client:
+            lead(client)
+            clock.jump(100)
+            assert client.connection.sock.recv(1) == b""
+        clock.advance(60, step=10)
+    else:
+        launcher.call("POST", "/election/job", CAMPAIGN)
+        for _ in range(2):
+            clock.jump(1)
+            launcher.call("PATCH", "/election/job", {**RENEWAL, "priority": 1})
+    launcher.process.stdin.close()
+    launcher.process.wait(60)
+    clock.advance(10, step=1)
+    assert json.loads(launcher.call("PATCH", "/election/job", {**RENEWAL, "priority": 1})[1])["successor"] == EXITING
+    clock.jump(TERM_S + 1)  # the client never resigns
+    launcher.finish()
+
+
+def test_a_member_leaves_its_group_when_the_command_exits(launch):
+    launcher = launch()
+    client = launcher.client()
+    lead(client)
+    member = {"kind": "default", "group": "orders", "member": "alice", "shards": 2, "term": TERM_S * 1000}
+    joined = client.call("Assign", **member).responses[0]
+    waiting = client.start("Assign", **member, wait=60_000, **{key: joined[key] for key in ("slot", "token", "version")})
+    wait_for(lambda: re.search(r'requests_in_flight{.*assign.*} 1', launcher.call("GET", "/metrics")[1], re.I), "the call to wait")
+    launcher.exit()
+    assert waiting.end() == "LEAVING"
+    assert client.call("GetLeader", kind="default", election=joined["slot"]).code == "NOT_FOUND"
+
+
+def test_a_grpc_stream_is_drained_without_a_deadline_and_survives_a_crash(launch, clock):
+    launcher = launch("--grpc.max_connection_idle=1h", env=clock.environment())
+    holder = PrivateHolder(launcher)
+    token = holder.wait("elected").token
+    launcher.exit()
+    assert holder.wait("drain").code == "HANDOVER"
+
+    launcher.kill_agent()
+    holder = PrivateHolder(launcher, token=token)
+    holder.wait("drain")
+    for beat in range(1, 7):
+        clock.jump(TERM_S / 4)
+        holder.send(heartbeat=beat)
+        wait_for(lambda: holder.told[-1].heartbeat == beat and holder.told[-1].action == "renewed", "the reply to the heartbeat")
+    assert "lost" not in holder.actions() and holder.told[-1].token == token
+    holder.send(drained=True)
+    assert holder.wait("lost").code == "RESIGNED"
+    holder.vanish()
+    launcher.finish()
+    assert launch().call("GET", "/election/job")[0] == 404
+
+
+@pytest.mark.parametrize("renews", [False, True], ids=["curl", "program"])
+def test_an_http_stream_keeps_its_lease_only_while_its_client_renews(launch, clock, renews):
+    launcher = launch(env=clock.environment())
+    stream = launcher.client().start("Hold", **CAMPAIGN).wait("elected")
+    launcher.exit()
+    stream.wait("drain")
+    for _ in range(4):
+        if renews:
+            assert launcher.call("PATCH", "/election/job", RENEWAL)[0] == 200
+        events = len(stream.responses)
+        clock.jump(TERM_S / 2.9)
+        wait_for(lambda: len(stream.responses) > events or stream.code, "the next event")
+    if renews:
+        assert "lost" not in stream.actions()
+        assert launcher.call("DELETE", "/election/job", {"leader": "alice"})[0] == 200
+    else:
+        stream.wait("lost")
+        clock.jump(TERM_S)
+    launcher.finish()
