@@ -332,6 +332,7 @@ static struct api *make_api(struct agent *agent, struct closing *closing)
         .auth = agent->auth,
         .bind = config->auth_bind_candidate,
         .client_cert_required = config->tls_client_ca != NULL && !config->tls_client_optional,
+        .is_private = agent->private_port != NULL,
         .public_admin_port = agent->private_port != NULL && config->auth_tokens_file == NULL,
         .kube = agent->kube,
         .kube_cache = agent->kube_cache,

@@ -191,6 +191,7 @@ struct api *api_new(const struct api_options *options)
         .loops = api->options.loops,
         .n_workers = options->n_workers,
         .operation_timeout_ms = api->options.operation_timeout_ms,
+        .is_private = options->is_private,
         .is_active = is_active,
         .on_attempt = report_attempt,
         .user = api,

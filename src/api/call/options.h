@@ -45,6 +45,7 @@ struct api_options {
     bool bind; /* auth.bind_candidate: each caller may use only its own candidate name. */
     /* True if the main port requires a client certificate. API calls on the admin port then need one too. */
     bool client_cert_required;
+    bool is_private;        /* The agent serves only the command of `exec`. */
     bool public_admin_port; /* The rules in `auth` do not apply to the admin port, which is read-only. */
     struct kube *kube; /* The Kubernetes client, which runs on worker 0. NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache; /* If NULL, every GetPods call queries the API server. */

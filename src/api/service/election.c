@@ -450,17 +450,46 @@ static void on_result(struct election_request *request)
     }
 }
 
+static void reject_renewal(struct election_call *state)
+{
+    call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
+}
+
+static void on_extended_for_drain(struct election_request *request)
+{
+    struct election_call *state = request->user;
+    const struct api_worker *worker = state->call->worker;
+    if (request->err == EA_OK) {
+        scheduler_drain_began(worker->api->scheduler, request, loop_now(worker->loop));
+    }
+    if (request->err != EA_UNAVAILABLE) {
+        reject_renewal(state);
+    } else if (!retry(state)) {
+        fail(state);
+    }
+}
+
 /*
- * Rejects a campaign or renewal because a handover or drain is in progress. Rejecting renewals forces the old
- * leader to stop. Rejecting campaigns reserves the lease for the successor.
+ * Rejects a campaign or renewal because a handover or drain is in progress. Rejecting campaigns reserves the
+ * lease for the successor. Rejecting a renewal forces the old leader to stop, so the stored lease is first
+ * extended to cover the drain timeout.
  */
 static void reject_during_handover(struct election_call *state)
 {
-    if (state->request.op == OP_CAMPAIGN) {
+    const struct api *api = state->call->worker->api;
+    struct election_request *request = &state->request;
+    if (request->op == OP_CAMPAIGN) {
         election_decline_campaign(state);
-    } else {
-        call_fail(state->call, EA_HELD, STR("handover in progress; stop leading, then resign"));
+        return;
     }
+    int64_t term_ms = scheduler_drain_term_ms(api->scheduler, request, state->call->arrived);
+    if (term_ms == 0) {
+        reject_renewal(state);
+        return;
+    }
+    request->term_ms = (int32_t)(term_ms < api->options.max_term_ms ? term_ms : api->options.max_term_ms);
+    request->done = on_extended_for_drain;
+    submit(state, state->call->arrived);
 }
 
 /*
