@@ -111,6 +111,7 @@ api_lib = static_library(
     'service/attributes.c',
     'service/control.c',
     'service/election.c',
+    'service/election_closing.c',
     'service/group.c',
     'service/health.c',
     'service/heartbeat.c',

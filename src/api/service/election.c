@@ -51,9 +51,9 @@ static void fail_late(struct api_call *call)
         STR("store unavailable: the lease expired before the store responded; retry, or use a longer term"));
 }
 
-static struct closing *closing_of(const struct election_call *state)
+static bool is_closing(const struct election_call *state)
 {
-    return state->call->worker->api->options.closing;
+    return closing_has_begun(state->call->worker->api->options.closing);
 }
 
 /* --- Failures --- */
@@ -160,7 +160,7 @@ static void respond_granted(struct election_call *state)
     PB(BoolValue) value = GRPC__ELECTION_AGENT__V1__BOOL_VALUE__INIT;
     value.value = true;
     value.token = state->request.lease.token;
-    if (state->request.op == OP_RENEW && closing_has_begun(closing_of(state))) {
+    if (state->request.op == OP_RENEW && is_closing(state)) {
         state->successor = STR(SUCCESSOR_EXITING);
     }
     if (state->successor.n > 0) {
@@ -390,32 +390,14 @@ static bool find_successor(struct election_call *state)
     return true;
 }
 
-/* Keeps a private agent's record of the leases that its clients hold. */
-static void update_closing(const struct election_call *state)
-{
-    const struct election_request *request = &state->request;
-    bool has_ended = request->err == EA_HELD || request->err == EA_NOT_FOUND;
-    if (request->err == EA_OK &&
-        (request->op == OP_RENEW || (request->op == OP_CAMPAIGN && request->elected))) {
-        closing_note_lease(closing_of(state), request,
-                           state->preemptible ? CLOSING_BY_SUCCESSOR : CLOSING_NO_NOTICE,
-                           loop_now(state->call->worker->loop));
-    } else if (request->op == OP_HANDOVER && request->err == EA_OK) {
-        closing_forget_lease(closing_of(state), request, request->from);
-    } else if ((request->op == OP_RESIGN && request->err == EA_OK) ||
-               ((request->op == OP_RESIGN || request->op == OP_RENEW) && has_ended)) {
-        closing_forget_lease(closing_of(state), request, request->candidate);
-    }
-}
-
 static void on_result(struct election_request *request)
 {
     struct election_call *state = request->user;
     /* The closing phase may end without knowing of a campaign that was at the store when it began. */
-    if (state->waiting == NULL && closing_has_begun(closing_of(state)) && election_return_grant(state)) {
+    if (state->waiting == NULL && is_closing(state) && election_return_grant(state)) {
         return;
     }
-    update_closing(state);
+    election_update_closing(state);
     if (request->op != OP_RENEW) {
         report_result(state->call, request);
     }
@@ -459,6 +441,7 @@ static void on_extended_for_drain(struct election_request *request)
 {
     struct election_call *state = request->user;
     const struct api_worker *worker = state->call->worker;
+    election_update_closing(state);
     if (request->err == EA_OK) {
         scheduler_drain_began(worker->api->scheduler, request, loop_now(worker->loop));
     }
@@ -492,37 +475,6 @@ static void reject_during_handover(struct election_call *state)
     submit(state, state->call->arrived);
 }
 
-/*
- * Applies the rules of a private agent whose command has exited (api/call/closing.h). Returns true if it has
- * rejected the call. Turns a handover to the placeholder successor into a resignation.
- */
-static bool reject_while_closing(struct election_call *state)
-{
-    struct api_call *call = state->call;
-    struct election_request *request = &state->request;
-    if (request->op == OP_CAMPAIGN) {
-        call_fail(call, EA_LEAVING, STR("campaign rejected: the command of election-agent exec has exited"));
-        return true;
-    }
-    /* A client that sends no priority does not read `successor`, and would never stop. */
-    if (request->op == OP_RENEW && !state->preemptible &&
-        !closing_is_streamed(closing_of(state), request, call->arrived)) {
-        call_fail(call, EA_HELD,
-                  STR("the command of election-agent exec has exited; stop leading, then resign"));
-        return true;
-    }
-    if (request->op == OP_HANDOVER && str_eq(request->candidate, STR(SUCCESSOR_EXITING))) {
-        if (request->from.n == 0) {
-            call_fail(call, EA_INVALID, STR("from: required for a handover to \"" SUCCESSOR_EXITING "\""));
-            return true;
-        }
-        request->op = OP_RESIGN;
-        request->candidate = request->from;
-        request->from = STR("");
-    }
-    return false;
-}
-
 /* The common handler: validates the request, then passes it to the scheduler or the store. */
 static void run(struct api_call *call, enum election_op op,
                 enum err (*validate)(struct election_call *state, struct error *error))
@@ -547,7 +499,7 @@ static void run(struct api_call *call, enum election_op op,
     if (changes_lease && control_reject_if_inactive(call)) {
         return;
     }
-    if (closing_has_begun(closing_of(state)) && reject_while_closing(state)) {
+    if (election_reject_while_closing(state)) {
         return;
     }
     /* Skip the store, because a Kubernetes Lease from a manifest gives its first leader this token. */

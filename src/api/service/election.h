@@ -75,6 +75,14 @@ void election_decline_campaign(struct election_call *state);
  */
 bool election_return_grant(struct election_call *state);
 
+/* Enters the request's result in a private agent's record of its clients' leases. */
+void election_update_closing(const struct election_call *state);
+/*
+ * Returns true if it has rejected the call because the command of `exec` has exited. Also turns a handover to the
+ * placeholder successor into a resignation.
+ */
+bool election_reject_while_closing(struct election_call *state);
+
 /*
  * These complete GetElection and ListLeaders with the store's result. `left_ms` is the time left on the
  * leader's lease.
