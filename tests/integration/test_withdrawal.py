@@ -1,14 +1,17 @@
 """libelection and `electctl run` leave nothing behind that keeps others from leading: no abandoned campaign, and no unresigned lease."""
 import contextlib
+import os
 import signal
+import subprocess
 
 import pytest
 
 from harness.election import Node
 from harness.faulty_proxy import LingeringProxy
-from harness.program import wait_for
+from harness.postgres import Postgres
+from harness.program import BUILD, Program, wait_for
 from harness.rest_calls import campaign
-from harness.run import Run
+from harness.run import ELECTCTL, Run
 
 PATH = "/election/default/job"
 
@@ -95,7 +98,42 @@ def test_a_command_restarts_after_a_failed_resignation(agent, proxy, keep, tmp_p
     assert outage.hits == 2
 
 
+@pytest.mark.thorough
+@pytest.mark.parametrize("through", ["store", "agent"])
+def test_a_command_that_fails_with_its_database_resumes_with_it(agents, keep, tmp_path, through):
+    with Postgres() as postgres:
+        postgres.start()
+        agent = agents(DRIVER=None, STORE=postgres.url()).start()
+        where = {"ELECTCTL_HOST": "", "ELECTCTL_STORE": postgres.url()} if through == "store" else {}
+        command = "echo started; until rm fail 2>/dev/null; do sleep 0.05; done; exit 1"
+        run = keep(Run(agent, "--restart", "--verbose", "--candidate=alice", term="10m", command=command, cwd=tmp_path, env=where))
+        for outage in 1, 2:
+            run.wait_for(lambda: run.output.count("started\n") == outage, "the command")
+            postgres.shut_down()
+            (tmp_path / "fail").touch()
+            run.wait_for(lambda: run.output.count("store unavailable, retrying") == outage, "the outage to be reported", 30)
+            postgres.start()
+        run.wait_for(lambda: run.output.count("started\n") == 3, "the command")
+
+
 def test_a_command_starts_after_the_response_to_its_campaign_was_lost(agent, proxy, keep):
     lost = proxy.fail(f"POST {PATH} ", times=1, applied=True)
     keep(Run(proxy, term="10m")).says("leads")
     assert lost.hits == 1
+
+
+def test_an_orphan_of_exec_resigns_after_its_command_has_stopped(agents, redis, tmp_path):
+    agent = agents(DRIVER="redis", REDIS_URLS=redis.url).start()
+    worker = f"{ELECTCTL} run job --priority=5 --min-tenure=1h --term=10m -- sh -c 'echo leads; sleep 1000'"
+    launcher = Program()
+    launcher.run(BUILD / "election-agent", "exec", f"--store={redis.url}", "--", "sh", "-c", f"{worker} & echo $! >pid; read line",
+                 stdin=subprocess.PIPE, cwd=tmp_path)
+    try:
+        launcher.wait_for(lambda: "leads" in launcher.output, "the command")
+        launcher.write_line("")
+        assert campaign(agent, "job", "next", 600000, wait=9000)[1]["elected"]
+        wait_for(lambda: "handing over leadership" in launcher.output, "the report")
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(int((tmp_path / "pid").read_text()), signal.SIGTERM)
+    assert launcher.ended() == 0

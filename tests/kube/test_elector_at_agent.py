@@ -6,7 +6,7 @@ import pytest
 
 from elector import SLOW, Elector, Subscriber, leading, one_leads, wait_for
 from harness.agent import Agent
-from harness.faulty_proxy import LingeringProxy
+from harness.faulty_proxy import FaultyProxy, LingeringProxy
 from harness.redis import Server
 from harness.rest_calls import campaign
 
@@ -77,6 +77,15 @@ def test_a_stopped_follower_is_not_elected_behind_a_proxy(agent, stand, programs
     follower.stop()
     leader.stop()
     assert campaign(agent, "Nightly%20backup", "c", wait=5000)[1]["elected"]
+
+
+def test_a_failed_resignation_is_repeated(agent, stand, programs):
+    proxy = programs(FaultyProxy(agent))
+    leader = stand("a", lease_duration="1h", agent=proxy.url)
+    wait_for(leader.leads, "it to lead")
+    outage = proxy.fail("DELETE", times=2)
+    leader.stop()
+    assert outage.hits == 2 and agent.json("GET", "/election/Nightly%20backup")[0] == 404
 
 
 def test_two_of_one_name_are_never_taken_for_each_other(agent, stand, clock):

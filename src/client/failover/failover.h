@@ -123,9 +123,8 @@ struct failover_response {
      * is earlier than the deadline that the node computes from the term.
      */
     struct mono until;
-    bool
-        may_be_open; /* for FAILOVER_UNKNOWN: an agent may have received the campaign, and may still grant it */
-    bool adopted;    /* the campaign renewed an existing lease with this node's name */
+    bool may_be_open; /* the campaign has failed, but an agent may still grant it */
+    bool adopted;     /* the campaign renewed an existing lease with this node's name */
     /*
      * A waiting candidate with a better priority, as reported by an agent in response to a renewal. May be
      * NULL or empty.
