@@ -183,6 +183,7 @@ paths:
         required: false
         description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
           and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
+          With a `token` of 1, the request only withdraws.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
@@ -423,6 +424,7 @@ paths:
         required: false
         description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
           and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
+          With a `token` of 1, the request only withdraws.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
@@ -1798,7 +1800,8 @@ components:
             by `leader`.', default: '0'}
         withdraw: {type: string, pattern: '^[0-9]+$', description: 'Also withdraw the campaigns of `leader`
             with this `campaign_id`, at every agent, and release a lease that they have won. This takes
-            effect even if the response is NOT_FOUND.', default: '0'}
+            effect even if the response is NOT_FOUND. With a `token` of 1, the request only withdraws.',
+          default: '0'}
     SetCheckpointRequest:
       type: object
       required: [leader, value]
@@ -1839,4 +1842,5 @@ components:
             before the request was sent. Unit: ms.'}
         successor: {type: string, description: 'After a renewal with `priority`: the best waiting candidate
             that outranks the leader, once `fail_back_delay` and `min_tenure` have elapsed. The leader
-            should stop its work and resign.'}
+            should stop its work and resign. After the command of `exec` has exited, its agent returns
+            `election-agent/exiting`.'}

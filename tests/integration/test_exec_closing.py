@@ -6,16 +6,18 @@ import queue
 import re
 import signal
 import socket
+import subprocess
 import threading
 import types
 
 import pytest
 
-from harness.agent import free_port, wait_for
+from harness.agent import BUILD, free_port, wait_for
 from harness.calls import Client
 from harness.holders import Holder, stubs
-from harness.program import SANITIZER
-from test_exec import Command
+from harness.program import SANITIZER, Program
+from harness.previous import released
+from test_exec import AGENT, Command, environment
 
 EXITING = "election-agent/exiting"
 TERM_S = 600
@@ -224,3 +226,39 @@ def test_an_http_stream_keeps_its_lease_only_while_its_client_renews(launch, clo
         stream.wait("lost")
         clock.jump(TERM_S)
     launcher.finish()
+
+
+SLOW_COMMAND = "trap 'echo canceled; exit' TERM; echo working; until [ -e finish ]; do sleep 0.1; done; echo finished"
+
+
+@pytest.mark.thorough
+@pytest.mark.timed
+@pytest.mark.parametrize("release, flags", [(None, []), (None, ["--once-per=24h"]), ("4864f631", ["--priority=1"])],
+                         ids=["service", "job", "released"])
+def test_electctl_run_stops_a_service_and_finishes_a_job_after_its_launcher_has_exited(tmp_path, release, flags):
+    electctl = released("electctl", release) if release else BUILD / "electctl"
+    private = AGENT, "exec", f"--store=embedded:{tmp_path}/db", "--"
+    launcher = Program().run(*private, "sh", "-c", '"$@" & wait', "sh", electctl, "run", "job", "--term=6s", *flags, "--",
+                             "sh", "-c", SLOW_COMMAND, cwd=tmp_path, env=environment(), start_new_session=True)
+    is_job = "--once-per=24h" in flags
+    try:
+        launcher.wait_for(lambda: "working" in launcher.log, "the command to start")
+        launcher.signal(signal.SIGTERM)
+        if is_job:
+            launcher.wait_for(lambda: WARNING in launcher.output, "a renewal one term later")
+            (tmp_path / "finish").touch()
+        launcher.wait_for(lambda: ("finished" if is_job else "canceled") in launcher.log, "the command to end")
+
+        def inspect(*arguments):
+            """The store is busy until the first agent has exited."""
+            result = subprocess.run([*private, BUILD / "electctl", *arguments], capture_output=True, text=True, timeout=60, env=environment())
+            return result.returncode != 75 and result
+
+        assert wait_for(lambda: inspect("elect", "leader", "job"), "the agent to exit").returncode == 1
+        if is_job:
+            again = wait_for(lambda: inspect("run", "job", *flags, "--", "echo", "repeated"), "a second invocation")
+            assert again.returncode == 0 and "repeated" not in again.stdout
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(launcher.pid, signal.SIGKILL)
+        launcher.ended()

@@ -18,7 +18,7 @@
 /* A library closes its connections after a rejection, and opens a new one within this time. */
 #define RECONNECT_MS 1000
 /* A client whose connection closes within this time of the command's exit has probably exited too. */
-#define SAME_EXIT_MS 3000
+#define SAME_EXIT_US INT64_C(3000000)
 
 struct closing_lease {
     uint64_t hash; /* Of the kind, the election and the leader. */
@@ -151,7 +151,7 @@ static bool are_holders_gone(const struct closing *closing, struct lease_summary
         return !may_reconnect || mono_before(closing->idle_since, closing->begun_at);
     }
     /* At any other time, a live client may have closed an idle connection, or the previous agent has died. */
-    bool closed_at_exit = llabs(mono_sub(closing->idle_since, closing->begun_at)) < SAME_EXIT_MS * 1000;
+    bool closed_at_exit = llabs(mono_sub(closing->idle_since, closing->begun_at)) < SAME_EXIT_US;
     return closed_at_exit && !may_reconnect;
 }
 
