@@ -1,7 +1,7 @@
 """A lease reads and writes the checkpoint of its election."""
 import pytest
 
-from fault_proxy import replace
+from fault_proxy import forward, replace
 from scenario import ask, with_asyncio
 
 CHECKPOINT = "/elections/default/job/checkpoint"
@@ -46,7 +46,9 @@ def test_checkpoints_fail_over_and_an_outage_is_not_an_empty_checkpoint(rig):
     ask(leader, "write_checkpoint first", "written")
     rig.proxy.faults["GET"] = [replace(502, "")]
     assert read(leader) == "first"
-    for method, command in ("GET", "read_checkpoint"), ("PUT", "write_checkpoint second"):
-        rig.proxy.faults[method] = [replace(404, "no such backend")] * 2
-        assert ask(leader, command, "error")["type"] == "unavailable"
+    rig.proxy.faults.update(GET=[replace(404, "no such backend")] * 2, PUT=[replace(404, "no such backend")] * 2)
+    ask(leader, "write_checkpoint second", "written")
+    assert read(leader) == "second"
+    rig.proxy.faults["PUT"] = [forward, replace(502, "")] * 100  # a rejection is not retried because another endpoint is down
+    assert ask(leader, "write_checkpoint " + "x" * 1025, "error")["type"] == "config"
     rig.keeps_leading(leader)

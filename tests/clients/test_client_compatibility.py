@@ -1,12 +1,14 @@
-"""Programs that were written against a release work with today's libraries."""
+"""Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
+import shutil
 import subprocess
 
 import pytest
 
 from harness import sdk
+from harness.previous import released
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
-from scenario import ask, with_asyncio
+from scenario import TERM, ask, with_asyncio
 
 pytestmark = pytest.mark.thorough
 
@@ -32,7 +34,7 @@ def released_program(release, path, language, directory):
 
 
 @with_asyncio
-@pytest.mark.parametrize("release", ["833ce96", "4a1def79"])
+@pytest.mark.parametrize("release", ["833ce96", "4a1def79", "4864f631"])
 def test_the_released_adapter_works(rig, language, release, tmp_path):
     source = sdk.ADAPTERS["python" if language == "asyncio" else language]
     rig.command = [*released_program(release, f"adapters/{source}", language, tmp_path), *(["asyncio=1"] if language == "asyncio" else [])]
@@ -57,13 +59,74 @@ def test_the_released_adapter_works(rig, language, release, tmp_path):
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-def test_the_released_shard_worker_works(bare_rig, variant, tmp_path):
-    command = released_program("4a1def79", f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
+@pytest.mark.parametrize("release", ["4a1def79", "4864f631"])
+def test_the_released_shard_worker_works(bare_rig, variant, release, tmp_path):
+    command = released_program(release, f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
     with Group([bare_rig.agent.url], term=600000) as group:
         worker = group.worker(variant, [*command, *(["asyncio"] if variant == "asyncio" else [])])
         group.balanced(worker.join())
         assert worker.call("state")["held"] == list(range(6)) and worker.call("owner", 0)["token"]
         worker.leave()
+
+
+def programs_with_released_library(release, language, directory):
+    """Builds the adapter and the shard worker of the release against the library of that release, and returns their commands."""
+    sdk.require_toolchain(language)
+    programs = [f"tests/clients/adapters/{sdk.ADAPTERS[language]}", f"tests/clients/shard_workers/{SOURCES[language]}"]
+    archive = subprocess.run(["git", "-C", sdk.ROOT, "archive", "-o", directory / "released.tar", release, f"clients/{language}", *programs],
+                             capture_output=True, timeout=60)
+    if archive.returncode != 0:
+        pytest.skip(f"commit {release} is not in this checkout")
+    sdk.execute("tar", "-xf", "released.tar", cwd=directory)
+    library, programs = directory / "clients" / language, [directory / program for program in programs]
+    if language == "go":
+        for program in programs:
+            sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", program.with_suffix(""), program, cwd=library)
+        return [[program.with_suffix("")] for program in programs]
+    if language == "java":
+        sdk.execute(*sdk.JAVAC, "-Xlint:-deprecation", "-d", "classes", *library.glob("src/main/java/electionagent/**/*.java"), *programs, cwd=directory)
+        return [[*sdk.JAVA, "-cp", directory / "classes", next(directory.glob(f"classes/**/{program.stem}.class")).relative_to(directory / "classes").with_suffix("")]
+                for program in programs]
+    if language == "typescript":
+        package = directory / "node_modules/election-agent-client"
+        sdk.execute(sdk.TSC, "--noCheck", "--noResolve", "--isolatedModules", "--lib", "es5", "--target", "es2022", "--module", "node16",
+                    "--outDir", package / "dist", *library.glob("src/*ts"), cwd=directory)
+        shutil.copy(library / "package.json", package)
+        return [["node", program] for program in programs]
+    return [["env", f"PYTHONPATH={library}/src", "/usr/bin/python3", program] for program in programs]
+
+
+def test_released_and_current_libraries_cooperate_on_either_agent(rig, language, tmp_path):
+    old_adapter, old_worker = programs_with_released_library("4864f631", language, tmp_path)
+    for program in released("election-agent", "4864f631"), "election-agent":
+        agent = rig.new_agent()
+        agent.program = program
+        agent.start()
+        old = rig.leader(agent, command=old_adapter, mode="supervise", name="worker", exact_name=1, term=60000)
+        ask(old, "write_checkpoint old", "written")
+        withdrawn, new = (rig.candidate(agent, mode="supervise", name="worker", exact_name=1, term=60000) for _ in range(2))
+        for follower in withdrawn, new:
+            follower.logs("waiting for leadership")
+        withdrawn.close()
+        assert ask(new, "leader")["fencing_token"] == old.token
+        old.close()
+        assert new.expect("started")["token"] > old.token and ask(new, "read_checkpoint", "checkpoint")["value"] == "old"
+        ask(new, "write_checkpoint new", "written")
+        old.send("run")
+        old.logs("waiting for leadership")
+        new.close()
+        old.expect("started")
+        assert ask(old, "read_checkpoint", "checkpoint")["value"] == "new"
+        old.close()
+        assert not [one.output for one in (old, new, withdrawn) if "failed" in one.output]
+        for adapter in old, new, withdrawn:
+            rig.retire(adapter)
+
+        with Group([agent.url], term=TERM) as group:
+            members = [group.worker(language, old_worker).join(), group.worker(language).join()]
+            group.balanced(*members)
+            members[1].leave()
+            group.balanced(members[0])
 
 
 def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path):

@@ -273,7 +273,7 @@ def test_an_exact_name_waits_out_an_unconfirmed_resignation(rig):
     leader = rig.leader(term=SHORT_TERM, name="worker-1", exact_name=1)
     assert rig.lease()["leader"] == "worker-1"
     campaigns, began = len(rig.proxy.sent("POST")), time.monotonic()
-    rig.proxy.faults.update(DELETE=[replace(502, "")] * 10, PATCH=[replace(404, '{"code":"NOT_FOUND"}')] * 10)
+    rig.proxy.faults.update(DELETE=[replace(502, "")] * 1000, PATCH=[replace(404, '{"code":"NOT_FOUND"}')])
     leader.logs("resignation failed")
     rig.proxy.faults.clear()
     assert leader.expect("started")["token"] > leader.token

@@ -151,15 +151,13 @@ def test_a_replaced_leader_stops_and_leaves_the_new_lease_alone(rig, clock):
 
 @with_both_names
 def test_a_failed_resignation_cannot_end_the_next_lease(rig, exact_name):
-    """The request may still arrive, so the client changes its name or waits for one term."""
+    """The request may still arrive, so the client campaigns only after one term, and changes its name if it can."""
     leader = rig.leader(name=NAME, exact_name=exact_name)
     rig.proxy.faults.update(PATCH=[replace(404, '{"code":"NOT_FOUND"}')], DELETE=[replace(502, "")] * 100)
     leader.advance(200000)
+    wait_for(lambda: len(rig.proxy.sent("DELETE")) > 2, "the resignation to be repeated")
+    assert not campaigns_after_resigning(rig)
+    leader.advance(600000)
     leader.logs("resignation failed")
-    if exact_name:
-        time.sleep(0.2)  # a campaign that must not be sent has no condition to wait for
-        leader.close()
-        assert not campaigns_after_resigning(rig)
-    else:
-        campaign = wait_for(lambda: campaigns_after_resigning(rig), "the next campaign")[0]
-        assert campaign["candidate"] != rig.proxy.sent("DELETE")[0].body["leader"]
+    campaign = wait_for(lambda: campaigns_after_resigning(rig), "the next campaign")[0]
+    assert exact_name or campaign["candidate"] != rig.proxy.sent("DELETE")[0].body["leader"]

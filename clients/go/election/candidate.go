@@ -30,6 +30,12 @@ func (c *candidate) run(ctx context.Context, work Work) (result error) {
 			return err
 		}
 		c.lead(ctx, token, func(lease *Lease) {
+			completed = true // also if the work panics
+			defer func() {
+				if completed {
+					c.stop(ErrClosed)
+				}
+			}()
 			result = work(lease.ctx, lease)
 			if completed = lease.IsValid(); !completed {
 				c.reportCleanup(lease, result)
@@ -97,9 +103,9 @@ func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 	lease.grace, lease.client, lease.leader = c.opts.Grace, c.session.client, c.session.name
 	defer func() {
 		lease.revoke(ErrClosed)
-		if !c.session.resign(token) && c.opts.ExactName {
-			c.pause = c.opts.Term // the resignation could end the next lease
-		}
+		resigning := c.opts.Clock.start()
+		c.session.resign(ctx, token, func() {})
+		c.pause -= resigning()
 	}()
 
 	// A grant has no usable deadline, because it may have been delayed.
@@ -107,7 +113,7 @@ func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 		if err != nil && ctx.Err() == nil {
 			c.session.failed(err)
 		}
-		c.pause = jitter(minBackoff, c.opts.Term/6)
+		c.pause = jitter(minBackoff, c.opts.maxBackoff())
 		return
 	}
 	l := beginLeadership(c.session, lease)

@@ -46,6 +46,11 @@ type reply struct {
 
 func (r reply) elected() bool { return r.Elected != nil && *r.Elected }
 
+// A storeOutage marks the response of an agent that cannot use its store.
+type storeOutage struct{ error }
+
+func (e storeOutage) Unwrap() error { return e.error }
+
 type endpoint struct {
 	url    string // of the election
 	key    poolKey
@@ -59,6 +64,7 @@ type client struct {
 	current   atomic.Int64
 	pool      *pool
 	bearer    atomic.Pointer[string]
+	hint      string // appended to an error that does not come from an agent
 }
 
 func newClient(election string, opts *Options, connections *pool) (*client, error) {
@@ -90,7 +96,7 @@ func newClient(election string, opts *Options, connections *pool) (*client, erro
 
 // withPool returns a client with the same settings and other connections.
 func (c *client) withPool(connections *pool) *client {
-	other := &client{opts: c.opts, pool: connections}
+	other := &client{opts: c.opts, pool: connections, hint: c.hint}
 	other.bearer.Store(c.bearer.Load())
 	for _, e := range c.endpoints {
 		other.endpoints = append(other.endpoints, endpoint{e.url, e.key, &dialer{tls: e.dialer.tls}})
@@ -101,7 +107,7 @@ func (c *client) withPool(connections *pool) *client {
 // withPath returns a client for another resource. It starts with this client's bearer token, at the
 // endpoint that works.
 func (c *client) withPath(path string) *client {
-	other := &client{opts: c.opts, pool: c.pool}
+	other := &client{opts: c.opts, pool: c.pool, hint: c.hint}
 	other.bearer.Store(c.bearer.Load())
 	other.current.Store(c.current.Load())
 	for _, e := range c.endpoints {
@@ -168,15 +174,15 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 		defer ticker.Stop()
 		repeat = ticker.C
 	}
-	var failure error
+	var failure result
 	for next := first + 1; pending > 0 && ctx.Err() == nil; {
 		select {
 		case r := <-results:
 			if pending--; r.err == nil || errors.Is(r.err, ErrLost) {
 				c.current.Store(r.index)
 				return r.reply, r.err
-			} else if failure == nil && ctx.Err() == nil {
-				failure = r.err
+			} else if failure.err == nil && ctx.Err() == nil {
+				failure = r
 			}
 		case <-repeat:
 			start(next%int64(len(c.endpoints)), newTransport())
@@ -188,10 +194,13 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 		return reply{}, parent.Err()
 	}
 	c.skip(first)
-	if failure == nil {
-		failure = fmt.Errorf("%w: %s: no response within %v: %w", ErrUnavailable, c.endpoints[first].url, timeout, ctx.Err())
+	if failure.err == nil {
+		failure.err = fmt.Errorf("%w: %s: no response within %v: %w", ErrUnavailable, c.endpoints[first].url, timeout, ctx.Err())
 	}
-	return reply{}, failure
+	if failure.reply.Code == "" && c.hint != "" {
+		return reply{}, fmt.Errorf("%w%s", failure.err, c.hint)
+	}
+	return reply{}, failure.err
 }
 
 // attempt repeats a rejected request once if the token file has changed.
@@ -285,8 +294,9 @@ func decode(method, target string, status int, data []byte) (reply, error) {
 	if !isJSON {
 		r = reply{}
 	}
+	// A leader that another program has elected can have the token 0.
 	complete := method == http.MethodDelete || r.Token > 0 ||
-		(method == http.MethodPut && isJSON) || (method == http.MethodGet && r.Value != "")
+		(method == http.MethodPut && isJSON) || (method == http.MethodGet && r.Value+r.Leader != "")
 	if method == http.MethodPost && r.Slot == "" {
 		complete = r.Elected != nil && (complete || !*r.Elected)
 	}
@@ -297,6 +307,8 @@ func decode(method, target string, status int, data []byte) (reply, error) {
 		return r, nil
 	case r.Code == "HELD" || r.Code == "NOT_FOUND":
 		kind = ErrLost
+	case r.Code == "UNAVAILABLE" || r.Code == "DEADLINE":
+		kind = storeOutage{ErrUnavailable}
 	case r.Code == "INVALID" || r.Code == "TOO_LARGE" || r.Code == "UNKNOWN_METHOD":
 		kind = ErrConfig
 	case status == http.StatusUnauthorized || status == http.StatusForbidden:

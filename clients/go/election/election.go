@@ -64,6 +64,15 @@ type Election struct {
 // New validates the options and returns a candidate for the named election.
 // It does not contact an agent.
 func New(name string, opts Options) (*Election, error) {
+	e, err := newElection(name, opts)
+	if err == nil && e.opts.isLocal() {
+		e.opts.warnAboutLimits(name, false)
+	}
+	return e, err
+}
+
+func newElection(name string, opts Options) (*Election, error) {
+	hint := opts.endpointHint()
 	if err := opts.resolve(name); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
@@ -71,6 +80,7 @@ func New(name string, opts Options) (*Election, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
+	client.hint = hint
 	e := &Election{opts: opts, client: client, lookups: client.withPool(&pool{users: 1})}
 	e.health.work = newWorkFailures(&e.opts, false)
 	e.closed, e.markClosed = context.WithCancel(context.Background())

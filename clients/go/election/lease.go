@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -31,6 +32,7 @@ type Lease struct {
 	cancel context.CancelCauseFunc
 	client *client // nil in a lease from NewLease
 	leader string
+	warned atomic.Bool // about the text of a checkpoint
 
 	mu         sync.Mutex
 	sent       stopwatch // started before the last successful renewal was sent

@@ -33,8 +33,10 @@ func (m *member) run(ctx context.Context, retryRejections bool) error {
 	if err := m.membership.follow(ctx, retryRejections, apply, suspend); err != nil {
 		m.end(err)
 	}
-	m.membership.leave() // first, so that the successors are already waiting
-	m.stopCandidates(context.Cause(ctx))
+	// Leave first, so that the successors are already waiting, unless there is an outage.
+	stopWork := func() { m.stopCandidates(context.Cause(ctx)) }
+	m.membership.leave(ctx, stopWork)
+	stopWork()
 	m.goroutines.Wait()
 	return m.outcome
 }

@@ -101,10 +101,10 @@ func (m *membership) assign(ctx context.Context) (reply, error) {
 	return m.client.call(ctx, http.MethodPost, body, wait+margin)
 }
 
-func (m *membership) leave() {
+func (m *membership) leave(ctx context.Context, meanwhile func()) {
 	if m.last.Slot != "" {
 		slot := m.sessionFor(m.last.Slot)
 		slot.name = m.name
-		slot.resign(m.last.Token)
+		slot.resign(ctx, m.last.Token, meanwhile)
 	}
 }

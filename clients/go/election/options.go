@@ -13,7 +13,10 @@ import (
 	"time"
 )
 
-const byteOrderMark = "\ufeff"
+const (
+	byteOrderMark = "\ufeff"
+	unsetHint     = "; ELECTION_ENDPOINTS is not set, so set it or start the program with election-agent exec"
+)
 
 // Options configures an [Election]. Every field is optional.
 type Options struct {
@@ -57,6 +60,14 @@ type Options struct {
 	Logger *slog.Logger
 	// Clock replaces the system clocks in tests.
 	Clock Clock
+}
+
+// endpointHint explains a failure of the default endpoint. Call it before resolve.
+func (o *Options) endpointHint() string {
+	if len(o.Endpoints) == 0 && os.Getenv("ELECTION_ENDPOINTS") == "" {
+		return unsetHint
+	}
+	return ""
 }
 
 // resolve fills in the defaults and validates the result.
@@ -129,6 +140,9 @@ func setDefault[T comparable](field *T, value T) {
 		*field = value
 	}
 }
+
+// maxBackoff is short also with a long term, because the work must resume soon after an outage.
+func (o *Options) maxBackoff() time.Duration { return min(o.Term/6, 2*time.Second) }
 
 func (o *Options) resignTimeout() time.Duration { return min(o.Term/6, 2*time.Second) }
 

@@ -16,9 +16,10 @@ const (
 	maxWaitMargin      = 5 * time.Second
 	minBackoff         = 100 * time.Millisecond
 	maxRenewalBackoff  = 800 * time.Millisecond // a lease must not expire in a backoff
+	maxExitDelay       = 15 * time.Second       // for a resignation; process managers commonly allow 30 s
 	minStartupAttempts = 3                      // one address may stand for several agents
 	worstPriority      = 1_000_000              // takes a vacant election, but preempts nobody
-	noLease            = 1                      // a fencing token that no lease has
+	noLease            = 1<<53 - 1              // a fencing token that no lease has
 )
 
 // A session sends the requests of one candidate: campaign, renew and resign. One goroutine uses
@@ -158,7 +159,7 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 func (s *session) withdraw() {
 	body := fields{"leader": s.name, "withdraw": s.campaignID}
 	if s.opts.ExactName { // by name alone, it could end the next process's lease
-		body["token"] = noLease
+		body["token"] = int64(noLease)
 	}
 	_ = s.release(body)
 }
@@ -185,19 +186,33 @@ func (s *session) renew(ctx context.Context, lease *Lease) error {
 	return nil
 }
 
-// resign reports whether an agent confirmed that the lease has ended.
-func (s *session) resign(token int64) bool {
+// resign repeats the resignation until an agent confirms it, or the lease must have expired. Until
+// then, the lease keeps every candidate from working. Once ctx is done, the process may be exiting,
+// and waits only for a store that an agent has reported as unavailable. meanwhile is called before
+// each backoff.
+func (s *session) resign(ctx context.Context, token int64, meanwhile func()) {
 	s.past = token
-	var err error
-	for attempt := 0; attempt <= len(s.client.endpoints); attempt++ {
-		err = s.release(fields{"leader": s.name, "token": token})
+	elapsed, exitDelay := s.opts.Clock.start(), time.Duration(0)
+	for attempts := 1; ; attempts++ {
+		err := s.release(fields{"leader": s.name, "token": token})
 		if err == nil || errors.Is(err, ErrLost) {
-			return true
+			s.failures.succeeded()
+			return
 		}
 		s.health.recordError(err)
+		if errors.As(err, new(storeOutage)) {
+			exitDelay = maxExitDelay
+		}
+		if attempts <= len(s.client.endpoints) {
+			continue
+		}
+		if elapsed() >= s.opts.Term || (ctx.Err() != nil && elapsed() >= exitDelay) {
+			s.opts.Logger.Warn("resignation failed; the lease will expire", "error", err)
+			return
+		}
+		meanwhile()
+		time.Sleep(min(s.failed(err), maxRenewalBackoff))
 	}
-	s.opts.Logger.Warn("resignation failed; the lease will expire", "error", err)
-	return false
 }
 
 // release sends a resignation, which must go out even though the context of Run is done.
@@ -214,7 +229,7 @@ func (s *session) failed(err error) time.Duration {
 		return 0
 	}
 	rounds := min(s.failures.count/len(s.client.endpoints), 16)
-	return jitter(minBackoff, min(minBackoff<<rounds, s.opts.Term/6))
+	return jitter(minBackoff, min(minBackoff<<rounds, s.opts.maxBackoff()))
 }
 
 func (s *session) succeeded() {

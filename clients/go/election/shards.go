@@ -54,13 +54,16 @@ func NewShards(name string, count int, opts Options) (*Shards, error) {
 	}
 	opts.Priority = new(int)
 	setDefault(&opts.Logger, slog.Default())
-	e, err := New(name, opts)
+	e, err := newElection(name, opts)
 	if err != nil {
 		return nil, err
 	}
 	s := &Shards{group: group{name: name, count: count, opts: e.opts, logger: opts.Logger}}
 	setDefault(&s.group.opts.FailBackDelay, e.opts.Term)
 	s.group.opts.FailBackDelay = max(s.group.opts.FailBackDelay, 0)
+	if e.opts.isLocal() {
+		s.group.opts.warnAboutLimits(name, true)
+	}
 	s.health.work = newWorkFailures(&s.group.opts, true)
 	s.client = s.group.clientFor(e.client, "groups", name)
 	for shard := 0; shard < count; shard++ {

@@ -10,6 +10,12 @@ import { onAbort, sleep, startStopwatch } from './timing.js'
 
 const MAX_STARTUP_WAIT_MS = 5000
 
+/** How a leadership ended: with the result of `run`, or with a pause before the next campaign. */
+interface Outcome<T> {
+  result?: { value: T }
+  pauseMs?: number
+}
+
 const isAbort = (error: unknown) => error instanceof Error && error.name === 'AbortError'
 
 /** The election loop (campaign, lead, resign) for one call of `run` or `supervise`. */
@@ -32,7 +38,9 @@ export class Candidate {
   /** Settles like the first work that is not canceled. Resolves to undefined once stopped. */
   async run<T>(work: Work<T>): Promise<{ value: T } | undefined> {
     for (let lease; (lease = await this.session.acquire(false)); ) {
-      const result = await this.#lead(lease, (held) => this.#perform(held, work))
+      const { result } = await this.#lead(lease, async (held) => ({
+        result: await this.#perform(held, work),
+      }))
       if (result) return result
     }
     return undefined
@@ -42,11 +50,10 @@ export class Candidate {
   async supervise(work?: Work<unknown>, onStop?: () => unknown): Promise<void> {
     const failures = this.monitor.work
     for (let lease; (lease = await this.session.acquire(true)); ) {
-      const pauseMs = await this.#lead(lease, async (held) => {
+      await this.#lead(lease, async (held) => {
         failures.began(this.config.path)
-        return failures.ended(this.config.path, await this.#hold(held, work, onStop))
+        return { pauseMs: failures.ended(this.config.path, await this.#hold(held, work, onStop)) }
       })
-      if (pauseMs) await sleep(pauseMs, this.stop)
     }
   }
 
@@ -70,7 +77,7 @@ export class Candidate {
   }
 
   /** Renews until the body and all jobs have settled, then resigns. */
-  async #lead<T>(lease: Lease, body: (lease: Lease) => Promise<T>): Promise<T | undefined> {
+  async #lead<T>(lease: Lease, body: (lease: Lease) => Promise<Outcome<T>>): Promise<Outcome<T>> {
     const unsubscribe = onAbort(this.stop, () => lease.cancel())
     this.config.log('info', 'acquired leadership', { token: lease.fencingToken })
     this.lease = lease
@@ -78,15 +85,17 @@ export class Candidate {
     const done = new AbortController()
     const renewals = this.session.keepRenewing(lease, done.signal)
     const report = this.#report(lease, done.signal)
+    let outcome: Outcome<T> | undefined // stays undefined if the body throws
     try {
-      return lease.isValid() ? await body(lease) : undefined
+      outcome = lease.isValid() ? await body(lease) : {}
+      return outcome
     } finally {
       lease.cancel()
       await Promise.allSettled(this.#jobs)
       done.abort()
       await Promise.all([renewals, report])
       unsubscribe()
-      await this.session.resign(lease)
+      await this.session.resign(lease, outcome?.pauseMs ?? 0, !outcome || Boolean(outcome.result))
     }
   }
 

@@ -110,7 +110,8 @@ export class Client {
         )
       }
       const fail = (why: string) => reject(errors[0] ?? new UnavailableError(`${origin}: ${why}`))
-      const timer = setTimeout(fail, timeoutMs, `no response within ${Math.round(timeoutMs)} ms`)
+      const silence = `no response within ${Math.round(timeoutMs)} ms${this.#config.hint}`
+      const timer = setTimeout(fail, timeoutMs, silence)
       const hedges = setInterval(attempt, Math.max(timeoutMs / MAX_ATTEMPTS, MIN_HEDGE_MS))
       const unsubscribe = onAbort(signal, () => fail('canceled'))
       onAbort(ended, () => {
@@ -145,7 +146,7 @@ export class Client {
       this.#bearer = this.#config.loadBearer()
       if (this.#bearer !== bearer) response = await send()
     }
-    return decode(endpoint.url.origin, method, response.status, response.text)
+    return decode(endpoint.url.origin, method, response, this.#config.hint)
   }
 
   #headers(accept: string) {

@@ -5,6 +5,7 @@ import { Candidate } from './candidate.js'
 import { Client } from './client.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
 import type { Work } from './lease.js'
+import { warnAboutLimits } from './limits.js'
 import { CLOSED_MESSAGE, Monitor } from './monitor.js'
 import { type Leader, lookUp, watch } from './observer.js'
 import { type Config, type ElectionOptions, resolveOptions } from './options.js'
@@ -45,6 +46,7 @@ export class Election {
    */
   constructor(election: string, options: ElectionOptions = {}) {
     this.#config = resolveOptions(election, options)
+    warnAboutLimits(this.#config, election)
     this.#client = new Client(this.#config, 'lease')
     this.#lookups = new Client(this.#config, 'lookup')
     this.#monitor = new Monitor(this.#config)

@@ -75,7 +75,7 @@ export class Endpoint {
       status = await response
       return status
     } catch (cause) {
-      const message = `${url.origin}: ${messageOf(cause)}`
+      const message = `${url.origin}: ${messageOf(cause)}${config.hint}`
       const untrusted = request?.socket instanceof TLSSocket && request.socket.authorizationError
       const rejected = message.includes('SSL alert number')
       request?.destroy()

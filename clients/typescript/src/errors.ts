@@ -22,6 +22,9 @@ export class UnavailableError extends ElectionError {
   override name = 'UnavailableError'
 }
 
+/** The errors with which an agent responded that it cannot use its store. */
+export const storeOutages = new WeakSet<Error>()
+
 /** The election is vacant or has another leader. Never thrown to the application. */
 export class NotLeaderError extends ElectionError {
   constructor(

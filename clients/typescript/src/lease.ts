@@ -77,6 +77,7 @@ export class Lease {
 
   /**
    * Requests the text that this or an earlier leader last stored, or undefined if there is none.
+   * Waits out an outage for as long as the lease survives it.
    *
    * @throws UnavailableError or AuthError if every endpoint fails.
    */
@@ -84,6 +85,7 @@ export class Lease {
 
   /**
    * Stores 1 to 1024 bytes of text for later leaders. Also works while the work is stopping.
+   * Waits out an outage for as long as the lease survives it.
    *
    * @throws LeaseCanceledError if the lease has ended. `signal` is then aborted.
    * @throws ConfigError if the value is empty or too long.

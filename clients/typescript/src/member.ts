@@ -43,7 +43,8 @@ export class Member<T> {
         else this.#stopCandidates()
       }
     } finally {
-      await this.#membership.leave() // first, so that the successors are already waiting
+      // Leave first, so that the successors are already waiting, unless there is an outage.
+      await this.#membership.leave(() => this.#stopCandidates())
       this.#stopCandidates()
       await Promise.all([...this.#running.values()].map((one) => one.finished))
     }

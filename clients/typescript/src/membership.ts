@@ -5,13 +5,12 @@ import { ConfigError, isRejection, messageOf, NotLeaderError } from './errors.js
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import type { Reply } from './reply.js'
-import { MAX_RENEWAL_BACKOFF_MS } from './session.js'
-import { between, clamp, sleep } from './timing.js'
+import { resign } from './resignation.js'
+import { between, clamp, MAX_RENEWAL_BACKOFF_MS, MIN_BACKOFF_MS, sleep } from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MIN_MARGIN_MS = 2000
 const MAX_MARGIN_MS = 5000
-const MIN_BACKOFF_MS = 100
 const MIN_STARTUP_ATTEMPTS = 3
 
 /** The validated options of a group. */
@@ -78,27 +77,14 @@ export class Membership {
     }
   }
 
-  async leave(): Promise<void> {
+  /** @param meanwhile Called before each backoff. */
+  async leave(meanwhile: () => void): Promise<void> {
     if (!this.#last) return
     const config = this.group.configFor(this.#last.slot)
     const client = new Client(config, 'lease', this.client)
-    const body = { leader: this.name, token: this.#last.token }
-    let failure
-    try {
-      for (let attempt = 0; attempt <= config.endpoints.length; attempt++) {
-        try {
-          await client.call({ method: 'DELETE', body, timeoutMs: config.resignTimeoutMs })
-          return
-        } catch (error) {
-          if (error instanceof NotLeaderError) return
-          failure = error
-        }
-      }
-    } finally {
-      client.close()
-    }
-    this.monitor.record(failure)
-    config.log('warn', 'resignation failed; the lease will expire', { error: messageOf(failure) })
+    const slot = { leader: this.name, token: this.#last.token, isEnding: () => true, meanwhile }
+    await resign(config, client, new Monitor(config, this.monitor), slot)
+    client.close()
   }
 
   #assign(): Promise<Reply> {
@@ -117,10 +103,10 @@ export class Membership {
 
   /** Returns 0 until every endpoint has failed. */
   #backoffMs(failures: number): number {
-    const { endpoints, termMs } = this.group.config
+    const { endpoints, maxBackoffMs } = this.group.config
     const rounds = failures / endpoints.length
     if (!Number.isInteger(rounds)) return 0
     const longestMs = this.#last ? MAX_RENEWAL_BACKOFF_MS : Infinity
-    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, termMs / 6, longestMs))
+    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, maxBackoffMs, longestMs))
   }
 }

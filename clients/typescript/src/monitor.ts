@@ -49,9 +49,14 @@ export class Monitor {
     this.config.log('warn', 'request to agent failed; retrying', { error: cause })
   }
 
-  requestSucceeded(): void {
+  /** Ends a series of request failures. */
+  recovered(): void {
     if (this.#logged.size > 0) this.config.log('info', 'connection to agent restored')
     this.#logged.clear()
+  }
+
+  requestSucceeded(): void {
+    this.recovered()
     this.lastContact = new Date()
     if (this.parent) this.parent.lastContact = this.lastContact
   }

@@ -7,6 +7,8 @@ import { inspect } from 'node:util'
 import { ConfigError, messageOf, traceOf } from './errors.js'
 
 const LOCAL = 'local://'
+const UNSET_HINT =
+  '; ELECTION_ENDPOINTS is not set, so set it or start the program with election-agent exec'
 const MAX_MS = 2 ** 30 // leaves room below the limit of setTimeout
 
 /** The subset of `console` that the election uses. */
@@ -83,10 +85,15 @@ export function resolveOptions(election: string, options: ElectionOptions) {
     path: `/election/${pathSegment('kind', kind)}/${pathSegment('election', election)}`,
     endpoints: texts.map((text) => parseEndpoint(text, tls ? 'https' : 'http')),
     local,
+    /** Appended to an error that does not come from an agent. */
+    hint: options.endpoints === undefined && !process.env.ELECTION_ENDPOINTS ? UNSET_HINT : '',
+    kind,
     name: name || hostname(),
     exactName,
     termMs: duration('termMs', termMs, 6),
     graceMs: duration('graceMs', graceMs, 1, termMs / 3),
+    // Also with a long term, the work must resume soon after an outage.
+    maxBackoffMs: Math.min(termMs / 6, 2000),
     resignTimeoutMs: Math.min(termMs / 6, 2000),
     priority,
     campaignFields: {

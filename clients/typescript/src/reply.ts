@@ -1,4 +1,4 @@
-import { AuthError, ConfigError, NotLeaderError, UnavailableError } from './errors.js'
+import { AuthError, ConfigError, NotLeaderError, storeOutages, UnavailableError } from './errors.js'
 
 export const OPTIONS = ['fail_back_delay', 'min_tenure', 'lock_delay'] as const
 
@@ -50,7 +50,12 @@ export function toReply(fields: Record<string, unknown>): Reply {
 }
 
 /** Returns the reply, or throws the error that corresponds to the response. */
-export function decode(origin: string, method: string, status: number, text: string): Reply {
+export function decode(
+  origin: string,
+  method: string,
+  { status, text }: { status: number; text: string },
+  hint: string,
+): Reply {
   const parsed = parseObject(text)
   const fields = parsed ?? {}
   const string = stringsOf(fields)
@@ -59,16 +64,20 @@ export function decode(origin: string, method: string, status: number, text: str
     method === 'POST' && !string('slot')
       ? fields.elected === false || (fields.elected === true && token > 0)
       : method === 'DELETE' || token > 0
-  const isCheckpoint = method === 'PUT' ? parsed : method === 'GET' && string('value')
-  if (status === 200 && (complete || isCheckpoint)) return toReply(fields)
+  // A checkpoint has no token, and a leader that another program has elected can have the token 0.
+  const found = method === 'GET' && (string('value') || string('leader'))
+  if (status === 200 && (complete || found || (method === 'PUT' && parsed))) return toReply(fields)
   // A status without a code may come from a proxy, and implies nothing about the lease.
   const code = string('code')
-  const message = `${origin}: HTTP ${status}: ${string('message') || 'unexpected response'}`
+  const detail = string('message') || 'unexpected response'
+  const message = `${origin}: HTTP ${status}: ${detail}${code ? '' : hint}`
   if (['HELD', 'NOT_FOUND'].includes(code)) throw new NotLeaderError(message, code)
   if (code === 'UNKNOWN_METHOD') {
     throw new ConfigError(`${message}; upgrade the agent if it is older than this library`)
   }
   if (['INVALID', 'TOO_LARGE'].includes(code)) throw new ConfigError(message)
   if (status === 401 || status === 403) throw new AuthError(message)
-  throw new UnavailableError(message)
+  const outage = new UnavailableError(message)
+  if (['UNAVAILABLE', 'DEADLINE'].includes(code)) storeOutages.add(outage)
+  throw outage
 }

@@ -2,22 +2,28 @@ import { randomBytes, randomInt } from 'node:crypto'
 
 import { checkpointOf } from './checkpoint.js'
 import type { Client } from './client.js'
-import { isRejection, messageOf, NotLeaderError, UnavailableError } from './errors.js'
+import { isRejection, NotLeaderError, UnavailableError } from './errors.js'
 import { Lease } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
 import { OPTIONS, type Reply } from './reply.js'
-import { between, clamp, sleep, sleepAcrossSuspend, startStopwatch } from './timing.js'
+import { resign } from './resignation.js'
+import {
+  between,
+  clamp,
+  MAX_RENEWAL_BACKOFF_MS,
+  MIN_BACKOFF_MS,
+  sleep,
+  sleepAcrossSuspend,
+  startStopwatch,
+} from './timing.js'
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MAX_MARGIN_MS = 5000
 const MAX_WAITED_MS = 3_600_000
-const MIN_BACKOFF_MS = 100
-/** A lease must not expire in a backoff after the store has recovered. */
-export const MAX_RENEWAL_BACKOFF_MS = 800
 const MIN_STARTUP_ATTEMPTS = 3
 const WORST_PRIORITY = 1_000_000 // takes a vacant election, but preempts nobody
-const NO_LEASE = 1 // a fencing token that no lease has
+const NO_LEASE = Number.MAX_SAFE_INTEGER // a fencing token that no lease has
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
 export class Session {
@@ -48,7 +54,7 @@ export class Session {
    * @param persistent Whether to retry even if the first campaigns are rejected.
    */
   async acquire(persistent: boolean): Promise<Lease | undefined> {
-    const { name, exactName, termMs } = this.config
+    const { name, exactName, maxBackoffMs } = this.config
     for (;;) {
       this.granted = false
       if (this.retiring || !(await sleep(this.#pauseMs, this.stop))) return undefined
@@ -59,8 +65,7 @@ export class Session {
       const lease = await this.#campaign(persistent)
       this.granted = Boolean(lease)
       if (!lease || (await this.#confirm(lease))) return lease
-      this.#pauseMs = between(MIN_BACKOFF_MS, termMs / 6)
-      await this.resign(lease)
+      await this.resign(lease, between(MIN_BACKOFF_MS, maxBackoffMs))
     }
   }
 
@@ -86,23 +91,20 @@ export class Session {
     }
   }
 
-  async resign(lease: Lease): Promise<void> {
+  /**
+   * @param pauseMs The time before the next campaign, which includes the resignation.
+   * @param last Whether no campaign follows.
+   */
+  async resign(lease: Lease, pauseMs: number, last = false): Promise<void> {
     lease.revoke('closed')
     this.#past = lease.fencingToken
-    let failure
-    for (let attempt = 0; attempt <= this.config.endpoints.length; attempt++) {
-      try {
-        await this.#release({ token: lease.fencingToken })
-        return
-      } catch (error) {
-        if (error instanceof NotLeaderError) return
-        failure = error
-      }
-    }
-    this.monitor.record(failure)
-    const error = messageOf(failure)
-    this.config.log('warn', 'resignation failed; the lease will expire', { error })
-    if (this.config.exactName) this.#pauseMs = this.config.termMs
+    const elapsed = startStopwatch()
+    await resign(this.config, this.client, this.monitor, {
+      leader: this.#name,
+      token: lease.fencingToken,
+      isEnding: () => last || this.stop.aborted,
+    })
+    this.#pauseMs = pauseMs - elapsed()
   }
 
   /** Resolves to an unconfirmed lease once elected, or to undefined once stopped. */
@@ -137,8 +139,8 @@ export class Session {
   }
 
   #newLease(token: number): Lease {
-    const checkpoint = checkpointOf(this.config, this.client, { leader: this.#name, token })
-    return new Lease(token).withCheckpoint(checkpoint)
+    const lease = new Lease(token)
+    return lease.withCheckpoint(checkpointOf(this.config, this.client, this.#name, lease))
   }
 
   #reportOverrides({ options }: Reply): void {
@@ -188,7 +190,9 @@ export class Session {
   async #withdraw(): Promise<undefined> {
     // By an exact name alone, the request could end the next process's lease.
     const token = this.config.exactName ? NO_LEASE : undefined
-    await this.#release({ token, withdraw: this.#campaignId }).catch(() => undefined)
+    const body = { leader: this.#name, token, withdraw: this.#campaignId }
+    const timeoutMs = this.config.resignTimeoutMs
+    await this.client.call({ method: 'DELETE', body, timeoutMs }).catch(() => undefined)
   }
 
   /** Renews once: a grant has no usable deadline, because it may have been delayed. */
@@ -213,17 +217,12 @@ export class Session {
     this.#succeeded()
   }
 
-  #release(fields: { token?: number; withdraw?: number }): Promise<Reply> {
-    const body = { leader: this.#name, ...fields }
-    return this.client.call({ method: 'DELETE', body, timeoutMs: this.config.resignTimeoutMs })
-  }
-
   /** Returns the delay before the next attempt, which is 0 until every endpoint has failed. */
   #failed(error: unknown): number {
     this.monitor.requestFailed(error)
     const rounds = ++this.#failures / this.config.endpoints.length
     if (!Number.isInteger(rounds)) return 0
-    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, this.config.termMs / 6))
+    return between(MIN_BACKOFF_MS, Math.min(MIN_BACKOFF_MS * 2 ** rounds, this.config.maxBackoffMs))
   }
 
   #succeeded(): void {

@@ -5,6 +5,7 @@ import { Client } from './client.js'
 import type { Status } from './election.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
 import type { Lease } from './lease.js'
+import { warnAboutLimits } from './limits.js'
 import { type Lead, Member } from './member.js'
 import type { Group } from './membership.js'
 import { CLOSED_MESSAGE, Monitor } from './monitor.js'
@@ -163,6 +164,7 @@ function resolveGroup(group: string, count: number, options: ShardsOptions): Gro
   if ('priority' in options) throw new ConfigError('priority: does not apply to shards')
   const { kind = 'default', termMs = 15_000, failBackDelayMs = termMs, logger } = options
   const config = resolveOptions(group, { ...options, failBackDelayMs, priority: 0 })
+  warnAboutLimits(config, group, true)
   const configFor = (name: string, route = 'election') => ({
     ...config,
     path: `/${route}/${encodeURIComponent(kind)}/${encodeURIComponent(name)}`,

@@ -3,6 +3,9 @@ import timers from 'node:timers/promises'
 
 // Timers stop during suspend, so the clocks are read at least this often.
 const TICK_MS = 250
+export const MIN_BACKOFF_MS = 100
+/** A lease must not expire in a backoff after the store has recovered. */
+export const MAX_RENEWAL_BACKOFF_MS = 800
 const MAX_TIMER_MS = 2 ** 31 - 1 // a longer timer would fire immediately
 
 /** Returns the milliseconds that have elapsed since it was started. */
@@ -37,7 +40,7 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 }
 
 /** Resolves to true after the delay, or to false as soon as the signal is aborted. */
-export function sleep(ms: number, signal: AbortSignal, { ref = true } = {}): Promise<boolean> {
+export function sleep(ms: number, signal?: AbortSignal, { ref = true } = {}): Promise<boolean> {
   return timers.setTimeout(clamp(ms, 0, MAX_TIMER_MS), true, { signal, ref }).catch(() => false)
 }
 
@@ -80,3 +83,6 @@ export function sleepAcrossSuspend(left: () => number, signal: AbortSignal, { re
 export const clamp = (n: number, min: number, max: number) => Math.min(Math.max(n, min), max)
 
 export const between = (min: number, max: number) => min + Math.random() * (max - min)
+
+/** The delay before a request that concerns a current lease is repeated. */
+export const retryDelayMs = () => between(MIN_BACKOFF_MS, MAX_RENEWAL_BACKOFF_MS)

@@ -76,7 +76,8 @@ final class Call implements AutoCloseable {
         nextHedge = started < MAX_ATTEMPTS ? now() + hedgeMillis : deadline;
       } else {
         String cause = ": no response within " + timeoutMillis + " ms";
-        failed(new UnavailableException(client.endpoint(first).url + cause));
+        Endpoint silent = client.endpoint(first);
+        failed(new UnavailableException(silent.url + cause + silent.hint));
         timedOut = true;
         break;
       }
@@ -138,7 +139,7 @@ final class Call implements AutoCloseable {
         send(endpoint, attempt.route(), Suspicion.NONE);
         return null;
       }
-      Reply reply = Reply.decode(endpoint.url, method, status, attempt.data().toString(UTF_8));
+      Reply reply = Reply.decode(endpoint, method, status, attempt.data().toString(UTF_8));
       client.succeeded(endpoint, attempt.route());
       return reply;
     } catch (NotLeaderException e) {

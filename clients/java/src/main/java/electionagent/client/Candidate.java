@@ -108,10 +108,9 @@ final class Candidate {
         Lease lease = session.campaign(task.supervised());
         Leadership ended = lead(lease, resources);
         if (task.supervised()) {
-          if (!stopped && ended.pauseMillis > 0) {
-            Thread.sleep(ended.pauseMillis);
-          }
-        } else if (ended.failure != null) {
+          continue;
+        }
+        if (ended.failure != null) {
           throw new ExecutionException(ended.failure);
         } else if (ended.returned) {
           return true;
@@ -140,7 +139,8 @@ final class Candidate {
       }
       return next;
     } finally {
-      session.resign(lease);
+      boolean last = !task.supervised() && (next.failure != null || next.returned);
+      session.resign(lease, next.pauseMillis, () -> last || stopped);
       hold(null);
     }
   }

@@ -1,38 +1,87 @@
 package electionagent.client;
 
+import electionagent.client.Clocks.Stopwatch;
 import java.util.Map;
 import java.util.Optional;
 
 /** An election's checkpoint, as seen by the holder of one lease. This is thread-safe. */
-record Checkpoint(Config election, Client renewals, String leader, long token) {
+final class Checkpoint {
   private static final long TIMEOUT_MILLIS = 5_000;
 
-  Optional<String> read() throws InterruptedException {
+  private final Config election;
+  private final Client renewals;
+  private final String leader;
+  private volatile boolean checksText; // until the first warning
+
+  Checkpoint(Config election, Client renewals, String leader) {
+    this.election = election;
+    this.renewals = renewals;
+    this.leader = leader;
+    checksText = election.local;
+  }
+
+  Optional<String> read(Lease lease) throws InterruptedException {
     try {
-      return Optional.of(call("GET", Map.of()).string("value"));
+      return Optional.of(call(lease, "GET", Map.of()).string("value"));
     } catch (NotLeaderException e) {
       return Optional.empty();
     }
   }
 
-  void write(String value) throws InterruptedException {
+  void write(Lease lease, String value) throws InterruptedException {
+    if (checksText && !new Limits(election).checkText("checkpoint", value)) {
+      checksText = false;
+    }
     try {
-      call("PUT", Map.of("leader", leader, "token", token, "value", value));
+      call(lease, "PUT", Map.of("leader", leader, "token", lease.fencingToken(), "value", value));
     } catch (NotLeaderException e) {
       throw new LeaseLostException(e.getMessage());
     }
   }
 
-  /** Tries each endpoint, beginning with the one that works for renewals. */
-  private Reply call(String method, Map<String, ?> body) throws InterruptedException {
+  /** Waits out an outage until the lease's grace period begins. */
+  private Reply call(Lease lease, String method, Map<String, ?> body) throws InterruptedException {
     var client = new Client(election.forCheckpoint(), renewals);
+    var failures = new Monitor(election, false);
+    Stopwatch began = election.clocks.start();
+    while (true) {
+      try {
+        Reply reply = tryEachEndpoint(client, method, body);
+        failures.recovered();
+        return reply;
+      } catch (UnavailableException e) {
+        // No lease survives an outage of a whole term, so only this request is failing.
+        if (millisUntilGrace(lease) == 0 || began.elapsedMillis() >= election.termMillis) {
+          throw e;
+        }
+        failures.requestFailed(e);
+        long delayMillis = Session.jitter(Session.MAX_RENEWAL_BACKOFF_MILLIS);
+        Thread.sleep(Math.min(delayMillis, millisUntilGrace(lease)));
+        if (millisUntilGrace(lease) == 0) {
+          throw e;
+        }
+      }
+    }
+  }
+
+  private long millisUntilGrace(Lease lease) {
+    return Math.max(0, lease.remaining().toMillis() - election.graceMillis);
+  }
+
+  /** If all endpoints fail, throws a rejection in preference to an outage. */
+  private static Reply tryEachEndpoint(Client client, String method, Map<String, ?> body)
+      throws InterruptedException {
+    ElectionException failure = null;
     for (int failures = 1; ; failures++) {
       try {
         return client.call(method, body, TIMEOUT_MILLIS);
-      } catch (ElectionException e) {
-        if (e instanceof NotLeaderException || failures >= client.targets()) {
-          throw e;
-        }
+      } catch (AuthException | ConfigException e) {
+        failure = e;
+      } catch (UnavailableException e) {
+        failure = failure == null ? e : failure;
+      }
+      if (failures >= client.targets()) {
+        throw failure;
       }
     }
   }

@@ -33,7 +33,7 @@ final class Client {
   private Client(Config config, String purpose, String bearer) {
     this.config = config;
     this.purpose = purpose;
-    endpoints = config.urls.stream().map(Endpoint::new).toList();
+    endpoints = config.urls.stream().map(url -> new Endpoint(url, config.hint)).toList();
     this.bearer = bearer;
   }
 

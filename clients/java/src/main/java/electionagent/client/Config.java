@@ -23,8 +23,11 @@ import java.util.function.UnaryOperator;
 /** The validated options, with their defaults filled in. */
 final class Config {
   private static final long MAX_MILLIS = Integer.MAX_VALUE;
+  private static final String UNSET_HINT =
+      "; ELECTION_ENDPOINTS is not set, so set it or start the program with election-agent exec";
 
   final List<URI> urls;
+  final String hint; // appended to an error that does not come from an agent
   final boolean local;
   final String name;
   final boolean exactName;
@@ -36,6 +39,7 @@ final class Config {
   final Clocks clocks;
   private final String bearer;
   private final Path bearerFile;
+  private final boolean defaultLogger;
   private final Logger logger;
   final String label;
   private final Path caFile;
@@ -43,6 +47,7 @@ final class Config {
 
   Config(Election.Builder options) {
     List<String> endpoints = listEndpoints(options);
+    hint = options.endpoints == null && env("ELECTION_ENDPOINTS").isEmpty() ? UNSET_HINT : "";
     local = endpoints.contains(LocalStore.ENDPOINT);
     // The JDK resolves the host name, and local:// must not depend on the network.
     name = !options.name.isEmpty() ? options.name : local ? "localhost" : hostName();
@@ -89,7 +94,8 @@ final class Config {
         "/election/" + segment("kind", options.kind) + "/" + segment("election", options.election);
     urls = endpoints.stream().map(text -> parseEndpoint(text, scheme, path)).toList();
     clocks = options.clocks;
-    logger = options.logger;
+    defaultLogger = options.logger == null;
+    logger = defaultLogger ? System.getLogger("electionagent.client") : options.logger;
     label = Json.quote(options.kind + "/" + options.election);
   }
 
@@ -106,6 +112,7 @@ final class Config {
 
   private Config(Config from, UnaryOperator<String> rewrite, String name, String label) {
     urls = from.urls.stream().map(url -> URI.create(rewrite.apply(url.toString()))).toList();
+    hint = from.hint;
     local = from.local;
     this.name = name;
     this.label = label;
@@ -118,6 +125,7 @@ final class Config {
     clocks = from.clocks;
     bearer = from.bearer;
     bearerFile = from.bearerFile;
+    defaultLogger = from.defaultLogger;
     logger = from.logger;
     caFile = from.caFile;
     trust = from.trust;
@@ -135,6 +143,11 @@ final class Config {
   /** Returns the term divided by the divisor, within the given range. */
   long partOfTerm(int divisor, long minMillis, long maxMillis) {
     return Math.min(Math.max(termMillis / divisor, minMillis), maxMillis);
+  }
+
+  /** Also with a long term, the work must resume soon after an outage. */
+  long maxBackoffMillis() {
+    return partOfTerm(6, 0, 2000);
   }
 
   /** Returns the TLS configuration, or null for the runtime's defaults. */
@@ -164,6 +177,14 @@ final class Config {
 
   private void write(Logger.Level level, Supplier<String> line, Throwable error) {
     try {
+      // The shutdown hook of java.util.logging removes every handler, including Logback's bridge.
+      boolean severe = level.getSeverity() >= Logger.Level.WARNING.getSeverity();
+      if (defaultLogger && severe && Threads.isShuttingDown()) {
+        System.err.println(level + ": " + line.get());
+        if (error != null) {
+          error.printStackTrace();
+        }
+      }
       if (error == null) {
         logger.log(level, line);
       } else {

@@ -355,7 +355,7 @@ public final class Election implements AutoCloseable {
     Path bearerFile;
     Path caFile;
     SSLContext sslContext;
-    Logger logger = System.getLogger("electionagent.client");
+    Logger logger; // null for the default
     Clocks clocks = Clocks.SYSTEM;
 
     private Builder(String election) {
@@ -475,7 +475,9 @@ public final class Election implements AutoCloseable {
      * @throws ConfigException if an option is invalid
      */
     public Election build() {
-      return new Election(new Config(this));
+      var config = new Config(this);
+      new Limits(config).check(kind, election, false);
+      return new Election(config);
     }
   }
 }

@@ -18,6 +18,7 @@ final class Endpoint {
   private static final long MAX_PROBE_MILLIS = 1_000;
 
   final URI url;
+  final String hint; // appended to an error that does not come from an agent
   private final boolean secure;
   private final AtomicInteger rotation = new AtomicInteger();
   private volatile List<InetAddress> addresses = List.of();
@@ -26,8 +27,9 @@ final class Endpoint {
   /** The destination of one request. The address is null if the URL contains no name. */
   record Route(InetAddress address, boolean byName) {}
 
-  Endpoint(URI url) {
+  Endpoint(URI url, String hint) {
     this.url = url;
+    this.hint = hint;
     secure = url.getScheme().equalsIgnoreCase("https");
   }
 

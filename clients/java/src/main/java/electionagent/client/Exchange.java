@@ -58,7 +58,7 @@ final class Exchange implements AutoCloseable {
         return new AuthException(endpoint.url + ": " + cause.getMessage(), failure);
       }
     }
-    return new UnavailableException(endpoint.url + ": " + failure, failure);
+    return new UnavailableException(endpoint.url + ": " + failure + endpoint.hint, failure);
   }
 
   @Override

@@ -59,16 +59,18 @@ public final class Lease {
 
   /**
    * Requests the text that this or an earlier leader last stored. It is empty if there is none.
+   * This waits out an outage for as long as the lease survives it.
    *
    * @throws UnavailableException if every endpoint fails
    */
   public Optional<String> readCheckpoint() throws InterruptedException {
-    return checkpoint == null ? Optional.ofNullable(value) : checkpoint.read();
+    return checkpoint == null ? Optional.ofNullable(value) : checkpoint.read(this);
   }
 
   /**
    * Stores 1 to 1024 bytes of text for later leaders. This also works while the work is stopping,
-   * once the thread's interrupt status has been cleared.
+   * once the thread's interrupt status has been cleared. It waits out an outage for as long as the
+   * lease survives it.
    *
    * @throws LeaseLostException if the lease has ended, which also cancels it
    * @throws ConfigException if the value is empty or too long
@@ -81,7 +83,7 @@ public final class Lease {
       return;
     }
     try {
-      checkpoint.write(value);
+      checkpoint.write(this, value);
     } catch (LeaseLostException e) {
       revoke(CancelReason.LOST);
       throw e;

@@ -111,7 +111,8 @@ final class Member {
 
   private void leave() throws InterruptedException {
     try {
-      membership.leave(); // first, so that the successors are already waiting
+      // Leave first, so that the successors are already waiting, unless there is an outage.
+      membership.leave(this::stopCandidates);
     } finally {
       stopCandidates();
     }

@@ -1,15 +1,11 @@
 package electionagent.client;
 
-import static java.lang.System.Logger.Level.WARNING;
-
 import java.util.HashMap;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.TreeSet;
 import java.util.UUID;
-import java.util.concurrent.ThreadLocalRandom;
 
 /**
  * The protocol between one member and the agents: join, wait for an assignment, and leave. Only the
@@ -79,26 +75,14 @@ final class Membership {
     }
   }
 
-  void leave() throws InterruptedException {
-    if (last == null) {
-      return;
+  /** Gives up the slot, and calls the function before each backoff. */
+  void leave(Runnable meanwhile) throws InterruptedException {
+    if (last != null) {
+      Config slot = group.configFor(last.string("slot"), name);
+      var slotMonitor = new Monitor(slot, monitor);
+      new Resignation(slot, new Client(slot, client), slotMonitor, name, last.number("token"))
+          .send(() -> true, meanwhile);
     }
-    Config slot = group.configFor(last.string("slot"), name);
-    var slotClient = new Client(slot, client);
-    Map<String, Object> body = Map.of("leader", name, "token", last.number("token"));
-    ElectionException failure = null;
-    for (int attempt = 0; attempt <= slot.urls.size(); attempt++) {
-      try {
-        slotClient.call("DELETE", body, slot.resignTimeoutMillis);
-        return;
-      } catch (NotLeaderException e) {
-        return;
-      } catch (ElectionException e) {
-        failure = e;
-      }
-    }
-    monitor.remember(failure);
-    slot.log(WARNING, "resignation failed; the lease will expire", "error", failure.getMessage());
   }
 
   private Reply assign() throws InterruptedException {
@@ -142,11 +126,10 @@ final class Membership {
       return 0;
     }
     int rounds = Math.min(failures / config.urls.size(), 16);
-    long limit = Math.min(MIN_BACKOFF_MILLIS << rounds, config.termMillis / 6);
+    long limit = Math.min(MIN_BACKOFF_MILLIS << rounds, config.maxBackoffMillis());
     if (last != null) {
       limit = Math.min(limit, Session.MAX_RENEWAL_BACKOFF_MILLIS);
     }
-    return ThreadLocalRandom.current()
-        .nextLong(MIN_BACKOFF_MILLIS, Math.max(limit, MIN_BACKOFF_MILLIS) + 1);
+    return Session.jitter(limit);
   }
 }

@@ -92,6 +92,11 @@ final class Monitor {
 
   void requestSucceeded() {
     history.lastContact = Instant.now();
+    recovered();
+  }
+
+  /** Ends a series of request failures. */
+  void recovered() {
     if (!logged.isEmpty()) {
       config.log(INFO, "connection to agent restored");
     }

@@ -1,20 +1,20 @@
 package electionagent.client;
 
-import java.net.URI;
 import java.util.Map;
 import java.util.Optional;
 
 /** The body of a successful response. Missing fields read as empty or zero. */
 record Reply(Map<String, Object> fields) {
   /** Returns the reply, or throws the exception that corresponds to the response. */
-  static Reply decode(URI url, String method, int status, String body) {
+  static Reply decode(Endpoint endpoint, String method, int status, String body) {
     Optional<Map<String, Object>> parsed = parse(body);
     var reply = new Reply(parsed.orElse(Map.of()));
     if (status == 200 && (method.equals("PUT") ? parsed.isPresent() : reply.isComplete(method))) {
       return reply;
     }
     Object detail = reply.fields.getOrDefault("message", "unexpected response");
-    String message = url + ": HTTP " + status + ": " + detail;
+    String hint = reply.string("code").isEmpty() ? endpoint.hint : "";
+    String message = endpoint.url + ": HTTP " + status + ": " + detail + hint;
     if (status == 401 || status == 403) {
       throw new AuthException(message);
     }
@@ -24,6 +24,7 @@ record Reply(Map<String, Object> fields) {
       case "INVALID", "TOO_LARGE" -> new ConfigException(message);
       case "UNKNOWN_METHOD" ->
           new ConfigException(message + "; upgrade the agent if it is older than this library");
+      case "UNAVAILABLE", "DEADLINE" -> new UnavailableException(message, true);
       default -> new UnavailableException(message);
     };
   }
@@ -48,8 +49,9 @@ record Reply(Map<String, Object> fields) {
     if (method.equals("POST") && !elected() && string("slot").isEmpty()) {
       return Boolean.FALSE.equals(fields.get("elected"));
     }
-    boolean isCheckpoint = method.equals("GET") && !string("value").isEmpty();
-    return method.equals("DELETE") || number("token") > 0 || isCheckpoint;
+    // A checkpoint has no token, and a leader that another program has elected can have token 0.
+    boolean found = method.equals("GET") && !(string("value") + string("leader")).isEmpty();
+    return method.equals("DELETE") || number("token") > 0 || found;
   }
 
   private static Optional<Map<String, Object>> parse(String body) {

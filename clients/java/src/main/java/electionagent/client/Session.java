@@ -1,7 +1,6 @@
 package electionagent.client;
 
 import static java.lang.System.Logger.Level.INFO;
-import static java.lang.System.Logger.Level.WARNING;
 
 import electionagent.client.Clocks.Stopwatch;
 import java.util.HashMap;
@@ -10,6 +9,7 @@ import java.util.Map;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
 
 /**
  * The protocol between one candidate and the agents: campaign, renew and resign, with retries. Only
@@ -24,7 +24,7 @@ final class Session {
   static final long MAX_RENEWAL_BACKOFF_MILLIS = 800;
   private static final int MIN_STARTUP_ATTEMPTS = 3;
   private static final int WORST_PRIORITY = 1_000_000; // takes a vacant election, preempts nobody
-  private static final long NO_LEASE = 1; // a fencing token that no lease has
+  private static final long NO_LEASE = (1L << 53) - 1; // a fencing token that no lease has
   private static final List<String> OPTIONS =
       List.of("fail_back_delay", "min_tenure", "lock_delay");
 
@@ -61,7 +61,7 @@ final class Session {
     campaignId = 1 + (UUID.randomUUID().getLeastSignificantBits() & ((1L << 52) - 1));
     try {
       long token = pollUntilElected(persistent);
-      return new Lease(token, config.graceMillis, new Checkpoint(config, client, name, token));
+      return new Lease(token, config.graceMillis, new Checkpoint(config, client, name));
     } catch (InterruptedException e) {
       withdraw();
       throw e;
@@ -78,7 +78,7 @@ final class Session {
     } catch (ElectionException e) {
       failed(e);
     }
-    pauseMillis = jitter(config.termMillis / 6);
+    pauseMillis = jitter(config.maxBackoffMillis());
     return false;
   }
 
@@ -95,25 +95,18 @@ final class Session {
     return 0;
   }
 
-  void resign(Lease lease) throws InterruptedException {
+  /**
+   * Ends the lease. The time that this takes counts toward the pause before the next campaign.
+   *
+   * @param ending whether no campaign follows
+   */
+  void resign(Lease lease, long minPauseMillis, BooleanSupplier ending)
+      throws InterruptedException {
     lease.revoke(CancelReason.CLOSED);
     past = lease.fencingToken();
-    ElectionException failure = null;
-    for (int attempt = 0; attempt <= config.urls.size(); attempt++) {
-      try {
-        client.call("DELETE", Map.of("leader", name, "token", past), config.resignTimeoutMillis);
-        return;
-      } catch (NotLeaderException e) {
-        return;
-      } catch (ElectionException e) {
-        failure = e;
-      }
-    }
-    monitor.remember(failure);
-    config.log(WARNING, "resignation failed; the lease will expire", "error", failure.getMessage());
-    if (config.exactName) {
-      pauseMillis = config.termMillis;
-    }
+    Stopwatch began = config.clocks.start();
+    new Resignation(config, client, monitor, name, past).send(ending, () -> {});
+    pauseMillis = Math.max(0, Math.max(pauseMillis, minPauseMillis) - began.elapsedMillis());
   }
 
   private long pollUntilElected(boolean persistent) throws InterruptedException {
@@ -223,7 +216,7 @@ final class Session {
       return 0;
     }
     int rounds = Math.min(failures / config.urls.size(), 16);
-    return jitter(Math.min(MIN_BACKOFF_MILLIS << rounds, config.termMillis / 6));
+    return jitter(Math.min(MIN_BACKOFF_MILLIS << rounds, config.maxBackoffMillis()));
   }
 
   private void succeeded() {
@@ -232,7 +225,7 @@ final class Session {
     failures = 0;
   }
 
-  private static long jitter(long limitMillis) {
+  static long jitter(long limitMillis) {
     long bound = Math.max(limitMillis, MIN_BACKOFF_MILLIS) + 1;
     return ThreadLocalRandom.current().nextLong(MIN_BACKOFF_MILLIS, bound);
   }

@@ -365,7 +365,9 @@ public final class Shards implements AutoCloseable {
     public Shards build() {
       checkRange("count", count, 1, MAX_SHARDS);
       options.failBackDelay(failBackDelay == null ? options.term : failBackDelay);
-      return new Shards(new Group(options.kind, options.election, count, new Config(options)));
+      var config = new Config(options);
+      new Limits(config).check(options.kind, options.election, true);
+      return new Shards(new Group(options.kind, options.election, count, config));
     }
   }
 }

@@ -39,6 +39,18 @@ final class Threads {
                     && frame.getMethodName().equals("exit"));
   }
 
+  /** Returns whether the JVM has begun to run its shutdown hooks. */
+  static boolean isShuttingDown() {
+    try {
+      Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
+      return false;
+    } catch (IllegalStateException e) {
+      return true;
+    } catch (SecurityException e) {
+      return false;
+    }
+  }
+
   /** Returns whether the future completed, in any way, within the timeout. */
   static boolean await(Future<?> future, long timeoutMillis) throws InterruptedException {
     try {
