@@ -138,6 +138,7 @@ void agent_boot(struct agent *agent)
         .min_term_ms = MIN_TERM_MS,
         .max_term_ms = MAX_TERM_MS,
         .operation_timeout_ms = TIMEOUT_MS,
+        .is_private = world->weather.is_private,
     });
     for (unsigned i = 0; i < agent->n_workers; i++) {
         agent->servers[i] = http_server_new(&(struct http_server_options){

@@ -5,6 +5,7 @@
 #include "../../unit/api/hold/invariants.h"
 #include "../../unit/scheduler/invariants.h"
 #include "api/hold/session.h"
+#include "core/names.h"
 #include "ssim.h"
 
 #define FAIL(world, ...) trace_fail((world)->trace, __func__, __VA_ARGS__)
@@ -59,6 +60,14 @@ void check_resignation(struct world *world, const struct election_event *event)
     }
 }
 
+/* H1: work that stops within the drain timeout does not overlap with its successor. */
+static void check_drain_is_covered(const struct client *client, const struct client *other)
+{
+    struct world *world = client_world(client);
+    FAIL(world, "%s leads while %s needs another %" PRId64 " ms of its drain", client->name, other->name,
+         (other->stopping_until - world->now) / US_PER_MS);
+}
+
 void check_belief(const struct client *client)
 {
     struct world *world = client_world(client);
@@ -70,6 +79,9 @@ void check_belief(const struct client *client)
         const struct client *other = &world->clients[i];
         if (other != client && other->election == client->election && client_believes(other)) {
             check_one_leader(client, other);
+        }
+        if (other != client && other->election == client->election && world->now < other->stopping_until) {
+            check_drain_is_covered(client, other);
         }
     }
     if (client->token < facts->believed && !excused) {
@@ -172,7 +184,8 @@ void check_turn(struct talk *stream, const struct news *news)
 {
     struct world *world = stream->world;
     const struct facts *facts = &world->facts[stream->client->election];
-    if (world->now < facts->moved_at + SLACK_US || world->has_twins || is_out_of_turn(stream)) {
+    if (world->now < facts->moved_at + SLACK_US || world->now < facts->paused_until || world->has_twins ||
+        is_out_of_turn(stream)) {
         return;
     }
     world->counters->turns_checked++;
@@ -186,6 +199,55 @@ void check_turn(struct talk *stream, const struct news *news)
         int32_t before = stream->client->priority - at->client->priority;
         if (before > 0 || (before == 0 && at->stands < stream->earliest)) {
             check_next_in_line(stream, at);
+        }
+    }
+}
+
+/* --- step-downs, which are checked if no message is lost or slow --- */
+
+#define REPLICA_PAUSE_MS 2000
+
+/* Returns the time since the placeholder resigned, or -1 if there is no such vacancy to check. */
+static int64_t vacancy_us(const struct world *world, const struct facts *facts)
+{
+    const struct step_down *step_down = &facts->step_down;
+    bool is_checked = !world->weather.is_rough && step_down->resigned_at != 0 && step_down->agent != NULL &&
+                      step_down->moved_at == facts->moved_at;
+    return is_checked ? world->now - step_down->resigned_at : -1;
+}
+
+static bool must_pause(const struct agent *agent, const struct step_down *step_down, struct str name)
+{
+    struct str leader = str_of(step_down->leader);
+    return agent->world->weather.is_private ? agent == step_down->agent || str_eq(name, leader)
+                                            : str_eq(name_stem(name), name_stem(leader));
+}
+
+/* H2: the former leader's replica does not campaign for the vacancy during its pause. */
+void check_replica_pauses(const struct agent *agent, const struct election_request *campaign)
+{
+    struct world *world = agent->world;
+    const struct facts *facts = campaign->op == OP_CAMPAIGN ? facts_of(world, campaign->election) : NULL;
+    int64_t us = facts != NULL ? vacancy_us(world, facts) : -1;
+    world->counters->step_downs_checked += us >= 0;
+    if (us >= 0 && us < faster(REPLICA_PAUSE_MS) &&
+        must_pause(agent, &facts->step_down, campaign->candidate)) {
+        FAIL(world, "%.*s campaigns %" PRId64 " ms after %s has stepped down", STR_ARG(campaign->candidate),
+             us / US_PER_MS, facts->step_down.leader);
+    }
+}
+
+/* H2: the pause does not delay the other replicas, even if they wait behind a paused candidate. */
+static void check_other_replica_leads(struct world *world, unsigned election)
+{
+    const struct facts *facts = &world->facts[election];
+    for (unsigned i = 0; i < world->n_agents && vacancy_us(world, facts) > slower(1000); i++) {
+        for (const struct talk *at = world->agents[i].streams; at != NULL; at = at->next) {
+            if (at->client->election == election && stands(at) && at->stands < facts->step_down.resigned_at &&
+                !must_pause(at->agent, &facts->step_down, str_of(at->client->name))) {
+                FAIL(world, "e%u is still vacant after a step-down, and %s waits", election,
+                     at->client->name);
+            }
         }
     }
 }
@@ -388,6 +450,7 @@ void check_time(struct world *world)
     for (unsigned i = 0; i < world->n_elections && !world->ends; i++) {
         check_nobody_waits_for_ever(world, i);
         check_preferred_leads(world, i);
+        check_other_replica_leads(world, i);
     }
     check_answers_come(world);
 }

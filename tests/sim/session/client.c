@@ -29,6 +29,7 @@ void client_believe(struct client *client, uint64_t token, int64_t sent, int64_t
         return;
     }
     client->token = token;
+    client->renewing_since = 0;
     client->until =
         ticker_when(&client->clock, ticker_read(&client->clock, from) + expires_in * US_PER_MS) - 1;
     client->works = world->now < client->until;
@@ -40,6 +41,7 @@ void client_believe(struct client *client, uint64_t token, int64_t sent, int64_t
 void client_stop(struct client *client)
 {
     client->works = false;
+    client->renewing_since = 0;
     client->past = client->token > client->past ? client->token : client->past;
     client->gave_up = client->past > client->gave_up ? client->past : client->gave_up;
 }
@@ -112,6 +114,7 @@ void client_extend(struct client *client)
     }
     request.token = client->token;
     client->asked_at = world->now;
+    client->renewing_since = client->renewing_since != 0 ? client->renewing_since : world->now;
     client->question = talk_open(client, client_pick_agent(client), ASK_EXTEND, &request.base);
 }
 
@@ -130,6 +133,18 @@ void client_resign(struct client *client)
     client->asked_at = world->now;
     client->question = talk_open(client, client_pick_agent(client), ASK_RESIGN, &request.base);
     world->counters->resignations++;
+}
+
+/* A handover has rejected the renewal. Like a library, the client stops within the drain, and then resigns. */
+static void stop_slowly(struct client *client, const struct talk *stream)
+{
+    struct world *world = client_world(client);
+    struct facts *facts = &world->facts[client->election];
+    if (client->way == WAY_WAITS && client_believes(client) && client->token == facts->token) {
+        facts->step_down.agent = stream->agent;
+        client->stopping_until = client->renewing_since + world_range_us(world, facts->drain_ms / 2, facts->drain_ms);
+        world->counters->slow_stops += client->stopping_until > client->until;
+    }
 }
 
 static void hear_answer(struct client *client, const struct talk *stream, const struct news *news)
@@ -151,6 +166,7 @@ static void hear_answer(struct client *client, const struct talk *stream, const 
     client->question = NULL;
     if (stream->ask == ASK_EXTEND &&
         (news->status == GRPC_NOT_FOUND || news->status == GRPC_ALREADY_EXISTS)) {
+        stop_slowly(client, stream);
         client_stop(client);
     }
 }
@@ -158,7 +174,9 @@ static void hear_answer(struct client *client, const struct talk *stream, const 
 void client_hear(struct talk *stream, const struct news *news)
 {
     struct client *client = stream->client;
-    if (stream == client->question) {
+    if (client->election == NO_ELECTION) {
+        operator_hear(stream, news);
+    } else if (stream == client->question) {
         hear_answer(client, stream, news);
     } else if (stream != client->stream) {
         return; /* it has given that up */
@@ -211,11 +229,18 @@ void client_init(struct world *world, unsigned index)
         .finish_at = NEVER,
         .quiet_until = world->now + world_range_us(world, 0, 3000),
     };
+    if (world->weather.step_downs && world_chance(world, 500)) {
+        client->way = WAY_WAITS;
+    }
     client->fast = client->fast && client->way == WAY_HOLD;
     (void)snprintf(client->name, sizeof client->name, "c%u", index);
+    if (world->weather.step_downs) {
+        (void)snprintf(client->name, sizeof client->name, "r%u.%06u", index / 3, index);
+    }
     const struct client *other = &world->clients[index > 0 ? index - 1 : 0];
     if (world->weather.twins && client->way == WAY_HOLD && other != client && other->way == WAY_HOLD) {
-        (void)snprintf(client->name, sizeof client->name, "c%u", other->index);
+        (void)snprintf(client->name, sizeof client->name, "%s",
+                       arena_format(&world->arena, "%s", other->name).p);
         client->election = other->election;
         world->weather.twins = false; /* one pair */
         world->has_twins = true;

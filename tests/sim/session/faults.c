@@ -5,6 +5,8 @@
 #include "faults.h"
 #include "api/hold/timing.h"
 #include "core/options.h"
+#include "scheduler/departure.h"
+#include "scheduler/scheduler.h"
 #include "scheduler/wait_queue.h"
 
 enum mutation faults_now;
@@ -21,6 +23,12 @@ REAL(struct mono, hold_begin_drain, struct hold_timing *hold, struct mono by, st
 REAL(int64_t, hold_left_ms, const struct hold_timing *hold, struct mono now)
 REAL(struct mono, preemption_time, const struct election_options *strategy, const struct seniority *leader,
      const struct seniority *rival)
+REAL(int64_t, scheduler_drain_term_ms, struct scheduler *scheduler, const struct election_request *request,
+     struct mono now)
+REAL(int64_t, departure_pause_ms, const struct departures *table, const struct departure *departure,
+     struct str candidate, uint64_t past)
+REAL(struct mono, departure_paused_until, const struct departures *table, const struct departure *departure,
+     struct str candidate, uint64_t past)
 
 void __wrap_wait_queue_join(struct wait_queues *lines, struct queue_entry *place, struct str kind,
                             struct str election, int32_t priority)
@@ -76,4 +84,28 @@ struct mono __wrap_preemption_time(const struct election_options *strategy, cons
         copy.fail_back_delay_ms = 0;
     }
     return __real_preemption_time(&copy, leader, rival);
+}
+
+int64_t __wrap_scheduler_drain_term_ms(struct scheduler *scheduler, const struct election_request *request,
+                                       struct mono now)
+{
+    int64_t term_ms = __real_scheduler_drain_term_ms(scheduler, request, now);
+    return faults_now == MUTATION_fault_drain_not_covered && term_ms > 0 ? 1 : term_ms;
+}
+
+int64_t __wrap_departure_pause_ms(const struct departures *table, const struct departure *departure,
+                                  struct str candidate, uint64_t past)
+{
+    int64_t ms = __real_departure_pause_ms(table, departure, candidate, past);
+    return faults_now == MUTATION_fault_pause_blocks_queue && ms == 0 ? INT64_MAX : ms;
+}
+
+struct mono __wrap_departure_paused_until(const struct departures *table, const struct departure *departure,
+                                          struct str candidate, uint64_t past)
+{
+    struct departures copy = {.map.seed = table->map.seed, .is_private = table->is_private};
+    copy.is_private = copy.is_private != (faults_now == MUTATION_fault_wrong_replica_pauses);
+    return faults_now == MUTATION_fault_no_pause
+               ? (struct mono){0}
+               : __real_departure_paused_until(&copy, departure, candidate, past);
 }

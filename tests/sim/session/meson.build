@@ -1,6 +1,16 @@
 # Candidates that wait, hold and hand over, at the product's API on virtual time. A failing seed prints how to run it again.
 ssim_faults = []
-foreach name : ['hold_due', 'hold_begin_drain', 'hold_left_ms', 'wait_queue_join', 'wait_queue_leave', 'preemption_time']
+foreach name : [
+  'departure_pause_ms',
+  'departure_paused_until',
+  'hold_begin_drain',
+  'hold_due',
+  'hold_left_ms',
+  'preemption_time',
+  'scheduler_drain_term_ms',
+  'wait_queue_join',
+  'wait_queue_leave',
+]
   ssim_faults += '-Wl,--wrap=' + name
 endforeach
 ssim_exe = executable(

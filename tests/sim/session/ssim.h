@@ -33,6 +33,7 @@
 #define SSIM_HEARTBEATS 256 /* a power of two: heartbeats whose time is remembered */
 #define US_PER_MS       1000
 #define NEVER           INT64_MAX
+#define SSIM_NAME_BYTES 24
 #define NO_ELECTION     SSIM_ELECTIONS /* who hands over stands for none */
 
 enum mutation {
@@ -95,7 +96,7 @@ struct news {
     int64_t expires_in;
     uint64_t heartbeat;
     char code[24];
-    char successor[8]; /* ASK_EXTEND */
+    char successor[SSIM_NAME_BYTES]; /* ASK_EXTEND */
 };
 
 struct client;
@@ -126,6 +127,7 @@ struct talk {
     bool offered;     /* for what its leader left to it */
     int64_t leads;
     bool made_place;
+    const char *placeholder_of; /* For a step-down, the election. */
 
     struct exchange ex;
     struct str header[HTTP_HEADER_COUNT];
@@ -147,7 +149,7 @@ enum way {
 struct client {
     unsigned index;
     enum way way;
-    char name[8]; /* a process's, unless there are twins */
+    char name[SSIM_NAME_BYTES]; /* a process's, unless there are twins */
     unsigned election;
     int32_t priority;
     int32_t term_ms;
@@ -176,50 +178,66 @@ struct client {
     uint64_t heartbeats;
     int64_t sent[SSIM_HEARTBEATS]; /* true times */
     int64_t heartbeat_at;
-    int64_t asked_at; /* `question`, or a campaign, was sent */
+    int64_t asked_at;       /* `question`, or a campaign, was sent */
+    int64_t renewing_since; /* When the first renewal after the last successful one was sent, or 0. */
+    int64_t stopping_until; /* After a rejected renewal, the work continues until then. Otherwise 0. */
 };
 
 /* --- what is known: kept apart from the code under test --- */
 
+/* The last step-down of an election. */
+struct step_down {
+    int64_t moved_at;    /* Equals facts.moved_at if no other handover overlaps with this one. */
+    int64_t resigned_at; /* When the placeholder resigned. 0 before that, and after the next grant. */
+    char leader[SSIM_NAME_BYTES];
+    const struct agent *agent; /* The agent that told the leader to stop, or NULL. */
+};
+
 struct facts {
     struct election_options options;
-    int64_t granted_at;       /* the last tenure */
-    bool kept;                /* its leader had the election before: a handover gave it to that name */
-    int64_t ended_at;         /* the last one that ended, */
-    char ended[8];            /* and whose it was */
-    uint64_t resigned;        /* the last tenure that was */
-    uint64_t believed;        /* the greatest that somebody believed in */
-    int64_t overridden_until; /* an override may be under way, or somebody may not know of it */
-    int64_t moved_at;         /* a handover may have gone on until then */
-    int64_t served;           /* somebody led */
+    int64_t granted_at;          /* the last tenure */
+    bool kept;                   /* its leader had the election before: a handover gave it to that name */
+    int64_t ended_at;            /* the last one that ended, */
+    char ended[SSIM_NAME_BYTES]; /* and whose it was */
+    uint64_t resigned;           /* the last tenure that was */
+    uint64_t believed;           /* the greatest that somebody believed in */
+    int64_t overridden_until;    /* an override may be under way, or somebody may not know of it */
+    int64_t moved_at;            /* a handover may have gone on until then */
+    int64_t served;              /* somebody led */
+    uint64_t token;              /* The active lease, or 0. */
+    int32_t drain_ms;            /* The shortest drain of the handovers that can be in progress. */
+    int64_t paused_until;        /* A step-down can change the order of the candidates until then. */
+    struct step_down step_down;
 };
 
 /* What the seeds have been through: a run that met nothing proves nothing. */
-#define SSIM_COUNTERS(COUNTER) \
-    COUNTER(told_elected)      \
-    COUNTER(told_lost)         \
-    COUNTER(told_drain)        \
-    COUNTER(beliefs_checked)   \
-    COUNTER(turns_checked)     \
-    COUNTER(rivals_checked)    \
-    COUNTER(waits_won)         \
-    COUNTER(waits_over)        \
-    COUNTER(extensions)        \
-    COUNTER(resignations)      \
-    COUNTER(hangs)             \
-    COUNTER(deaths)            \
-    COUNTER(breaks)            \
-    COUNTER(moves)             \
-    COUNTER(fast_releases)     \
-    COUNTER(closes)            \
-    COUNTER(proxy_deaths)      \
-    COUNTER(successors)        \
-    COUNTER(handovers)         \
-    COUNTER(overrides)         \
-    COUNTER(agent_crashes)     \
-    COUNTER(agent_pauses)      \
-    COUNTER(agent_shutdowns)   \
-    COUNTER(store_losses)      \
+#define SSIM_COUNTERS(COUNTER)  \
+    COUNTER(told_elected)       \
+    COUNTER(told_lost)          \
+    COUNTER(told_drain)         \
+    COUNTER(beliefs_checked)    \
+    COUNTER(turns_checked)      \
+    COUNTER(rivals_checked)     \
+    COUNTER(waits_won)          \
+    COUNTER(waits_over)         \
+    COUNTER(extensions)         \
+    COUNTER(resignations)       \
+    COUNTER(hangs)              \
+    COUNTER(deaths)             \
+    COUNTER(breaks)             \
+    COUNTER(moves)              \
+    COUNTER(fast_releases)      \
+    COUNTER(closes)             \
+    COUNTER(proxy_deaths)       \
+    COUNTER(successors)         \
+    COUNTER(handovers)          \
+    COUNTER(overrides)          \
+    COUNTER(slow_stops)         \
+    COUNTER(step_downs_checked) \
+    COUNTER(agent_crashes)      \
+    COUNTER(agent_pauses)       \
+    COUNTER(agent_shutdowns)    \
+    COUNTER(store_losses)       \
     COUNTER(pleas)
 
 struct counters {
@@ -236,7 +254,10 @@ struct weather {
     int64_t fault_every_us; /* that befalls an agent; 0: none */
     int64_t handover_every_us;
     bool overrides;
-    bool twins; /* two clients have one name */
+    bool is_rough;
+    bool step_downs; /* Most handovers are step-downs, and the clients form replicas. */
+    bool is_private; /* The agents behave as under `exec`. */
+    bool twins;      /* two clients have one name */
 };
 
 struct world {
@@ -357,8 +378,11 @@ void waiter_hear(struct client *client, const struct talk *stream, const struct 
 
 /* operator.c */
 void operator_think(struct world *world, void *what, uint64_t number);
+void operator_hear(const struct talk *stream, const struct news *news);
+void operator_note_event(struct world *world, const struct election_event *event);
 
 /* checks.c */
+void check_replica_pauses(const struct agent *agent, const struct election_request *campaign);
 void check_belief(const struct client *client);
 void check_resignation(struct world *world, const struct election_event *event);
 void check_told(struct client *client, const struct news *news);

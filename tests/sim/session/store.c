@@ -144,6 +144,7 @@ static void arrive(struct world *world, void *what, uint64_t number)
 {
     struct flight *flight = what;
     if (world->store != NULL) {
+        check_replica_pauses(flight->agent, &flight->copy);
         store_submit(world->store, 0, &flight->copy);
     }
 }
@@ -244,10 +245,13 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
     struct facts *facts = facts_of(world, event->election);
     NOTE(world, "store: %.*s %s %.*s t=%" PRIu64, STR_ARG(event->election),
          election_action_name(event->action), STR_ARG(event->leader), event->token);
+    operator_note_event(world, event);
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
+        facts->token = event->token;
         facts->granted_at = world->now;
         facts->kept = str_eq(event->leader, event->previous) && event->action == ACTION_HANDED_OVER;
     } else {
+        facts->token = 0;
         facts->ended_at = world->now;
         if (event->action == ACTION_RESIGNED) {
             facts->resigned = event->token;
@@ -314,7 +318,7 @@ void store_connect(struct agent *agent)
 {
     bool shares = agent->world->n_agents > 1;
     agent->store = (struct store){.ops = shares ? &ops : &own_ops, .clock = &agent->clock};
-    agent->watches = false;
+    agent->watches = agent->world->weather.step_downs; /* A real agent subscribes when it starts. */
     agent->flights = NULL;
     agent->last_news = 0;
 }

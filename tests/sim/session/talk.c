@@ -72,6 +72,9 @@ static void tell_session(struct talk *stream, struct news *news)
         break;
     case TOLD_DRAIN:
         check_drain(stream, news);
+        if (strcmp(news->code, "HANDOVER") == 0) {
+            world->facts[stream->client->election].step_down.agent = stream->agent;
+        }
         break;
     case TOLD_LOST:
         stream->leads = 0;

@@ -44,6 +44,8 @@ static void hand_over(struct client *client)
     struct facts *facts = &world->facts[client->election];
     int64_t over_at = world->now + (2 * world->term_most_ms + 2500) *
                                        US_PER_MS; /* its validity, and the agent's patience */
+    facts->drain_ms = 0;
+    facts->step_down.moved_at = 0;
     facts->moved_at = facts->moved_at > over_at ? facts->moved_at : over_at;
     world_trouble(world, (world->term_most_ms + 2000) * US_PER_MS);
     world->counters->handovers++;
@@ -92,6 +94,13 @@ void waiter_think(struct client *client)
             talk_close(client->stream);
             client->stream = NULL;
         } else if (client_believes(client) && client->question == NULL) {
+            client_resign(client);
+        }
+        return;
+    }
+    if (client->stopping_until != 0) {
+        if (world->now >= client->stopping_until) {
+            client->stopping_until = 0;
             client_resign(client);
         }
         return;

@@ -124,7 +124,13 @@ static void pick_weather(struct world *world)
         .handover_every_us = world_chance(world, 500) ? world_range_us(world, 2000, 10000) : 0,
         .overrides = world_chance(world, 300),
         .twins = world_chance(world, 200),
+        .is_rough = rough,
+        .is_private = world_chance(world, 300),
     };
+    world->weather.step_downs = world_chance(world, rough ? 200 : 500);
+    if (world->weather.step_downs) {
+        world->weather.handover_every_us = world_range_us(world, 4000, 10000);
+    }
     bool has_options = world_chance(world, 500);
     for (unsigned i = 0; i < world->n_elections; i++) {
         struct election_options options = {
