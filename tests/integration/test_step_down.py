@@ -1,0 +1,167 @@
+"""`electctl elect step-down`: the work moves to another replica, and only after it has stopped."""
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from harness.agent import BUILD, wait_for
+from harness.electctl import Electctl
+from harness.holders import Obedient
+from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for  # noqa: F401
+from harness.previous import ROOT, released
+from harness.program import Program
+from harness.rest_calls import campaign, extend, leader_of, resign
+from test_exec import environment
+
+LEADER = "web-1.000000000000"
+SIBLING = "web-1.111111111111"
+OTHER = "web-2.222222222222"
+
+# Starts the workers that are named in its arguments. Each prints when its work starts.
+REPLICA = """
+import os, sys
+from election_agent import Election
+def work(lease):
+    os.write(1, b"+\\n")
+    lease.wait()
+elections = [Election("job", name=name, term=9) for name in sys.argv[1:]]
+for election in elections:
+    election.supervise(work)
+sys.stdin.read()
+"""
+
+
+def in_background(function, *arguments, **keywords):
+    pool = ThreadPoolExecutor(1)
+    future = pool.submit(function, *arguments, **keywords)
+    pool.shutdown(wait=False)
+    return future
+
+
+def candidates(agent):
+    return {row["name"] for row in agent.json("GET", "/elections/default/job")[1].get("candidates", [])}
+
+
+def start_waiting(agent, name, **fields):
+    future = in_background(campaign, agent, "job", name, LONG, wait=LONG, **fields)
+    wait_for(lambda: name in candidates(agent), f"{name} to wait")
+    return future
+
+
+def begin_step_down(operator, agent, term=LONG, drain="20s"):
+    """Elects LEADER, and renews until the step-down rejects that. Returns the token and the command's future."""
+    token = campaign(agent, "job", LEADER, term)[1]["token"]
+    command = in_background(Electctl(operator).run, "elect", "step-down", "job", "--drain", drain)
+    wait_for(lambda: extend(agent, "job", LEADER, term, token=token)[0] == 409, "a rejected renewal")
+    return token, command
+
+
+def finish_step_down(agent, token, command):
+    assert resign(agent, "job", LEADER, token=token)[0] == 200
+    assert command.result() == (0, f"{LEADER} has stepped down\n", "")
+
+
+def test_another_replica_overtakes_the_former_leader_and_its_siblings(pair):
+    here, there = pair
+    token, command = begin_step_down(there, here)
+    losers = [start_waiting(here, SIBLING), start_waiting(there, "renamed", past=token)]
+    other = start_waiting(there, OTHER, priority=5)  # without the pause, the worst priority loses
+    finish_step_down(here, token, command)
+    wait_for(lambda: any(future.done() for future in [other, *losers]), "a successor")
+    assert leader_of(here, "job") == OTHER
+    for name, future in [(OTHER, other), (SIBLING, losers[0]), ("renamed", losers[1])]:
+        assert here.json("PUT", "/election/job", {"leader": name, "term": LONG})[0] == 200
+        eventually(future.done, "the end of the campaign")
+
+
+def test_the_only_replica_leads_again_after_a_pause(pair):
+    here, there = pair
+    token, command = begin_step_down(there, here)
+    again = start_waiting(here, "web-1.333333333333", past=token)
+    began = now()
+    finish_step_down(here, token, command)
+    eventually(again.done, "the next leadership")
+    assert again.result()[1]["elected"] and now() - began >= 2
+
+
+def test_a_campaign_without_wait_pauses_too(pair):
+    here, there = pair
+    token, command = begin_step_down(there, here)
+    began = now()
+    finish_step_down(here, token, command)
+    eventually(lambda: campaign(here, "job", SIBLING, LONG)[1]["elected"], "the next leadership")
+    assert now() - began >= 2
+
+
+def test_a_leader_with_a_hold_stream_leaves_the_vacancy_to_another_replica(pair):
+    here, there = pair
+    leader = Obedient(here, LEADER)
+    leader.wait("elected")
+    other = start_waiting(there, OTHER, priority=5)
+    assert Electctl(there).run("elect", "step-down", "job")[0] == 0
+    wait_for(lambda: other.done() or leader.actions().count("elected") > 1, "a successor")
+    assert leader_of(here, "job") == OTHER
+    leader.end()
+
+
+@pytest.mark.parametrize("resigns", [True, False])
+def test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(pair, resigns):
+    here, there = pair
+    token, command = begin_step_down(there, here, term=15000, drain="40s")
+    other = start_waiting(there, OTHER)
+    elapse(20)
+    assert leader_of(there, "job") == LEADER and not other.done() and not command.done()
+    assert extend(here, "job", LEADER, 15000, token=token)[0] == 409
+    assert here.json("GET", "/election/job")[1]["expires_in"] < 21000, "a second rejection restarted the drain"
+    if resigns:
+        finish_step_down(here, token, command)
+    eventually(other.done, "the successor")
+    assert other.result()[1]["elected"] and command.result()[0] == 0
+
+
+@pytest.mark.thorough
+def test_a_released_agent_waits_for_the_drain_too(agents, redis, clock):
+    here = agents("new", **on_redis([redis.url])).start()
+    there = agents("old", **on_redis([redis.url]))
+    there.program = released("election-agent", "4864f631")
+    there.start()
+    token, command = begin_step_down(there, here, term=15000, drain="40s")
+    sibling, other = start_waiting(here, SIBLING), start_waiting(there, OTHER, priority=5)
+    elapse(20)
+    assert leader_of(there, "job") == LEADER
+    finish_step_down(here, token, command)
+    assert other.result()[1]["elected"]
+    assert resign(there, "job", OTHER)[0] == 200
+    eventually(sibling.done, "the end of the campaign")
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("rounds", [1, pytest.param(8, marks=pytest.mark.thorough)])
+def test_the_work_moves_between_replicas_under_exec(request, rounds):
+    """A private agent pauses all its workers, whatever their names. The other replica uses the same names."""
+    url = postgres_for(request).url()
+    log = []
+
+    class Replica(Program):
+        def hear(self, line):
+            super().hear(line)
+            if line == "+":
+                log.append(self)
+
+    def start():
+        replica = Replica().run(BUILD / "election-agent", "exec", f"--store={url}", "--", sys.executable, "-Bc", REPLICA, "a", "b", "c",
+                                stdin=subprocess.PIPE, env=environment(PYTHONPATH=str(ROOT / "clients/python/src")))
+        request.addfinalizer(replica.kill)
+        return replica
+
+    def elect(command, *words):
+        return Electctl().run("elect", command, "job", "--store", url, *words)
+
+    replicas = [start() for _ in range(3)]
+    wait_for(lambda: log and elect("info", "-o", "json")[1].count('"priority"') >= 9, "all workers", 30)
+    next(replica for replica in replicas if replica is not log[0]).kill()  # its workers are still listed as candidates
+    for done in range(1, rounds + 1):
+        assert elect("step-down")[0] == 0
+        wait_for(lambda: len(log) > done, "the successor")
+        assert log[done] is not log[done - 1]
