@@ -14,6 +14,13 @@
 #define SHARE_BURST_MS 1000
 
 /*
+ * The minimum time between two reports of one candidate. It is shorter than STORE_NOTE_MS, so that a call that
+ * arrives slightly early is not skipped. The reports of a waiting candidate are then at most 20 s apart,
+ * however its calls are spaced. electctl considers a candidate live for 25 s.
+ */
+#define SHARE_INTERVAL_MS (STORE_NOTE_MS - 1000)
+
+/*
  * Reports of candidates from other processes arrive with a delay. Each report is treated as this much older
  * than it states, so that it cannot override newer information in this process.
  */
@@ -63,7 +70,7 @@ static bool share_if_due(struct cas_entry *entry, const struct cas_candidate *ca
     struct mono now = loop_now(store->loop);
     struct recent_candidate *recent = election_history_find(&entry->view.history, candidate->name, now);
     if (store->backend->share_candidate == NULL || recent == NULL ||
-        (recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, STORE_NOTE_MS / 2)))) {
+        (recent->shared.us != 0 && mono_before(now, mono_add_ms(recent->shared, SHARE_INTERVAL_MS)))) {
         return false;
     }
     recent->shared = now;

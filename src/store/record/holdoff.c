@@ -17,8 +17,8 @@ static bool can_restore(const struct cas_view *view, uint64_t token, struct mono
 bool holdoff_wants_write_back(const struct cas_view *view, struct mono now)
 {
     const struct cas_record *record = &view->record;
-    return view->epoch.follows_loss && view_exists(view) && record->inherited && record->invalid == NULL &&
-           record->holder[0] != '\0' && can_restore(view, (uint64_t)record->token, now);
+    return view_exists(view) && record->inherited && record->invalid == NULL && record->holder[0] != '\0' &&
+           mono_before(now, view_holdoff_end(view, 0)) && can_restore(view, (uint64_t)record->token, now);
 }
 
 static bool is_allowed(const struct cas_view *view, const struct election_request *request, struct mono now)

@@ -1,6 +1,6 @@
 /*
  * The hold-off rules, which prevent two leaders after the back end may have lost writes (DESIGN.md, H1 to
- * H4). These are pure functions of the caller's view.
+ * H5). These are pure functions of the caller's view.
  */
 #pragma once
 

@@ -7,8 +7,11 @@
 
 void view_init(struct cas_view *view, const struct election_id *id, const struct cas_format *format)
 {
-    *view =
-        (struct cas_view){.id = *id, .format = format, .record.last = ACTION_COUNT, .updated = {INT64_MIN}};
+    *view = (struct cas_view){.id = *id,
+                              .format = format,
+                              .record.last = ACTION_COUNT,
+                              .updated = {INT64_MIN},
+                              .inherited_until = {INT64_MIN}};
 }
 
 void view_fini(struct cas_view *view)
@@ -85,20 +88,22 @@ static void report_lagged(const struct cas_view *view)
 struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms)
 {
     if (!view->epoch.follows_loss) {
-        return (struct mono){INT64_MIN};
+        return view->inherited_until;
     }
     int64_t ms = term_ms > view->longest_ms ? term_ms : view->longest_ms;
-    return mono_add_ms(view->epoch.began, ms > view->epoch.holdoff_ms ? ms : view->epoch.holdoff_ms);
+    ms = ms > view->epoch.holdoff_ms ? ms : view->epoch.holdoff_ms;
+    return mono_max(mono_add_ms(view->epoch.began, ms), view->inherited_until);
 }
 
 /*
  * Makes the lease expire at the end of the hold-off, if its record was written before the back end lost
- * writes. One of the lost writes may have renewed the lease, so the stored duration is unreliable.
+ * writes. One of the lost writes may have renewed the lease, so the stored duration is only a lower bound.
  */
 static void expire_with_holdoff(struct cas_view *view)
 {
-    if (view->has_leader && view->record.inherited && view->epoch.follows_loss) {
-        view->expires = view_holdoff_end(view, 0);
+    if (view->has_leader && view->record.inherited) {
+        struct mono end = view_holdoff_end(view, 0);
+        view->expires = view->epoch.follows_loss ? end : mono_max(view->expires, end);
     }
 }
 
@@ -106,6 +111,9 @@ void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch)
 {
     view->epoch = epoch;
     view->record.inherited = true;
+    if (view->has_leader && epoch.follows_loss) {
+        view->inherited_until = mono_max(view->inherited_until, view->expires); /* H5 */
+    }
     expire_with_holdoff(view);
 }
 
@@ -392,6 +400,14 @@ void view_update(struct cas_view *view, const struct cas_record *record, bool is
     int32_t longest_ms = cas_record_longest_ms(record);
     if (longest_ms > view->longest_ms || (record->settled && !record->inherited)) {
         view->longest_ms = longest_ms;
+    }
+    /*
+     * Replication can deliver renewals long after the epoch began (H5). They look like a rollback, so the
+     * view does not adopt them, and it may already have ended the lease.
+     */
+    if (record->inherited && record->holder[0] != '\0') {
+        view->inherited_until =
+            mono_max(view->inherited_until, mono_add_ms(view->written, record->duration_ms));
     }
     if (is_rolled_back(view, record)) {
         adopt_rolled_back(view, record);

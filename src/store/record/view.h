@@ -36,6 +36,8 @@ struct cas_view {
     struct mono written; /* an upper bound on when the record was written, on the local clock */
     /* the longest term of the recent leases, including those whose writes were lost in a failover */
     int32_t longest_ms;
+    /* the latest deadline of any lease from an earlier epoch; the hold-off lasts at least until then (H5) */
+    struct mono inherited_until;
     /*
      * These two fields describe the last grant or renewal that this process wrote: its fencing token, and the
      * time at which its term ends.
@@ -140,7 +142,7 @@ void view_begin_epoch(struct cas_view *view, struct cas_epoch epoch);
 
 /*
  * Returns when the hold-off ends for a request with this term. Returns a time far in the past if the back end
- * has lost no writes (epoch.follows_loss is false).
+ * has lost no writes (epoch.follows_loss is false) and no lease was inherited.
  */
 struct mono view_holdoff_end(const struct cas_view *view, int32_t term_ms);
 

@@ -156,8 +156,9 @@ static void check_end(const struct commit *c, struct lease *lease, enum election
           "a handover was rolled back while its former leader may still be acting");
     if (action == ACTION_RESIGNED || action == ACTION_HANDED_OVER) {
         const struct lease_version *version = c->cause != NULL ? &c->cause->request.version : NULL;
+        /* A lease that was written back (H4) can be older than the version, because its last renewals were lost. */
         check(version == NULL || version->by == 0 || c->inherited ||
-                  version->at == (uint64_t)c->before.renewed.us,
+                  version->at >= (uint64_t)c->before.renewed.us,
               "E5", "a request ended a lease that was renewed after the version it specified");
         if (c->cause != NULL && c->cause->client == NULL) {
             lease->facts.uncovered = true;
@@ -211,6 +212,8 @@ static void check_grant(const struct commit *c)
                           .replaced_another = c->after.last == ACTION_HANDED_OVER};
     lease.confirmed_until[c->process] = lease.facts.expires;
     struct lease *old = held_lease(&c->before);
+    check(old == NULL || !c->inherited || has_expired(old, c->decided), "H5",
+          "an inherited lease was replaced before its deadline");
     if (old != NULL && lease.replaced_another) {
         check_end(c, old, ACTION_HANDED_OVER);
         world.counters->shorter_handovers += mono_before(lease.facts.expires, old->facts.expires);

@@ -93,6 +93,15 @@ void database_fail_over(size_t lost)
     check_failover();
 }
 
+void database_switch_over(struct mono first_used)
+{
+    database_replicate();
+    world.counters->switchovers++;
+    world.epoch++;
+    world.epoch_began = first_used;
+    check_failover();
+}
+
 static void commit(struct row row)
 {
     bool survives = world.longer_terms_survive &&
@@ -233,7 +242,7 @@ static void receive(struct process *process)
     memcpy(record.version, message.row.version, sizeof record.version);
     record.inherited = message.row.epoch < message.epoch;
     /* The server's clock may step forward at any time after a process has started. */
-    record.age_us = record.inherited ? 0 : message.age_us + (process->cas.synced && one_in(10) ? 5000000 : 0);
+    record.age_us = message.age_us + (process->cas.synced && one_in(10) ? 5000000 : 0);
     struct cas_result result = {message.outcome,
                                 message.executed && message.row.record != &absent ? &record : NULL,
                                 "simulated failure", 0};

@@ -33,6 +33,11 @@ static void call(struct client *client, enum election_op op)
     advance(150);
 }
 
+static struct mono time_ago(int64_t ms)
+{
+    return mono_add_ms(world.clock.mono, -ms);
+}
+
 /* The three configurations in which the manual guarantees one leader. */
 static void choose_terms(void)
 {
@@ -70,6 +75,9 @@ static void run_with_faults(void)
         }
         if (one_in(failover_one_in)) {
             database_fail_over(rng_below(&world.rng, COMMITS_MAX));
+        } else if (!world.epoch_is_logged && one_in(600)) {
+            database_switch_over(one_in(2) ? world.epoch_began
+                                           : mono_max(world.epoch_began, time_ago(SHORT_MS / 2)));
         } else if (one_in(600)) {
             process_restart(&world.processes[rng_below(&world.rng, PROCESSES)]);
         }
@@ -166,6 +174,47 @@ static void check_switchover(void)
     check(leading_token() != 0, "liveness", "a term that is no longer used prolonged the hold-off");
 }
 
+/* Continues check_switchover(). The hold-off of each new epoch has ended before the switchover. */
+static void check_used_replica(void)
+{
+    struct client *leader = &world.clients[1];
+    struct client *rival = &world.clients[2];
+    rival->process = (leader->process + 1) % PROCESSES;
+    struct process *rival_process = &world.processes[rival->process];
+    for (int ms = 0; ms <= LONG_MS; ms += 150) {
+        call(leader, OP_RENEW);
+    }
+    uint64_t token = leading_token();
+    database_switch_over(world.epoch_began);
+    for (int i = 0; i < 6; i++) {
+        call(leader, OP_RENEW);
+    }
+    check(token != 0 && leading_token() == token, "liveness", "a leader did not survive a switchover");
+
+    /* The leader stops renewing, and the rival's process sees the last renewals only on the replica. */
+    rival_process->poll_at = MONO_NEVER;
+    call(leader, OP_RENEW);
+    call(leader, OP_RENEW);
+    database_switch_over(world.epoch_began);
+    process_restart(&world.processes[leader->process]);
+    if (one_in(2)) {
+        process_restart(rival_process);
+    }
+    for (int ms = 0; ms <= 2 * SHORT_MS; ms += 150) {
+        call(rival, OP_CAMPAIGN);
+    }
+    check(!is_due(rival->until), "liveness", "no successor was elected after a switchover");
+
+    database_switch_over(world.epoch_began);
+    clock_fake_advance_us(&world.clock, INT64_C(2000) * LONG_MS);
+    for (size_t i = 0; i < PROCESSES; i++) {
+        process_restart(&world.processes[i]);
+    }
+    advance(50);
+    call(leader, OP_CAMPAIGN);
+    check(!is_due(leader->until), "R3", "a new process waited for an inherited lease that had long expired");
+}
+
 struct runner {
     struct trace trace;
     struct counters counters;
@@ -200,6 +249,7 @@ static void play(void *user, uint64_t seed, unsigned mutation, bool tracing)
     if (!trace_failed(world.trace)) {
         check_progress();
         check_switchover();
+        check_used_replica();
     }
     for (size_t i = 0; i < PROCESSES; i++) {
         cas_close(&world.processes[i].cas);

@@ -8,6 +8,7 @@ __typeof__(holdoff_wants_write_back) __real_holdoff_wants_write_back, __wrap_hol
 __typeof__(plan_apply) __real_plan_apply, __wrap_plan_apply;
 __typeof__(rules_decide) __real_rules_decide, __wrap_rules_decide;
 __typeof__(view_update) __real_view_update, __wrap_view_update;
+__typeof__(view_update_from_response) __real_view_update_from_response, __wrap_view_update_from_response;
 
 static bool skips_holdoff(const struct cas_view *view, const struct election_request *request)
 {
@@ -64,13 +65,37 @@ bool __wrap_holdoff_wants_write_back(const struct cas_view *view, struct mono no
     return world.mutation != MUTATION_H4_NEVER_WRITES_BACK && __real_holdoff_wants_write_back(view, now);
 }
 
+static void ignore_inherited_lease(struct cas_view *view, struct mono inherited_until, bool same_lease)
+{
+    if (world.mutation == MUTATION_H5_IGNORES_DURATION ||
+        (world.mutation == MUTATION_H5_IGNORES_RENEWALS && same_lease)) {
+        view->inherited_until = inherited_until;
+        view->expires =
+            view->has_leader && view->record.inherited ? view_holdoff_end(view, 0) : view->expires;
+    }
+}
+
+bool __wrap_view_update_from_response(struct cas_view *view, const struct cas_record *record,
+                                      struct mono sent, struct mono now, struct wall wall)
+{
+    struct mono inherited_until = view->inherited_until;
+    bool same_lease = view->token == (uint64_t)record->token;
+    bool rolled_back = __real_view_update_from_response(view, record, sent, now, wall);
+    ignore_inherited_lease(view, inherited_until, same_lease);
+    return rolled_back;
+}
+
 void __wrap_view_update(struct cas_view *view, const struct cas_record *record, bool first, struct mono now,
                         struct wall wall)
 {
     struct cas_record r = *record;
     r.age_us = world.mutation == MUTATION_R3_AGE_NEVER ? 0 : r.age_us;
+    r.age_us = world.mutation == MUTATION_H5_IGNORES_AGE && r.inherited ? 0 : r.age_us;
     int32_t longest_ms = view->longest_ms;
+    struct mono inherited_until = view->inherited_until;
+    bool same_lease = view->token == (uint64_t)r.token;
     __real_view_update(view, &r, first, now, wall);
+    ignore_inherited_lease(view, inherited_until, same_lease);
     if (world.mutation == MUTATION_LONGEST_NEVER_DECREASES && longest_ms > view->longest_ms) {
         view->longest_ms = longest_ms;
     }

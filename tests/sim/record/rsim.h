@@ -51,7 +51,10 @@
     M(H2_DEADLINE_PASSED)       \
     M(H2_NEVER_RESTORES)        \
     M(H3_READS)                 \
-    M(H4_NEVER_WRITES_BACK)
+    M(H4_NEVER_WRITES_BACK)     \
+    M(H5_IGNORES_DURATION)      \
+    M(H5_IGNORES_RENEWALS)      \
+    M(H5_IGNORES_AGE)
 
 enum mutation {
 #define M(name) MUTATION_##name,
@@ -76,6 +79,7 @@ enum mutation {
     C(write_backs)             \
     C(checkpoints)             \
     C(hold_offs)               \
+    C(switchovers)             \
     C(lock_delays)             \
     C(unacknowledged_kept)     \
     C(unacknowledged_lost)     \
@@ -252,6 +256,8 @@ void process_restart(struct process *process);
 void database_tick(void);
 /* Loses up to `lost` commits. Begins a new epoch unless the epoch table is logged. */
 void database_fail_over(size_t lost);
+/* Moves to a logical replica that has every commit. Its epoch began earlier, with its first client. */
+void database_switch_over(struct mono first_used);
 /* No commit so far can be lost. */
 void database_replicate(void);
 
