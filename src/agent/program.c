@@ -12,6 +12,7 @@
 #include "base/flight.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/secret.h"
 
 extern char **environ;
 
@@ -126,6 +127,7 @@ static char **split_command(struct config_io *io)
 int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
 {
     (void)fd_hold_standard();
+    argv = secret_hide_arguments(argc, argv);
     if (argc > 1 && strcmp(argv[1], "--new-token") == 0) {
         return agent_new_token(argc - 2, argv + 2);
     }

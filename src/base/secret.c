@@ -2,6 +2,7 @@
 
 #include <stdint.h>
 
+#include "base/mem.h"
 #include "base/postgres_url.h"
 
 #define PORT_DIGITS_MAX 5
@@ -279,4 +280,54 @@ bool secret_next_url(struct str *rest, struct str *url)
         }
     }
     return true;
+}
+
+/* --- the process list --- */
+
+#define BEARER_FLAG "--bearer"
+
+/* Stricter than secret_is_likely(), so that the process list keeps ordinary URLs and user@host. */
+static bool has_password(const char *text)
+{
+    const char *at = strrchr(text, '@');
+    const char *word = strcasestr(text, "password");
+    return (word != NULL && strchr(word, '=') != NULL) ||
+           (at != NULL && memchr(text, ':', (size_t)(at - text)) != NULL);
+}
+
+static void hide_argument(char *argument, bool follows_bearer_flag)
+{
+    struct str name = str_from(argument, strcspn(argument, "="));
+    bool is_flag =
+        !follows_bearer_flag && str_starts(name, STR("--")) && is_name(name) && argument[name.n] == '=';
+    char *value = is_flag ? argument + name.n + 1 : argument;
+    struct str rest = str_of(value);
+    size_t n = rest.n;
+    struct buf masked = BUF_EMPTY;
+    if (follows_bearer_flag || (is_flag && str_eq(name, STR(BEARER_FLAG)))) {
+        buf_add_str(&masked, STR(SECRET_MASK));
+    } else if (has_password(value)) {
+        for (struct str url; secret_next_url(&rest, &url);) {
+            buf_add_str(&masked, masked.n > 0 ? STR(",") : STR(""));
+            secret_add_url(&masked, url);
+        }
+    }
+    if (masked.n > 0) {
+        memset(value, 0, n);
+        memcpy(value, masked.p, masked.n < n ? masked.n : n);
+    }
+    buf_fini(&masked);
+}
+
+char **secret_hide_arguments(int argc, char **argv)
+{
+    static char **volatile copy; /* volatile keeps it reachable for leak checkers */
+    copy = mem_zalloc(((size_t)argc + 1) * sizeof *copy);
+    for (int i = 0; i < argc; i++) {
+        copy[i] = mem_text(str_of(argv[i]));
+        if (i > 0) {
+            hide_argument(argv[i], strcmp(copy[i - 1], BEARER_FLAG) == 0);
+        }
+    }
+    return copy;
 }

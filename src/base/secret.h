@@ -42,3 +42,9 @@ bool secret_is_likely(struct str text);
  * lost its password.
  */
 bool secret_is_masked(struct str url);
+
+/*
+ * Masks passwords and the value of --bearer in `argv`, which every local user can read in the process list.
+ * Returns a copy of the original arguments, which is never freed. Call it once, at the start of main().
+ */
+char **secret_hide_arguments(int argc, char **argv);

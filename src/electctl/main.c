@@ -2,10 +2,11 @@
 #include <unistd.h>
 
 #include "base/fd.h"
+#include "base/secret.h"
 #include "electctl/command.h"
 
 int main(int argc, char **argv)
 {
     (void)fd_hold_standard();
-    return command_main(argc, argv, environ);
+    return command_main(argc, secret_hide_arguments(argc, argv), environ);
 }

@@ -94,6 +94,37 @@ static void random_urls_show_no_secret(void **state)
     }
 }
 
+static void arguments_are_masked_in_place_and_copied(void **state)
+{
+    static const char *const rows[][2] = {
+        {"program", "program"},
+        {"--store=postgres://app:hunter2@db/app", "--store=postgres://app:***@db/app"},
+        {"redis://:hunter2@a,redis://:hunter2@b", "redis://:***@a,redis://:***@b"},
+        {"--redis.urls=redis://a?sentinel_password=hunter2", "--redis.urls=redis://a?sentinel_password=***"},
+        {"--store=password = hunter2 host=db", "--store=***"},
+        {"redis://:p@host", "redis://:***@ho"},
+        {"--bearer=hunter2", "--bearer=***"},
+        {"--bearer", "--bearer"},
+        {"--hunter2=x", "***"},
+        {"--store=postgres://db/app?pool=5", "--store=postgres://db/app?pool=5"},
+        {"user@host", "user@host"},
+        {"", ""},
+    };
+    char arguments[sizeof rows / sizeof rows[0]][64];
+    char *argv[sizeof rows / sizeof rows[0]];
+    int argc = sizeof rows / sizeof rows[0];
+    for (int i = 0; i < argc; i++) {
+        argv[i] = memcpy(arguments[i], rows[i][0], strlen(rows[i][0]) + 1);
+    }
+    char **copy = secret_hide_arguments(argc, argv);
+    for (int i = 0; i < argc; i++) {
+        assert_string_equal(copy[i], rows[i][0]);
+        assert_string_equal(argv[i], rows[i][1]);
+        assert_null(memmem(argv[i], strlen(rows[i][0]), "hunter2", 7));
+    }
+    assert_null(copy[argc]);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -102,6 +133,7 @@ int main(void)
         cmocka_unit_test(a_masked_url_is_known),
         cmocka_unit_test(a_list_is_split_where_urls_begin),
         cmocka_unit_test(random_urls_show_no_secret),
+        cmocka_unit_test(arguments_are_masked_in_place_and_copied),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
