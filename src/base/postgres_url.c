@@ -24,8 +24,10 @@ static bool skip_identifier(struct str text, size_t *at)
 enum postgres_form postgres_url_form(struct str text, struct str *scheme)
 {
     size_t at = 0;
-    bool jdbc = skip_literal(text, &at, STR("jdbc:"));
-    bool url = (skip_literal(text, &at, STR("postgresql")) || skip_literal(text, &at, STR("postgres"))) &&
+    bool jdbc = skip_literal(text, &at, STR("jdbc:aws-wrapper:")) || skip_literal(text, &at, STR("jdbc:")) ||
+                skip_literal(text, &at, STR("r2dbc:pool:")) || skip_literal(text, &at, STR("r2dbc:"));
+    bool url = (skip_literal(text, &at, STR("postgresql")) || skip_literal(text, &at, STR("postgres")) ||
+                skip_literal(text, &at, STR("postgis"))) &&
                (!skip_literal(text, &at, STR("+")) || skip_identifier(text, &at)) &&
                skip_literal(text, &at, STR("://"));
     if (scheme != NULL) {

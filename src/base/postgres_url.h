@@ -8,9 +8,9 @@
 
 enum postgres_form {
     POSTGRES_FORM_NONE,
-    /* postgres:// or postgresql://, optionally with a driver name as in postgresql+psycopg:// */
+    /* postgres://, postgresql:// or postgis://, optionally with a driver name as in postgresql+psycopg:// */
     POSTGRES_FORM_URL,
-    POSTGRES_FORM_JDBC,     /* jdbc:postgresql:// */
+    POSTGRES_FORM_JDBC,     /* the same after jdbc:, jdbc:aws-wrapper:, r2dbc: or r2dbc:pool: */
     POSTGRES_FORM_KEYWORDS, /* host=db dbname=app */
 };
 

@@ -1,6 +1,10 @@
 #include "electctl/target.h"
 
+#include <stdio.h>
+
+#include "base/postgres_url.h"
 #include "client/setting_names.h"
+#include "store/postgres/url.h"
 
 struct target_options {
     char *store;
@@ -99,6 +103,21 @@ enum err target_store(struct election_config *config, const struct invocation *i
     return EA_OK;
 }
 
+/* The store logs these warnings too, but electctl hides its log. It reports an invalid URL when it is opened. */
+static void warn_about_url(const char *store)
+{
+    struct error ignored = ERROR_NONE;
+    struct pg_url url;
+    if (postgres_url_form(str_of(store), NULL) != POSTGRES_FORM_NONE && libpq_load(&ignored) == EA_OK) {
+        bool valid = pg_url_parse(&url, store, &ignored) == EA_OK;
+        for (size_t i = 0; valid && i < url.n_warnings; i++) {
+            (void)fprintf(stderr, "electctl: warning: parameter \"%s\": %s\n", url.warnings[i].parameter,
+                          url.warnings[i].message);
+        }
+        pg_url_fini(&url);
+    }
+}
+
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error)
 {
@@ -116,6 +135,7 @@ enum err target_select(struct election_config *config, const struct invocation *
      */
     if (store > host ||
         (store == OPTION_VARIABLE && host == store && invocation->command->run == command_run)) {
+        warn_about_url(config->store);
         return err;
     }
     config->store = NULL;

@@ -13,7 +13,7 @@ enum err target_store(struct election_config *config, const struct invocation *i
 
 /*
  * Initializes `config` to use either a store or agents. On success, exactly one of config->store and
- * config->agent is set. `agent` is the value of --agent, or NULL.
+ * config->agent is set. `agent` is the value of --agent, or NULL. Prints any warnings about the store's URL.
  */
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error) EA_MUST_CHECK;

@@ -21,6 +21,7 @@ store_postgres_lib = static_library(
     'sql.c',
     'target.c',
     'timeline.c',
+    'tls.c',
     'url.c',
   ),
   include_directories: src_inc,

@@ -4,7 +4,9 @@
 #include <errno.h>
 #include <unistd.h>
 
+#include "base/log.h"
 #include "base/mem.h"
+#include "store/postgres/tls.h"
 
 #define INVALID "invalid PostgreSQL URL: "
 
@@ -129,7 +131,7 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
                             struct error *error)
 {
     bool plain = str_eq(str_of(pg_parameter(effective, "sslmode")), STR("disable"));
-    for (size_t i = 0; i < target->n_parameters && !plain; i++) {
+    for (size_t i = 0; i < target->n_given && !plain; i++) {
         const char *keyword = target->keywords[i];
         const char *path = target->values[i];
         /* an sslkey with a colon is ENGINE:KEY, not a file */
@@ -151,20 +153,47 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
  * at the same time. This function therefore starts a connection that is certain to fail, by passing an
  * invalid target_session_attrs. libpq checks that parameter after all others, and before it opens a socket.
  */
-enum err pg_target_resolve(struct pg_target *target, struct error *error)
+static PGconn *dry_run(struct pg_target *target)
 {
     static const char *const stop[][2] = {{"target_session_attrs", "dry-run"}};
-    PGconn *conn = start(target, stop, 1);
+    return start(target, stop, 1);
+}
+
+static enum err add_tls_overrides(struct pg_target *target, struct error *error)
+{
+    PGconn *conn = dry_run(target);
+    PQconninfoOption *effective = libpq.conninfo(conn);
+    struct pg_tls_overrides tls;
+    enum err err = pg_tls_choose(&target->url, effective, &tls, error);
+    add(target, "sslmode", tls.mode);
+    add(target, "sslrootcert", tls.root != NULL ? copy_text(&target->names, str_of(tls.root)) : NULL);
+    add(target, "sslcert", tls.cert);
+    libpq.conninfoFree(effective);
+    libpq.finish(conn);
+    return err;
+}
+
+enum err pg_target_resolve(struct pg_target *target, struct error *error)
+{
+    target->n_parameters = target->n_given;
+    target->n_hosts = 0;
+    target->passfile = NULL;
+    arena_reset(&target->names);
+    if (add_tls_overrides(target, error) != EA_OK) {
+        return EA_CONFIG;
+    }
+    PGconn *conn = dry_run(target);
     const char *message = libpq.errorMessage(conn);
     PQconninfoOption *effective = libpq.conninfo(conn);
     struct str attributes = str_of(pg_parameter(target->url.parameters, "target_session_attrs"));
+    const char *passfile = pg_parameter(effective, "passfile");
     enum err err;
-    arena_reset(&target->names);
+    if (passfile != NULL && pg_parameter(effective, "password") == NULL) {
+        target->passfile = copy_text(&target->names, str_of(passfile));
+    }
     if (attributes.n > 0 && !str_eq(attributes, STR("any")) && !str_eq(attributes, STR("read-write")) &&
         !str_eq(attributes, STR("primary")) && !str_eq(attributes, STR("prefer-standby"))) {
         err = reject("target_session_attrs", attributes, "does not select a primary; remove it", error);
-    } else if (str_eq(str_of(pg_parameter(effective, "sslmode")), STR("no-verify"))) {
-        err = reject("sslmode", STR("no-verify"), "is specific to Node.js; use sslmode=require", error);
     } else if (strstr(message, "dry-run") == NULL) {
         char shown[160];
         size_t n = str_escape(str_from(message, strcspn(message, "\n")), shown, sizeof shown);
@@ -205,6 +234,7 @@ static void add_parameters(struct pg_target *target, const struct postgres_optio
     for (const PQconninfoOption *p = given; p->keyword != NULL; p++) {
         add(target, p->keyword, pg_parameter(p, p->keyword));
     }
+    target->n_given = target->n_parameters;
 }
 
 enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
@@ -215,6 +245,10 @@ enum err pg_target_init(struct pg_target *target, const struct postgres_options 
     arena_init(&target->names, NULL, 0);
     if (libpq_load(error) != EA_OK || pg_url_parse(&target->url, options->url, error) != EA_OK) {
         return EA_CONFIG;
+    }
+    for (size_t i = 0; i < target->url.n_warnings; i++) {
+        const struct pg_url_warning *warning = &target->url.warnings[i];
+        log_warning("postgres", warning->message, LOG_TEXT("parameter", warning->parameter));
     }
     add_parameters(target, options);
     return !resolve || pg_target_resolve(target, error) == EA_OK ? EA_OK : error_wrap(error, "store");

@@ -26,17 +26,19 @@ struct pg_target {
     /* the user's connect_timeout; 0 if it is unset, and INT32_MAX if it is unlimited */
     int64_t connect_timeout_ms;
     const char *database; /* optional; overrides the database of the URL */
+    const char *passfile; /* the password file that libpq reads; NULL if a password is given */
 
     struct arena files; /* holds the paths of the TLS files */
-    struct arena names; /* holds the strings of `hosts` */
+    struct arena names; /* holds the strings that pg_target_resolve() sets */
     const char *keywords[PG_PARAMETERS_MAX];
     const char *values[PG_PARAMETERS_MAX];
     size_t n_parameters;
+    size_t n_given; /* the parameters from the URL and the options; later ones are TLS overrides */
 };
 
 /*
- * Loads libpq and parses the URL. If `resolve` is set, also calls pg_target_resolve(). Release `target` with
- * pg_target_fini(), even after an error.
+ * Loads libpq, parses the URL and logs its warnings. If `resolve` is set, also calls pg_target_resolve().
+ * Release `target` with pg_target_fini(), even after an error.
  */
 enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
                         struct error *error) EA_MUST_CHECK;

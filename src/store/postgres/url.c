@@ -2,13 +2,14 @@
 
 #include "base/mem.h"
 #include "base/postgres_url.h"
+#include "base/secret.h"
 
 #define INVALID         "store: invalid PostgreSQL URL: "
 #define ENCODE_PASSWORD "percent-encode @ / %% & in a password, or set PGPASSWORD"
 
 /*
- * URL parameters of other drivers that are accepted and ignored. They configure pools, caches, timeouts or
- * type mapping, and none affects security.
+ * URL parameters of other drivers that are ignored without a warning. They configure pools, caches, timeouts
+ * or type mapping, and none affects security.
  */
 /* clang-format off */
 static const char *const ignored[] = {
@@ -30,6 +31,25 @@ static const char *const ignored[] = {
 static const char *const synonyms[][2] = {
     {"ApplicationName", "application_name"}, {"channelBinding", "channel_binding"}, {"connectTimeout", "connect_timeout"},
     {"database", "dbname"}, {"gssEncMode", "gssencmode"}, {"username", "user"},
+    /* parameters of R2DBC */
+    {"applicationName", "application_name"}, {"sslCert", "sslcert"}, {"sslKey", "sslkey"}, {"sslMode", "sslmode"},
+    {"sslPassword", "sslpassword"}, {"sslRootCert", "sslrootcert"},
+};
+
+/* An unknown parameter whose name contains one of these could affect TLS, the login, the server or the schema. */
+static const char *const critical_parts[] = {
+    "ssl", "tls", "cert", "crl", "cipher", "crypt", "secur", "trust", "verif", "keyfile", "keystore", "cafile", "capath",
+    "auth", "binding", "gss", "kerberos", "krb", "passw", "role", "sasl", "scram", "secret", "token", "user",
+    "addr", "database", "dbname", "endpoint", "host", "instance", "portnumber", "proxy", "servername", "service", "socket",
+    "target", "namespace", "schema", "searchpath",
+};
+
+/* So could a name that equals one of these, or is a misspelling of it. */
+static const char *const critical_names[] = {
+    "ssl", "tls", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslcrl", "sslaccept", "sslfactory", "usessl", "ca",
+    "gssencmode", "channelbinding", "requirepeer", "user", "username", "password", "passfile", "pass", "pwd", "uid",
+    "host", "hostaddr", "port", "server", "service", "dbname", "database", "db", "dsn", "url", "options",
+    "schema", "currentschema", "searchpath", "schemasearchpath",
 };
 /* clang-format on */
 
@@ -42,7 +62,7 @@ struct translation {
      * URL overrides it.
      */
     struct buf sslmode;
-    bool strict; /* Prisma's sslaccept=strict, which overrides sslmode */
+    bool strict; /* the other driver verifies the server whatever the sslmode is, as with sslaccept=strict */
     /*
      * True after a password parameter. An unescaped & splits a password, so later parameters may be parts of
      * it.
@@ -50,6 +70,7 @@ struct translation {
     bool after_password;
     /* True if the '?' that starts the URL's query string seems to be inside an unescaped password. */
     bool in_password;
+    struct str schema_parameter; /* the parameter that set url->search_path */
 };
 
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword)
@@ -88,7 +109,91 @@ static enum err reject(struct str name, bool printable, const char *problem, str
     return error_set(error, EA_CONFIG, INVALID "parameter \"%s\" %s", shown, problem);
 }
 
-#define UNKNOWN "is not supported; remove it, or use its equivalent in libpq"
+#define UNKNOWN                                                                                              \
+    "is not supported, and could affect TLS, the server or the schema; remove it, or use its equivalent in " \
+    "libpq"
+
+#define WARN_IGNORED "ignoring an unknown parameter of the PostgreSQL URL"
+#define WARN_SWALLOWED                                                                                    \
+    "a value in the PostgreSQL URL contains another parameter, which has no effect; separate parameters " \
+    "with &"
+#define WARN_SCHEMAS "the PostgreSQL URL selects the schema more than once; only this parameter applies"
+
+static void warn(struct pg_url *url, const char *message, struct str name, bool printable)
+{
+    if (url->n_warnings < PG_URL_WARNINGS_MAX) {
+        struct pg_url_warning *warning = &url->warnings[url->n_warnings++];
+        warning->message = message;
+        (void)str_escape(printable ? name : STR(SECRET_MASK), warning->parameter, sizeof warning->parameter);
+    }
+}
+
+static char lowercase(char c)
+{
+    return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
+}
+
+/* Returns true if at most `typos` insertions, deletions, replacements or swaps turn `a` into `b`. */
+static bool resembles(const char *a, const char *b, unsigned typos) /* NOLINT(misc-no-recursion) */
+{
+    for (; *a != '\0' && *a == *b; a++) {
+        b++;
+    }
+    if (*a == '\0' || *b == '\0' || typos == 0) {
+        return strlen(a) + strlen(b) <= typos;
+    }
+    return resembles(a + 1, b, typos - 1) || resembles(a, b + 1, typos - 1) ||
+           resembles(a + 1, b + 1, typos - 1) ||
+           (a[0] == b[1] && a[1] == b[0] && resembles(a + 2, b + 2, typos - 1));
+}
+
+/* Returns true if ignoring a parameter with this name could be unsafe. Case and punctuation do not count. */
+static bool is_critical(struct str name)
+{
+    char *word = mem_text(name);
+    size_t decoded = str_percent_decode(name, word);
+    size_t n = 0;
+    for (size_t i = 0; decoded != SIZE_MAX && i < decoded; i++) {
+        char c = lowercase(word[i]);
+        if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
+            word[n++] = c;
+        }
+    }
+    word[n] = '\0';
+    bool critical = n == 0;
+    for (size_t i = 0; i < ARRAY_LENGTH(critical_parts); i++) {
+        critical = critical || strstr(word, critical_parts[i]) != NULL;
+    }
+    for (size_t i = 0; i < ARRAY_LENGTH(critical_names); i++) {
+        size_t length = strlen(critical_names[i]);
+        critical = critical || resembles(word, critical_names[i], length > 5 ? 2 : length > 2 ? 1 : 0);
+    }
+    mem_free(word);
+    return critical;
+}
+
+/* Returns NAME if `value` contains "?NAME=" or ";NAME=", which is a parameter after a wrong separator. */
+static struct str swallowed_name(struct str *value)
+{
+    for (struct str before; str_split(value, '=', &before) && value->p != NULL;) {
+        for (size_t i = before.n; i-- > 0;) {
+            if ((before.p[i] == '?' || before.p[i] == ';') && i + 1 < before.n) {
+                return str_from(before.p + i + 1, before.n - i - 1);
+            }
+        }
+    }
+    return STR("");
+}
+
+/* Returns true if a parameter that libpq does not know can be ignored with a warning. */
+static bool can_ignore(struct str name, struct str value)
+{
+    bool critical = is_critical(name);
+    for (struct str inner; !critical && (inner = swallowed_name(&value)).n > 0;) {
+        critical = is_critical(inner);
+    }
+    return !critical;
+}
 
 static bool libpq_accepts(struct str name, struct str value)
 {
@@ -132,22 +237,54 @@ static void set_search_path(struct buf *out, struct str value, bool is_name)
     mem_free(text);
 }
 
+static struct str unquoted(struct str path)
+{
+    bool quoted = path.n >= 2 && path.p[0] == '"' && path.p[path.n - 1] == '"';
+    return quoted ? str_from(path.p + 1, path.n - 2) : path;
+}
+
+static void select_schema(struct translation *t, struct str name, struct str value)
+{
+    struct buf earlier = t->url->search_path;
+    t->url->search_path = (struct buf)BUF_EMPTY;
+    set_search_path(&t->url->search_path, value, str_eq(name, STR("schema")));
+    if (earlier.n > 0 && !str_eq(unquoted(buf_str(&earlier)), unquoted(buf_str(&t->url->search_path)))) {
+        warn(t->url, WARN_SCHEMAS, name, true);
+    }
+    t->schema_parameter = name;
+    buf_fini(&earlier);
+}
+
+static bool is_false(struct str value)
+{
+    return str_eq_nocase(value, STR("false")) || str_eq(value, STR("0"));
+}
+
 /*
- * Translates another driver's TLS parameter (ssl, sslaccept or sslfactory) into an sslmode. Returns false for
- * any other parameter, or for a value that has no equivalent in libpq.
+ * Translates another driver's TLS parameter (ssl, useSSL, sslaccept or sslfactory) into an sslmode. Returns
+ * false for any other parameter, or for a value that has no equivalent in libpq.
  */
 static bool translate_tls(struct translation *t, struct str name, struct str value)
 {
     struct str mode = value;
-    if (str_eq(name, STR("sslaccept"))) {
-        t->strict = str_eq(value, STR("strict"));
-        return t->strict || str_eq(value, STR("accept_invalid_certs"));
+    bool is_factory = str_eq(name, STR("sslfactory"));
+    if ((str_eq(name, STR("sslaccept")) && str_eq(value, STR("strict"))) ||
+        (is_factory && str_eq(value, STR("org.postgresql.ssl.DefaultJavaSSLFactory")))) {
+        t->strict = true;
+        return true;
     }
-    if (str_eq(name, STR("sslfactory")) && str_eq(value, STR("org.postgresql.ssl.NonValidatingFactory"))) {
+    if (str_eq(name, STR("sslaccept"))) {
+        return str_eq(value, STR("accept_invalid_certs"));
+    }
+    if (str_eq(name, STR("useSSL"))) {
+        t->url->requires_tls = t->url->requires_tls || !is_false(value);
+        return true;
+    }
+    if (is_factory && str_eq(value, STR("org.postgresql.ssl.NonValidatingFactory"))) {
         mode = STR("require");
     } else if (!str_eq(name, STR("ssl"))) {
         return false;
-    } else if (str_eq_nocase(value, STR("false")) || str_eq(value, STR("0")) || t->sslmode.n > 0) {
+    } else if (is_false(value) || t->sslmode.n > 0) {
         return true;
     } else if (str_eq_nocase(value, STR("true")) || str_eq(value, STR("1")) || value.n == 0) {
         mode = t->form == POSTGRES_FORM_JDBC ? STR("verify-full") : STR("require");
@@ -170,6 +307,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     if (!has_value && !str_eq(name, STR("ssl"))) {
         return reject(name, printable, "has no value", error);
     }
+    struct str given = value;
     struct buf encoded = BUF_EMPTY;
     buf_add_str(&encoded, STR("&"));
     /* Percent-encode spaces and "=", which libpq rejects in a value. "+" means a space only in JDBC URLs. */
@@ -178,6 +316,10 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
         buf_add_str(&encoded, space ? STR("%20") : value.p[i] == '=' ? STR("%3D") : str_from(value.p + i, 1));
     }
     value = str_from(encoded.p + 1, encoded.n - 1);
+    /* R2DBC also accepts the names of its enum, such as VERIFY_FULL. */
+    for (size_t i = 0; i < encoded.n && str_eq(name, STR("sslMode")); i++) {
+        encoded.p[i] = (char)(encoded.p[i] == '_' ? '-' : lowercase(encoded.p[i]));
+    }
     for (size_t i = 0; i < ARRAY_LENGTH(synonyms); i++) {
         if (str_eq(name, str_of(synonyms[i][0]))) {
             name = str_of(synonyms[i][1]);
@@ -188,10 +330,22 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
         err = reject(name, printable, "has an invalid percent-encoding; write % as %25", error);
     } else if (str_eq(name, STR("schema")) || str_eq(name, STR("currentSchema")) ||
                str_eq(name, STR("schema_search_path")) || str_eq(name, STR("search_path"))) {
-        set_search_path(&t->url->search_path, value, str_eq(name, STR("schema")));
-    } else if (!is_ignored(name) && !translate_tls(t, name, value)) {
-        err = libpq_accepts(name, value) ? EA_OK : reject(name, printable, UNKNOWN, error);
+        select_schema(t, name, value);
+    } else if (is_ignored(name)) {
+        if (str_starts(name, STR("variables")) && is_critical(name)) {
+            warn(t->url, WARN_IGNORED, name, printable);
+        }
+    } else if (translate_tls(t, name, value)) {
+        /* The result is in t->sslmode or t->strict. */
+    } else if (libpq_accepts(name, value)) {
         buf_format(&t->query, "&%.*s=%.*s", STR_ARG(name), STR_ARG(value));
+    } else if (can_ignore(name, given) && !(t->in_password && memchr(part.p, '@', part.n) != NULL)) {
+        warn(t->url, WARN_IGNORED, name, printable);
+    } else {
+        err = reject(name, printable, UNKNOWN, error);
+    }
+    if (!str_ends(name, STR("password")) && swallowed_name(&given).n > 0) {
+        warn(t->url, WARN_SWALLOWED, name, printable);
     }
     t->after_password = t->after_password || str_ends(name, STR("password"));
     buf_fini(&encoded);
@@ -228,6 +382,45 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
         out->p[separator] = '?';
     }
     return err;
+}
+
+#define SPACES " \t\n\v\f\r"
+
+/* Returns the end of the value that begins at `at`, by libpq's rules for quotes and backslashes. */
+static const char *skip_value(const char *at)
+{
+    bool quoted = *at == '\'';
+    for (at += quoted; *at != '\0' && strchr(quoted ? "'" : SPACES, *at) == NULL; at++) {
+        at += at[0] == '\\' && at[1] != '\0';
+    }
+    return at + (quoted && *at == '\'');
+}
+
+/* Copies KEYWORD=VALUE pairs without those that can be ignored. libpq reports any malformed text. */
+static void translate_keywords(struct pg_url *url, const char *text, struct buf *out)
+{
+    for (bool after_password = false;;) {
+        const char *start = text + strspn(text, SPACES);
+        struct str name = str_from(start, strcspn(start, "=" SPACES));
+        const char *equals = start + name.n + strspn(start + name.n, SPACES);
+        if (*equals != '=') {
+            break;
+        }
+        const char *value = equals + 1 + strspn(equals + 1, SPACES);
+        const char *end = skip_value(value);
+        struct str given = str_from(value, (size_t)(end - value));
+        /* An empty value or an unclosed quote would hide the parameters that follow it. */
+        if (!libpq_accepts(name, STR("1")) && can_ignore(name, given) &&
+            memchr(given.p, '=', given.n) == NULL) {
+            warn(url, WARN_IGNORED, name, can_print(name, after_password));
+            buf_add_str(out, STR(" "));
+        } else {
+            buf_add(out, text, (size_t)(end - text));
+        }
+        after_password = after_password || str_ends(name, STR("password"));
+        text = end;
+    }
+    buf_add_str(out, str_of(text));
 }
 
 /* Reports invalid KEYWORD=VALUE pairs without repeating libpq's message, which can quote the password. */
@@ -267,19 +460,25 @@ enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error)
         return error_set(error, EA_CONFIG, INVALID "it is longer than %d bytes", PG_URL_BYTES_MAX);
     }
     enum err err = EA_OK;
+    struct buf translated = BUF_EMPTY;
     if (t.form == POSTGRES_FORM_KEYWORDS) {
         char *message = NULL;
-        url->parameters = libpq.conninfoParse(text, &message);
+        translate_keywords(url, text, &translated);
+        buf_add(&translated, "", 1);
+        url->parameters = libpq.conninfoParse(translated.p, &message);
         err = url->parameters == NULL ? reject_keywords(text, message, error) : EA_OK;
         libpq.freemem(message);
     } else if (t.form != POSTGRES_FORM_NONE) {
-        struct buf translated = BUF_EMPTY;
         err = translate_url(&t, text + scheme.n, &translated, error);
         buf_add(&translated, "", 1);
         url->parameters = err == EA_OK ? libpq.conninfoParse(translated.p, NULL) : NULL;
-        buf_fini(&translated);
         buf_fini(&t.query);
         buf_fini(&t.sslmode);
+    }
+    buf_fini(&translated);
+    const char *options = pg_parameter(url->parameters, "options");
+    if (url->search_path.n > 0 && options != NULL && strstr(options, "search_path") != NULL) {
+        warn(url, WARN_SCHEMAS, t.schema_parameter, true);
     }
     if (err == EA_OK && (url->parameters == NULL ||
                          (t.form != POSTGRES_FORM_KEYWORDS && has_misplaced_password(url->parameters)))) {

@@ -1,22 +1,31 @@
 /*
- * Parses the connection strings of libpq, JDBC, SQLAlchemy, Prisma and Rails into libpq's parameters. It
- * reads no files and keeps no state, and the caller owns the result.
+ * Parses the connection strings of libpq, JDBC, R2DBC, SQLAlchemy, Prisma and Rails into libpq's parameters.
+ * It reads no files and keeps no state, and the caller owns the result.
  */
 #pragma once
 
 #include "base/buf.h"
 #include "store/postgres/libpq.h"
 
-#define PG_URL_BYTES_MAX 8192
+#define PG_URL_BYTES_MAX    8192
+#define PG_URL_WARNINGS_MAX 16
+
+struct pg_url_warning {
+    const char *message; /* a constant */
+    char parameter[48];  /* the name, or SECRET_MASK if it could be a part of the password */
+};
 
 struct pg_url {
     PQconninfoOption *parameters;
     struct buf search_path; /* from schema= and its synonyms; empty for the role's default */
+    bool requires_tls;      /* useSSL=true, which makes TLS mandatory unless sslmode is "disable" */
+    struct pg_url_warning warnings[PG_URL_WARNINGS_MAX];
+    size_t n_warnings;
 };
 
 /*
- * Parses the connection string `text` into `url`. Call libpq_load() first. Error messages never contain the
- * password. Release `url` with pg_url_fini(), even after an error.
+ * Parses the connection string `text` into `url`. Call libpq_load() first. Errors and warnings never contain
+ * the password. Release `url` with pg_url_fini(), even after an error.
  */
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
 void pg_url_fini(struct pg_url *url);

@@ -1,0 +1,123 @@
+#include "store/postgres/tls.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <openssl/x509.h>
+#include <pwd.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+
+/* libpq sends no client certificate if the file does not exist. An empty sslcert would select the default. */
+#define NO_FILE "/dev/null/none"
+
+/*
+ * The CA files of Debian and Alpine, RHEL, Fedora, openSUSE and others. OpenSSL's own default can be wrong,
+ * because the library may have been copied from another distribution.
+ */
+static const char *const ca_files[] = {
+    "/etc/ssl/certs/ca-certificates.crt",
+    "/etc/pki/tls/certs/ca-bundle.crt",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/ssl/ca-bundle.pem",
+    "/etc/ssl/cert.pem",
+};
+
+enum presence { ABSENT, DENIED, PRESENT };
+
+static enum presence presence_in(const char *home, const char *name, int mode)
+{
+    char path[PATH_MAX];
+    if (home == NULL || home[0] == '\0') {
+        return ABSENT;
+    }
+    (void)snprintf(path, sizeof path, "%s/.postgresql/%s", home, name);
+    return access(path, mode) == 0 ? PRESENT : errno == EACCES ? DENIED : ABSENT;
+}
+
+/* Checks a default file in both home directories, because libpq ignores HOME before version 15. */
+static enum presence default_file(const char *name, int mode)
+{
+    char strings[4096];
+    struct passwd entry;
+    struct passwd *user = NULL;
+    (void)getpwuid_r(geteuid(), &entry, strings, sizeof strings, &user);
+    enum presence by_variable = presence_in(getenv("HOME"), name, mode);
+    enum presence by_user = presence_in(user != NULL ? user->pw_dir : NULL, name, mode);
+    return by_variable > by_user ? by_variable : by_user;
+}
+
+static enum err find_system_cas(const char **path, struct error *error)
+{
+    *path = getenv("SSL_CERT_FILE");
+    if (str_of(*path).n > 0) {
+        char shown[128];
+        (void)str_escape(str_of(*path), shown, sizeof shown);
+        return access(*path, R_OK) == 0
+                   ? EA_OK
+                   : error_set_errno(error, EA_CONFIG, errno, "cannot read SSL_CERT_FILE \"%s\"", shown);
+    }
+    for (size_t i = 0; i <= ARRAY_LENGTH(ca_files); i++) {
+        *path = i == 0 ? X509_get_default_cert_file() : ca_files[i - 1];
+        if (access(*path, R_OK) == 0) {
+            return EA_OK;
+        }
+    }
+    return error_set(error, EA_CONFIG,
+                     "cannot verify the PostgreSQL server: the system has no CA certificates; install the "
+                     "package ca-certificates, or set sslrootcert");
+}
+
+/* Version 16 introduced both sslcertmode and sslrootcert=system, which also searches SSL_CERT_DIR. */
+static bool libpq_knows_system(const PQconninfoOption *parameters)
+{
+    while (parameters != NULL && parameters->keyword != NULL &&
+           strcmp(parameters->keyword, "sslcertmode") != 0) {
+        parameters++;
+    }
+    return parameters != NULL && parameters->keyword != NULL;
+}
+
+/* In Prisma's URLs, sslcert is the CA. It cannot be a client certificate if there is no key. */
+static bool names_ca_in_sslcert(const struct pg_url *url, const PQconninfoOption *effective)
+{
+    return pg_parameter(url->parameters, "sslcert") != NULL && pg_parameter(effective, "sslkey") == NULL &&
+           pg_parameter(effective, "sslrootcert") == NULL && default_file("postgresql.key", F_OK) != PRESENT;
+}
+
+enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effective,
+                       struct pg_tls_overrides *out, struct error *error)
+{
+    struct str mode = str_of(pg_parameter(effective, "sslmode"));
+    struct str root = str_of(pg_parameter(effective, "sslrootcert"));
+    bool is_optional = str_eq(mode, STR("prefer")) || str_eq(mode, STR("allow"));
+    bool is_no_verify = str_eq(mode, STR("no-verify")); /* the name of "require" in Node.js */
+    *out = (struct pg_tls_overrides){.mode = NULL};
+    if (str_eq(mode, STR("disable"))) {
+        return EA_OK;
+    }
+    if (is_no_verify || (is_optional && url->requires_tls)) {
+        out->mode = "require";
+    }
+    if (names_ca_in_sslcert(url, effective)) {
+        out->root = pg_parameter(effective, "sslcert");
+        out->cert = NO_FILE;
+        /* With an optional mode, libpq would connect without TLS after a failed verification. */
+        out->mode = is_optional ? "require" : out->mode;
+        return EA_OK;
+    }
+    if (pg_parameter(effective, "sslcert") == NULL && default_file("postgresql.crt", R_OK) == DENIED) {
+        out->cert = NO_FILE; /* for example, a supervisor changed the user and kept root's HOME */
+    }
+    if (str_eq(root, STR("system"))) {
+        /* Anyone can get a certificate from a public CA, so the host name must be verified too. */
+        if (is_optional || is_no_verify || str_eq(mode, STR("require")) || str_eq(mode, STR("verify-ca"))) {
+            out->mode = "verify-full";
+        }
+        return libpq_knows_system(effective) ? EA_OK : find_system_cas(&out->root, error);
+    }
+    bool has_root = root.n > 0 || default_file("root.crt", F_OK) == PRESENT;
+    return str_eq(mode, STR("verify-full")) && !has_root ? find_system_cas(&out->root, error) : EA_OK;
+}
