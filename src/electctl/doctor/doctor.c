@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "client/settings.h"
 #include "electctl/direct.h"
 #include "electctl/output.h"
@@ -119,6 +120,7 @@ static enum err examine_store(struct doctor *doctor, const struct election_confi
     struct election_settings settings;
     enum err err = settings_load(&settings, config, error);
     if (err == EA_OK && settings.driver == &store_postgres_ops) {
+        log_set_level(LOG_ERROR); /* the warnings about the URL become findings */
         err = postgres_examine(&settings.postgres, on_postgres_finding, doctor, error);
     } else if (err == EA_OK) {
         err = examine_redis(doctor, &settings, error);

@@ -4,6 +4,7 @@
  */
 #include <inttypes.h>
 #include <stdarg.h>
+#include <sys/stat.h>
 
 #include "store/postgres/internal.h"
 #include "store/postgres/options.h"
@@ -23,11 +24,13 @@
 #define LOGIN_RETRY_MS  15000 /* PgBouncer's default server_login_retry */
 
 /* clang-format off */
-#define SCHEMA_FIX "have the owner run the output of \"electctl store schema ROLE\""
+#define SCHEMA_FIX "have the owner run the output of \"electctl store schema ROLE KEY_PREFIX\""
 
 static const char server_sql[] =
     PG_OWN_ROLE
     "SELECT 'ok', format('%s: PostgreSQL %s, writable primary', $1, split_part(current_setting('server_version'), ' ', 1))"
+    " UNION ALL SELECT 'wrong', 'this server is only compatible with PostgreSQL, and is not supported: ' || version()"
+    "  WHERE version() ~ 'CockroachDB|-YB-'"
     " UNION ALL SELECT 'note', 'replication is asynchronous: a failover must fence the old primary, and can lose a checkpoint'"
     "  WHERE current_setting('synchronous_standby_names') = '' AND EXISTS (SELECT FROM pg_stat_replication)"
     " UNION ALL SELECT CASE WHEN n > 100000 THEN 'note' ELSE 'ok' END, 'the oldest snapshot is ' || n || ' transactions old'"
@@ -52,6 +55,36 @@ static const char catalog_sql[] =
     " UNION ALL SELECT 'note', format('publication %I includes %s; a subscriber that lacks the table stops replicating', pubname, $r)"
     "  FROM pg_publication_tables WHERE schemaname = $S AND tablename = '$P_records'";
 
+/* The history tables of the migration tools that fail on, drop or dump a table that they did not create. */
+static const char migrations_sql[] =
+    PG_OWN_ROLE
+    "SELECT 'note', format('%s manages schema %I, so its migrations can fail on table %s or drop it; keep the tables in"
+    " their own schema, with the key prefix election.$P', tool, $S, $r)"
+    "  FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace JOIN (VALUES ('_prisma_migrations', 'Prisma'),"
+    "   ('flyway_schema_history', 'Flyway'), ('alembic_version', 'Alembic'), ('ar_internal_metadata', 'Rails'),"
+    "   ('__drizzle_migrations', 'Drizzle')) v(history, tool) ON relname = history"
+    "  WHERE nspname = $S OR (nspname = 'drizzle' AND $S = 'public')";
+
+/*
+ * Reports row security that locks this role out, and write access for everyone. Supabase serves its REST API
+ * as the roles anon and authenticated. Row security without a policy for a role cancels that role's grants.
+ */
+static const char access_sql[] =
+    PG_OWN_ROLE
+    "WITH t AS (SELECT name, oid, relrowsecurity FROM unnest(ARRAY[$r, $e]) name JOIN pg_class ON oid = name::regclass)"
+    " SELECT 'wrong', format('row security on %s has no policy that lets role %I read and write it; add one, or run"
+    " ALTER TABLE %s DISABLE ROW LEVEL SECURITY', name, current_user, name) FROM t WHERE row_security_active(oid)"
+    "  AND EXISTS (SELECT FROM unnest(ARRAY['r', 'a', 'w', 'd']) command WHERE NOT EXISTS ("
+    "   SELECT FROM pg_policy, unnest(polroles) r WHERE polrelid = t.oid AND polpermissive AND polcmd::text IN ('*', command)"
+    "   AND CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END))"
+    " UNION ALL SELECT CASE WHEN who = 'public' THEN 'note' ELSE 'wrong' END, format('%s can write to %s, and can"
+    " therefore cause split brain; run REVOKE ALL ON %s FROM %s', shown, string_agg(name, ', '), string_agg(name, ', '), shown)"
+    "  FROM t, unnest(ARRAY['public', 'anon', 'authenticated']) who, replace(who, 'public', 'PUBLIC') shown"
+    "  WHERE CASE WHEN who = 'public' OR to_regrole(who) IS NOT NULL THEN has_schema_privilege(who, $S, 'USAGE')"
+    "   AND has_table_privilege(who, oid, 'INSERT, UPDATE, DELETE') END"
+    "  AND (NOT relrowsecurity OR EXISTS (SELECT FROM pg_policy WHERE polrelid = t.oid AND polcmd <> 'r' AND polpermissive"
+    "   AND polroles && ARRAY[0, to_regrole(nullif(who, 'public'))::oid]::oid[])) GROUP BY who, shown";
+
 static const char unlogged_sql[] =
     "SELECT 'ok', format('a crash or failover starts a hold-off, because table %s is unlogged', $e)";
 
@@ -73,6 +106,21 @@ static const char asynchronous_sql[] =
     "  FROM pg_stat_replication HAVING count(*) > 0) s WHERE why IS NOT NULL";
 
 /*
+ * Without synchronous_mode_strict, Patroni empties synchronous_standby_names when it loses its last standby.
+ * The standby's slot can remain. Patroni passes cluster_name and hot_standby on the command line. Either sign
+ * alone also fits a single server, which is safe.
+ */
+static const char lone_primary_sql[] =
+    PG_OWN_ROLE
+    "SELECT CASE WHEN patroni AND slot THEN 'wrong' ELSE 'note' END, format('this primary commits without a standby (%s),"
+    " so promoting one can cause split brain; keep synchronous_standby_names set (in Patroni, with synchronous_mode_strict),"
+    " or run ALTER TABLE %s SET UNLOGGED', CASE WHEN slot THEN 'a replication slot is inactive'"
+    "  ELSE 'it seems to be managed by Patroni' END, $e)"
+    "  FROM (SELECT count(*) = 2 patroni FROM pg_settings WHERE name IN ('cluster_name', 'hot_standby') AND source = 'command line') p,"
+    "   (SELECT count(*) > 0 slot FROM pg_replication_slots WHERE slot_type = 'physical' AND NOT active) s"
+    "  WHERE (patroni OR slot) AND current_setting('synchronous_standby_names') = '' AND NOT EXISTS (SELECT FROM pg_stat_replication)";
+
+/*
  * Checks the size of the records table, the number of checkpoints and the epoch.
  *
  * The table is reported as bloated only at 20 times the size of its rows, plus 16 MB. Even a healthy table
@@ -91,7 +139,7 @@ static const char tables_sql[] =
     " UNION ALL SELECT 'note', format('a crash, failover or restore was detected %s s ago; elections are held off for one term after it',"
     "  " PG_AGE_US("began") " / 1000000) FROM $E e WHERE " PG_EPOCH_IS_VALID " AND began > now() - interval '1 h'"
     " UNION ALL SELECT 'note', 'the database crashed, failed over or was restored; a hold-off begins when the next client connects'"
-    "  WHERE NOT EXISTS (SELECT FROM $E e WHERE " PG_EPOCH_IS_VALID ")"
+    "  WHERE NOT EXISTS (SELECT FROM $E e WHERE " PG_EPOCH_IS_VALID ") AND NOT row_security_active($e)"
     " UNION ALL SELECT 'term', min(nullif(substring(value FROM '\"term\":([0-9]{1,9}),'), '0')::int)::text FROM $R WHERE key LIKE 'election/%'";
 
 /* The start of another role's transaction is hidden, so its locks may be brief, and get only a note. */
@@ -316,7 +364,7 @@ static void examine_primary(struct pg_examination *x)
 {
     struct pg_failure failure;
     int64_t trip_ms = x->connection.took_ms;
-    bool ok = check_catalogs(x, server_sql);
+    bool ok = check_catalogs(x, server_sql) && check_catalogs(x, migrations_sql);
     if (x->connection.took_ms < trip_ms) {
         trip_ms = x->connection.took_ms;
     }
@@ -327,9 +375,10 @@ static void examine_primary(struct pg_examination *x)
                 "index %s_version is missing, so every poll of an agent reads the whole table; " SCHEMA_FIX,
                 pg_sql_base(&x->sql));
         }
-        ok = check_catalogs(x, catalog_sql) &&
+        ok = check_catalogs(x, catalog_sql) && check_catalogs(x, access_sql) &&
              query(x, x->server.epoch_is_logged ? logged_sql : unlogged_sql, handle_findings) &&
-             (!x->server.epoch_is_logged || check_catalogs(x, asynchronous_sql)) &&
+             (!x->server.epoch_is_logged ||
+              (check_catalogs(x, asynchronous_sql) && check_catalogs(x, lone_primary_sql))) &&
              query(x, tables_sql, handle_findings) && check_catalogs(x, row_locks_sql);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
         report_finding(x, POSTGRES_WRONG, "%s", failure.text);
@@ -401,6 +450,24 @@ static bool examine_host(struct pg_examination *x, const struct pg_host *host)
     return examined;
 }
 
+static void examine_url(struct pg_examination *x)
+{
+    const struct pg_target *target = &x->target;
+    struct stat file;
+    for (size_t i = 0; i < target->url.n_warnings; i++) {
+        const struct pg_url_warning *warning = &target->url.warnings[i];
+        report_finding(x, POSTGRES_NOTE, "parameter \"%s\": %s", warning->parameter, warning->message);
+    }
+    if (target->passfile != NULL && stat(target->passfile, &file) == 0 && S_ISREG(file.st_mode) &&
+        (file.st_mode & (S_IRWXG | S_IRWXO)) != 0) {
+        char shown[256];
+        (void)str_escape(str_of(target->passfile), shown, sizeof shown);
+        report_finding(x, POSTGRES_NOTE,
+                       "libpq ignores password file \"%s\", because its mode is %04o; use 0600", shown,
+                       file.st_mode & 0777);
+    }
+}
+
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
                           struct error *error)
 {
@@ -419,6 +486,7 @@ enum err postgres_examine(const struct postgres_options *options, postgres_findi
     }
     if (err == EA_OK) {
         bool any = false;
+        examine_url(&x);
         for (size_t i = 0; i < x.target.n_hosts; i++) {
             any = examine_host(&x, &x.target.hosts[i]) || any;
         }

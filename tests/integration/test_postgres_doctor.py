@@ -1,0 +1,81 @@
+"""Findings of `electctl doctor` about the database that the store shares with an application."""
+import pytest
+
+from harness.postgres import PASSWORD, Postgres
+from test_postgres import postgres, prefix  # noqa: F401
+from test_postgres_clients import electctl, findings, job_runs
+from test_postgres_tables import database  # noqa: F401
+
+pytestmark = pytest.mark.xdist_group("postgres doctor")
+
+
+def problems(url, *options):
+    return "\n".join(line for line in findings(url, *options).splitlines() if not line.startswith("ok: "))
+
+
+@pytest.fixture
+def url(postgres, database):  # noqa: F811
+    assert job_runs(postgres.url(database)) and problems(postgres.url(database)) == ""
+    return postgres.url(database)
+
+
+def test_tables_beside_a_migration_history(postgres, database, url):  # noqa: F811
+    postgres.sql("CREATE SCHEMA shop; CREATE TABLE shop.flyway_schema_history (); CREATE TABLE django_migrations ()", database)
+    assert problems(url) == ""
+    postgres.sql("CREATE TABLE alembic_version ()", database)
+    assert problems(url).startswith("note: Alembic manages schema public") and "election.ela" in problems(url)
+
+
+def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
+    postgres.sql("CREATE ROLE anon; GRANT SELECT ON ela_records TO PUBLIC", database)
+    assert problems(url) == ""
+    postgres.sql("GRANT UPDATE ON ela_records TO anon", database)
+    assert problems(url).startswith('wrong: anon can write to "public"."ela_records"')
+    postgres.sql("ALTER TABLE ela_records ENABLE ROW LEVEL SECURITY", database)
+    assert problems(url) == ""
+    postgres.sql("CREATE POLICY open ON ela_records USING (true)", database)
+    postgres.sql(problems(url).split("; run ")[1] + "; DROP ROLE anon; GRANT DELETE ON ela_epoch TO PUBLIC", database)
+    assert problems(url).startswith('note: PUBLIC can write to "public"."ela_epoch"')
+    postgres.sql(problems(url).split("; run ")[1], database)
+    assert problems(url) == ""
+
+
+def test_row_security_without_a_policy(postgres, database, url):  # noqa: F811
+    postgres.sql(f"""CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'; GRANT ALL ON ela_records, ela_epoch TO {database};
+                     ALTER TABLE ela_epoch ENABLE ROW LEVEL SECURITY; CREATE POLICY owner ON ela_epoch TO app USING (true)""", database)
+    other = postgres.url(database, database)
+    assert problems(url) == "" and problems(other).startswith('wrong: row security on "public"."ela_epoch"')
+    assert electctl("doctor", "--store", other).returncode == 1
+    postgres.sql(f"CREATE POLICY other ON ela_epoch TO {database} USING (true)", database)
+    assert problems(other) == "" and job_runs(other)
+
+
+def test_ignored_parameter_and_password_file(url, tmp_path):
+    assert problems(url + "?TimeZone=UTC").startswith('note: parameter "TimeZone": ignoring')
+    passfile = tmp_path / "pgpass"
+    passfile.write_text(f"*:*:*:app:{PASSWORD}\n")
+    store = url.replace(":" + PASSWORD, "") + f"?passfile={passfile}"
+    passfile.chmod(0o440)
+    assert "because its mode is 0440; use 0600" in problems(store)
+    passfile.chmod(0o400)
+    assert problems(store) == ""
+
+
+def test_server_that_is_only_compatible(postgres, database, url):  # noqa: F811
+    postgres.sql(f"""ALTER DATABASE {database} SET search_path = public, pg_catalog;
+                     CREATE FUNCTION version() RETURNS text LANGUAGE sql AS $$SELECT 'PostgreSQL 15.2-YB-2.25.0.0-b0'$$""", database)
+    assert problems(url).startswith("wrong: this server is only compatible")
+
+
+@pytest.mark.parametrize("patroni", [True, pytest.param(False, marks=pytest.mark.thorough)])
+def test_logged_epoch_on_a_primary_that_has_lost_its_standby(patroni):
+    warning = "this primary commits without a standby"
+    with Postgres(cluster_name="main", **({"hot_standby": "on"} if patroni else {})) as server:
+        url = server.start().url()
+        assert job_runs(url) and problems(url) == ""
+        server.sql("ALTER TABLE ela_epoch SET LOGGED")
+        assert (f"note: {warning}" in problems(url)) == patroni
+        server.sql("SELECT pg_create_physical_replication_slot('standby')")
+        assert f"{'wrong' if patroni else 'note'}: {warning}" in problems(url) and "synchronous_mode_strict" in problems(url)
+        server.configure("synchronous_standby_names", "*")  # as in Patroni's strict mode
+        assert warning not in problems(url)
