@@ -26,6 +26,13 @@ def test_tables_beside_a_migration_history(postgres, database, url):  # noqa: F8
     assert problems(url).startswith("note: Alembic manages schema public") and "election.ela" in problems(url)
 
 
+def test_own_schema_is_healthy_beside_a_migration_history(postgres, database):  # noqa: F811
+    store = postgres.url(database), "--key-prefix", "election.ela"
+    postgres.sql("CREATE TABLE _prisma_migrations ()", database)
+    assert problems(*store) == "note: schema election does not exist yet; it is created on first use"
+    assert job_runs(*store) and problems(*store) == ""
+
+
 def test_write_access_for_everyone(postgres, database, url):  # noqa: F811
     postgres.sql("CREATE ROLE anon; GRANT SELECT ON ela_records TO PUBLIC", database)
     assert problems(url) == ""

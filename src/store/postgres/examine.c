@@ -382,6 +382,9 @@ static void examine_primary(struct pg_examination *x)
              query(x, tables_sql, handle_findings) && check_catalogs(x, row_locks_sql);
     } else if (ok && !pg_server_can_create(&x->server, &x->sql, &failure)) {
         report_finding(x, POSTGRES_WRONG, "%s", failure.text);
+    } else if (ok && x->server.lacks_schema) {
+        report_finding(x, POSTGRES_NOTE, "schema %s does not exist yet; it is created on first use",
+                       x->sql.schema);
     } else if (ok) {
         ok = query(x, missing_sql, handle_findings);
     }
