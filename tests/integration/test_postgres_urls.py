@@ -1,5 +1,6 @@
 """PostgreSQL connection strings as other drivers write them, and those that can never work."""
 import os
+import re
 import shutil
 import subprocess
 
@@ -109,7 +110,7 @@ def test_unknown_parameters_are_ignored_with_a_warning(postgres, on, prefix):  #
     names = ["pool_max_conns", "default_query_exec_mode", "TimeZone", "statement_timeout", "uselibpqcompat", "workaround",
              "logServerErrorDetail", "characterEncoding", "serverTimezone", "wrapperPlugins"]
     store = postgres.url() + "?" + "&".join(f"{name}=1" for name in names)
-    assert [event["parameter"] for event in on(store).start().events() if event["level"] == "warning"] == names
+    assert [event["parameter"] for event in on(store).start().events() if "parameter" in event] == names
     keywords = f"host=127.0.0.1 port={postgres.port} TimeZone=Asia/Tokyo user=app password={PASSWORD}"
     for command in (["run", "job", "--", "true"], ["elect", "leader", "job"]):
         assert electctl("--store", keywords, "--key-prefix", prefix, *command).stderr.count("TimeZone") == 1
@@ -160,6 +161,7 @@ def test_system_cas_replace_no_configured_ca(tls, tmp_path):
         return done.stderr
 
     assert "root certificate file" in error("sslmode=verify-ca")
+    assert re.search("verify failed|has no CA certificates", error("sslmode=verify-full", SSL_CERT_FILE=""))  # the real CA file
     assert "cannot read SSL_CERT_FILE" in error("sslmode=verify-full", SSL_CERT_FILE="/missing.crt")
     assert "verify failed" in error("sslmode=verify-full", PGSSLROOTCERT=tls.directory / "other-ca.crt")
     (tmp_path / ".postgresql").mkdir()

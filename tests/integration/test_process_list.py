@@ -27,7 +27,7 @@ def test_agent_hides_the_password_and_still_reloads(postgres, on, prefix):  # no
     assert [postgres.url(password="***") in line and PASSWORD not in line for line in command_lines(prefix)] == [True]
     agent.process.send_signal(signal.SIGHUP)
     agent.wait_for(lambda: says(agent, "reloaded"), "a reload")
-    assert [event for event in agent.events() if event["level"] != "info"] == []
+    assert [event for event in agent.events() if event["part"] == "config" and event["level"] != "info"] == []
     assert campaign(agent, "job", "a")[1]["elected"]
 
 

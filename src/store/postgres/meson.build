@@ -7,6 +7,7 @@ store_postgres_lib = static_library(
     'batch.c',
     'codec.c',
     'connection.c',
+    'critical.c',
     'examine.c',
     'failure.c',
     'inspect.c',

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 #include "base/postgres_url.h"
 #include "base/secret.h"
+#include "store/postgres/critical.h"
 
 #define INVALID         "store: invalid PostgreSQL URL: "
 #define ENCODE_PASSWORD "percent-encode @ / %% & in a password, or set PGPASSWORD"
@@ -34,22 +35,6 @@ static const char *const synonyms[][2] = {
     /* parameters of R2DBC */
     {"applicationName", "application_name"}, {"sslCert", "sslcert"}, {"sslKey", "sslkey"}, {"sslMode", "sslmode"},
     {"sslPassword", "sslpassword"}, {"sslRootCert", "sslrootcert"},
-};
-
-/* An unknown parameter whose name contains one of these could affect TLS, the login, the server or the schema. */
-static const char *const critical_parts[] = {
-    "ssl", "tls", "cert", "crl", "cipher", "crypt", "secur", "trust", "verif", "keyfile", "keystore", "cafile", "capath",
-    "auth", "binding", "gss", "kerberos", "krb", "passw", "role", "sasl", "scram", "secret", "token", "user",
-    "addr", "database", "dbname", "endpoint", "host", "instance", "portnumber", "proxy", "servername", "service", "socket",
-    "target", "namespace", "schema", "searchpath",
-};
-
-/* So could a name that equals one of these, or is a misspelling of it. */
-static const char *const critical_names[] = {
-    "ssl", "tls", "sslmode", "sslrootcert", "sslcert", "sslkey", "sslcrl", "sslaccept", "sslfactory", "usessl", "ca",
-    "gssencmode", "channelbinding", "requirepeer", "user", "username", "password", "passfile", "pass", "pwd", "uid",
-    "host", "hostaddr", "port", "server", "service", "dbname", "database", "db", "dsn", "url", "options",
-    "schema", "currentschema", "searchpath", "schemasearchpath",
 };
 /* clang-format on */
 
@@ -83,19 +68,24 @@ const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword
     return NULL;
 }
 
-/*
- * Returns true if it is safe to quote `name` in an error message. `after_password` means that a password came
- * earlier in the connection string, so `name` could be a part of that password. In that case, the name is
- * safe only if it looks like a real parameter name.
- */
-static bool can_print(struct str name, bool after_password)
+static bool looks_like_parameter(struct str name)
 {
-    bool plain = name.n >= 3 && name.p[0] >= 'a' && name.p[0] <= 'z';
+    bool plain = name.n >= 3;
     for (size_t i = 0; i < name.n && plain; i++) {
         plain = (name.p[i] >= 'a' && name.p[i] <= 'z') || (name.p[i] >= 'A' && name.p[i] <= 'Z') ||
                 name.p[i] == '_';
     }
-    return plain || !after_password;
+    return plain;
+}
+
+/*
+ * Returns true if it is safe to quote `name` in a message. `after_password` means that a password came earlier
+ * in the connection string, so `name` could be a part of that password. In that case, the name is safe only if
+ * it looks like a real parameter name.
+ */
+static bool can_print(struct str name, bool after_password)
+{
+    return !after_password || (looks_like_parameter(name) && name.p[0] >= 'a' && name.p[0] <= 'z');
 }
 
 static enum err reject(struct str name, bool printable, const char *problem, struct error *error)
@@ -128,50 +118,6 @@ static void warn(struct pg_url *url, const char *message, struct str name, bool 
     }
 }
 
-static char lowercase(char c)
-{
-    return (char)(c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
-}
-
-/* Returns true if at most `typos` insertions, deletions, replacements or swaps turn `a` into `b`. */
-static bool resembles(const char *a, const char *b, unsigned typos) /* NOLINT(misc-no-recursion) */
-{
-    for (; *a != '\0' && *a == *b; a++) {
-        b++;
-    }
-    if (*a == '\0' || *b == '\0' || typos == 0) {
-        return strlen(a) + strlen(b) <= typos;
-    }
-    return resembles(a + 1, b, typos - 1) || resembles(a, b + 1, typos - 1) ||
-           resembles(a + 1, b + 1, typos - 1) ||
-           (a[0] == b[1] && a[1] == b[0] && resembles(a + 2, b + 2, typos - 1));
-}
-
-/* Returns true if ignoring a parameter with this name could be unsafe. Case and punctuation do not count. */
-static bool is_critical(struct str name)
-{
-    char *word = mem_text(name);
-    size_t decoded = str_percent_decode(name, word);
-    size_t n = 0;
-    for (size_t i = 0; decoded != SIZE_MAX && i < decoded; i++) {
-        char c = lowercase(word[i]);
-        if ((c >= 'a' && c <= 'z') || (c >= '0' && c <= '9')) {
-            word[n++] = c;
-        }
-    }
-    word[n] = '\0';
-    bool critical = n == 0;
-    for (size_t i = 0; i < ARRAY_LENGTH(critical_parts); i++) {
-        critical = critical || strstr(word, critical_parts[i]) != NULL;
-    }
-    for (size_t i = 0; i < ARRAY_LENGTH(critical_names); i++) {
-        size_t length = strlen(critical_names[i]);
-        critical = critical || resembles(word, critical_names[i], length > 5 ? 2 : length > 2 ? 1 : 0);
-    }
-    mem_free(word);
-    return critical;
-}
-
 /* Returns NAME if `value` contains "?NAME=" or ";NAME=", which is a parameter after a wrong separator. */
 static struct str swallowed_name(struct str *value)
 {
@@ -186,11 +132,11 @@ static struct str swallowed_name(struct str *value)
 }
 
 /* Returns true if a parameter that libpq does not know can be ignored with a warning. */
-static bool can_ignore(struct str name, struct str value)
+static bool can_ignore(struct str name, struct str value, bool after_password)
 {
-    bool critical = is_critical(name);
+    bool critical = pg_parameter_is_critical(name) || (after_password && !looks_like_parameter(name));
     for (struct str inner; !critical && (inner = swallowed_name(&value)).n > 0;) {
-        critical = is_critical(inner);
+        critical = pg_parameter_is_critical(inner);
     }
     return !critical;
 }
@@ -318,7 +264,8 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     value = str_from(encoded.p + 1, encoded.n - 1);
     /* R2DBC also accepts the names of its enum, such as VERIFY_FULL. */
     for (size_t i = 0; i < encoded.n && str_eq(name, STR("sslMode")); i++) {
-        encoded.p[i] = (char)(encoded.p[i] == '_' ? '-' : lowercase(encoded.p[i]));
+        char c = encoded.p[i];
+        encoded.p[i] = (char)(c == '_' ? '-' : c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c);
     }
     for (size_t i = 0; i < ARRAY_LENGTH(synonyms); i++) {
         if (str_eq(name, str_of(synonyms[i][0]))) {
@@ -332,14 +279,15 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
                str_eq(name, STR("schema_search_path")) || str_eq(name, STR("search_path"))) {
         select_schema(t, name, value);
     } else if (is_ignored(name)) {
-        if (str_starts(name, STR("variables")) && is_critical(name)) {
+        if (str_starts(name, STR("variables")) && pg_parameter_is_critical(name)) {
             warn(t->url, WARN_IGNORED, name, printable);
         }
     } else if (translate_tls(t, name, value)) {
         /* The result is in t->sslmode or t->strict. */
     } else if (libpq_accepts(name, value)) {
         buf_format(&t->query, "&%.*s=%.*s", STR_ARG(name), STR_ARG(value));
-    } else if (can_ignore(name, given) && !(t->in_password && memchr(part.p, '@', part.n) != NULL)) {
+    } else if (can_ignore(name, given, t->after_password) &&
+               !(t->in_password && memchr(part.p, '@', part.n) != NULL)) {
         warn(t->url, WARN_IGNORED, name, printable);
     } else {
         err = reject(name, printable, UNKNOWN, error);
@@ -410,7 +358,7 @@ static void translate_keywords(struct pg_url *url, const char *text, struct buf 
         const char *end = skip_value(value);
         struct str given = str_from(value, (size_t)(end - value));
         /* An empty value or an unclosed quote would hide the parameters that follow it. */
-        if (!libpq_accepts(name, STR("1")) && can_ignore(name, given) &&
+        if (!libpq_accepts(name, STR("1")) && can_ignore(name, given, after_password) &&
             memchr(given.p, '=', given.n) == NULL) {
             warn(url, WARN_IGNORED, name, can_print(name, after_password));
             buf_add_str(out, STR(" "));
