@@ -178,9 +178,9 @@ static void check_switchover(void)
 static void check_used_replica(void)
 {
     struct client *leader = &world.clients[1];
-    struct client *rival = &world.clients[2];
-    rival->process = (leader->process + 1) % PROCESSES;
-    struct process *rival_process = &world.processes[rival->process];
+    struct client *challenger = &world.clients[2];
+    challenger->process = (leader->process + 1) % PROCESSES;
+    struct process *challenger_process = &world.processes[challenger->process];
     for (int ms = 0; ms <= LONG_MS; ms += 150) {
         call(leader, OP_RENEW);
     }
@@ -191,19 +191,19 @@ static void check_used_replica(void)
     }
     check(token != 0 && leading_token() == token, "liveness", "a leader did not survive a switchover");
 
-    /* The leader stops renewing, and the rival's process sees the last renewals only on the replica. */
-    rival_process->poll_at = MONO_NEVER;
+    /* The leader stops renewing, and the challenger's process sees the last renewals only on the replica. */
+    challenger_process->poll_at = MONO_NEVER;
     call(leader, OP_RENEW);
     call(leader, OP_RENEW);
     database_switch_over(world.epoch_began);
     process_restart(&world.processes[leader->process]);
     if (one_in(2)) {
-        process_restart(rival_process);
+        process_restart(challenger_process);
     }
     for (int ms = 0; ms <= 2 * SHORT_MS; ms += 150) {
-        call(rival, OP_CAMPAIGN);
+        call(challenger, OP_CAMPAIGN);
     }
-    check(!is_due(rival->until), "liveness", "no successor was elected after a switchover");
+    check(!is_due(challenger->until), "liveness", "no successor was elected after a switchover");
 
     database_switch_over(world.epoch_began);
     clock_fake_advance_us(&world.clock, INT64_C(2000) * LONG_MS);
