@@ -21,18 +21,25 @@ SHORT_TERM_S = 2  # for leases that must expire; a busy machine may also lose th
 LONG_TERM_S = 600  # for leases that must not; waiting for one to expire fails the test
 OUTAGE = re.compile("store is unavailable|node is excluded from the quorum")
 
-GUNICORN_JOBS = """
+GUNICORN_APP = f"""
 import os, time
+from election_agent import Election
+from flask import Flask
 
-def report(lease):
-    at = time.monotonic_ns()
-    if lease.is_valid():
-        os.write(1, f"work scheduler {lease.fencing_token} {os.getpid()} {at}\\n".encode())
+def work(lease):
+    while not lease.wait(0.1):
+        at = time.monotonic_ns()
+        if lease.is_valid():
+            os.write(1, b"work scheduler %d %d %d\\n" % (lease.fencing_token, os.getpid(), at))
+
+app = Flask(__name__)
+election = Election("scheduler", term={LONG_TERM_S})
+app.on_exit = election.close
 """
 GUNICORN_HOOK = """
 def post_worker_init(worker):
     import os
-    from wsgi import election, scheduler
+    from wsgi import election, work
     {}
     os.write(1, b"worker ready\\n")
 """
@@ -171,14 +178,12 @@ def test_starting_on_healthy_redis_servers_reports_no_outage(tmp_path):
 
 @pytest.mark.parametrize("preload", [False, True], ids=["default", "preload"])
 def test_gunicorn_reloads_and_stops(tmp_path, preload):
-    recipes.write_files("python", tmp_path, "wsgi.py", "gunicorn.conf.py")
-    (tmp_path / "jobs.py").write_text(GUNICORN_JOBS)
-    code = (tmp_path / "wsgi.py").read_text().replace("seconds=60", "seconds=0.1").replace('("scheduler")', f'("scheduler", term={LONG_TERM_S})')
-    # With --preload, the manual moves these calls to the hook, because threads do not survive a fork.
-    moved = [line for line in code.splitlines() if preload and line.startswith(("scheduler.start(", "election.supervise("))]
-    (tmp_path / "wsgi.py").write_text("\n".join(line for line in code.splitlines() if line not in moved))
+    recipes.write_files("python", tmp_path, "gunicorn.conf.py")
+    # With --preload, the manual moves this call to the hook, because threads do not survive a fork.
+    supervise = "election.supervise(work)"
+    (tmp_path / "wsgi.py").write_text(GUNICORN_APP + ("" if preload else supervise))
     with open(tmp_path / "gunicorn.conf.py", "a") as settings:
-        settings.write(GUNICORN_HOOK.format("; ".join(moved)))
+        settings.write(GUNICORN_HOOK.format(supervise if preload else ""))
     command = ["sh", "-c", f'exec gunicorn --workers 2 --bind "127.0.0.1:$PORT" {"--preload" if preload else ""} wsgi:app']
 
     def workers(replica):

@@ -2,74 +2,68 @@
 import os
 import re
 import signal
+import time
 
 import pytest
 
 import recipes
 from harness import sdk
 from harness.agent import free_port, wait_for
+from job_programs import last_attempt
 
 pytestmark = pytest.mark.thorough
 
-JOBS = """
-import functools, os, psycopg2
-
-@functools.cache
-def connect():
-    return psycopg2.connect(os.environ["DATABASE"])
-
-def report(lease=None):
-    token = lease.fencing_token if lease else 0
-    try:
-        with connect() as connection, connection.cursor() as cursor:
-            cursor.execute("INSERT INTO ticks (pid, token) VALUES (%s, %s)", (os.getpid(), token))
-    except psycopg2.Error:
-        connect.cache_clear()
-        raise
-
-async def report_async(lease):
-    report(lease)
-"""
-# Django keeps one connection per thread, and never replaces a broken one outside a request.
-DJANGO_JOBS = """
-import os
-from django.db import connection
-
-def report(lease):
-    connection.cursor().execute("INSERT INTO ticks (pid, token) VALUES (%s, %s)", (os.getpid(), lease.fencing_token))
-"""
-DJANGO_SETTINGS = """
-import os, urllib.parse
-url = urllib.parse.urlsplit(os.environ["DATABASE"])
-SECRET_KEY = "test"
-DATABASES = {"default": {"ENGINE": "django.db.backends.postgresql", "NAME": "app", "USER": url.username, "PASSWORD": url.password,
-                         "HOST": url.hostname, "PORT": url.port}}
-"""
-# Python joins the pool's threads before it runs atexit.
-JOB_IN_A_POOL = """
+# A run waits while the file "hold" exists. It uses a thread pool, whose threads Python joins before it runs atexit.
+REPORTS = """
+import asyncio, os, time
 from concurrent.futures import ThreadPoolExecutor
 
-def report(lease):
-    print("job started", flush=True)
+def wait():
+    while os.path.exists("hold"):
+        time.sleep(0.02)
+
+def write(lease, at):
+    os.write(1, f"started {at} in {os.getpid()}\\n".encode())
     with ThreadPoolExecutor() as pool:
-        pool.submit(lease.wait).result()
-    print("job canceled", flush=True)
+        pool.submit(wait).result()
+    os.write(1, f"completed {at}\\n".encode())
+
+async def write_async(lease, at):
+    await asyncio.to_thread(write, lease, at)
 """
-# Eager tasks run in the process that schedules them, which identifies the active scheduler.
+# Django keeps one connection per thread. The reference keeps the garbage collector from closing it.
+DJANGO_REPORTS = REPORTS + """
+from django.db import connections
+used, plain_write = [], write
+
+def write(lease, at):
+    assert all(one.connection is None for one in used), "a connection was left open"
+    used.append(connections["default"])
+    used[-1].cursor().execute("SELECT 1")
+    plain_write(lease, at)
+"""
+DJANGO_SETTINGS = """
+SECRET_KEY = "test"
+DATABASES = {"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": "database"}}
+"""
+# Eager tasks run in the process that sends them.
 TASKS = """
-import celery, jobs
+import celery, reports
 app = celery.Celery(broker="memory://")
-app.conf.update(task_always_eager=True, beat_schedule={"report": {"task": "report", "schedule": 0.1}})
-app.task(name="report")(jobs.report)
+app.conf.update(task_always_eager=True)
+
+@app.task
+def report(at):
+    reports.write(None, at)
 """
 
 
-def prepare(rig, server):
-    """Writes the recipes with a short interval, and returns the page's command for this server."""
+def prepare(rig, server, arguments=""):
+    """Writes the recipes with a short interval and more arguments for add(), and returns the page's command for this server."""
     recipes.write_files("python", rig.directory, "wsgi.py", "django_wsgi.py", "gunicorn.conf.py", "beat.py", "asgi.py")
     for file in rig.directory.glob("*.py"):
-        file.write_text(re.sub(r"\b60\b", "0.1", file.read_text()))
-    (rig.directory / "jobs.py").write_text(DJANGO_JOBS if server == "django" else JOBS)
+        file.write_text(re.sub(r'"0 2 \* \* \*"(.*)\)', rf'"@every 1s"\1{arguments})', file.read_text()))
+    (rig.directory / "reports.py").write_text(DJANGO_REPORTS if server == "django" else REPORTS)
     (rig.directory / "settings.py").write_text(DJANGO_SETTINGS)
     (rig.directory / "tasks.py").write_text(TASKS)
     page = (sdk.ROOT / "docs/clients/python.md").read_text().partition("\n## Recipes\n")[2]
@@ -79,32 +73,53 @@ def prepare(rig, server):
 def spawn(rig, command, **variables):
     venv = sdk.project("python") / "venv"
     return rig.spawn("bash", "-c", f"exec {command}", PATH=f"{venv}/bin:{os.environ['PATH']}", TZ="UTC", DJANGO_SETTINGS_MODULE="settings",
-                     PYTHONPATH=next(venv.glob("lib/*/site-packages")), **variables)
+                     PYTHONPATH=next(venv.glob("lib/*/site-packages")), PORT=free_port(), **variables)
+
+
+def runs(replica, event):
+    return re.findall(rf"{event} (\S{{10}}.\S+)", replica.output)
 
 
 @pytest.mark.parametrize("server", ["gunicorn", "uwsgi", "django", "beat", "uvicorn"])
-def test_a_recipe_survives_faults(bare_rig, clock, pki, server):
-    command = prepare(bare_rig, server)
-    recipes.survives_faults(bare_rig, clock, lambda env: spawn(bare_rig, command, **env), pki=pki if server == "uwsgi" else None)
-    assert not any("may not run in uWSGI" in replica.output for replica in bare_rig.programs)
-    # The master exits normally after a worker's crash, and the worker may have resigned on an open connection before it.
-    assert not any("Segmentation Fault" in replica.output for replica in bare_rig.programs), "a uWSGI worker crashed"
-
-
-@pytest.mark.parametrize("server", ["gunicorn", "uwsgi", "django"])
-def test_sigterm_cancels_a_job_in_a_thread_pool(bare_rig, server):
-    command = prepare(bare_rig, server)
-    (bare_rig.directory / "jobs.py").write_text(JOB_IN_A_POOL)
-    replica = spawn(bare_rig, command.replace(" 2 ", " 1 "), PORT=free_port(), ELECTION_ENDPOINTS=bare_rig.agent.url, DATABASE="postgres://unused")
-    replica.wait_for(lambda: "job started" in replica.output, "the job to start", recipes.STARTUP)
+def test_a_recipe_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pki, server):
+    command, hold = prepare(bare_rig, server), bare_rig.directory / "hold"
+    if server == "uwsgi":
+        variables = {"ELECTION_ENDPOINTS": bare_rig.secure_agent(pki), "ELECTION_TLS_CA": pki / "ca.crt"}
+        bare_rig.agent = bare_rig.servers[-1]
+    else:
+        variables = {"ELECTION_ENDPOINTS": bare_rig.agent.url}
+    replica = spawn(bare_rig, command, **variables)
+    replica.wait_for(lambda: len(runs(replica, "completed")) >= 3, "three runs", recipes.STARTUP)  # one worker has two of them
+    hold.touch()
+    before = len(runs(replica, "started"))
+    replica.wait_for(lambda: len(started := runs(replica, "started")) > len(runs(replica, "completed")) and len(started) >= before, "a run to start")
     replica.signal(signal.SIGTERM)
+    time.sleep(1)  # time for a recipe that does not wait for its run to exit
+    hold.unlink()
     replica.ended(120)
-    assert "job canceled" in replica.output and bare_rig.agent.json("GET", "/election/scheduler")[0] == 404, replica.output
+    completed = runs(replica, "completed")
+    assert completed == runs(replica, "started") == sorted(set(completed)), replica.output
+    assert last_attempt(bare_rig.agent)[:3] == ("succeeded", 0, 1) and bare_rig.agent.json("GET", "/election/report")[0] == 404
+    # The master exits normally after a worker's crash.
+    assert not re.search("may not run in uWSGI|Segmentation Fault|job failed|process forked", replica.output), replica.output
+
+
+def test_a_timeout_ends_only_the_gunicorn_worker_that_hangs(bare_rig, clock):
+    command, hold = prepare(bare_rig, "gunicorn", ", timeout=1"), bare_rig.directory / "hold"
+    hold.touch()
+    replica = spawn(bare_rig, command, ELECTION_ENDPOINTS=bare_rig.agent.url)
+    hung = replica.wait_for(lambda: re.search(r"started .* in (\d+)", replica.output), "a run to start", recipes.STARTUP)[1]
+    replica.wait_for(lambda: int(hung) not in recipes.descendants(replica.pid), "the worker to exit")
+    hold.unlink()
+    assert runs(replica, "completed") == []
+    clock.jump(recipes.DEFAULT_TERM_S)
+    replica.wait_for(lambda: runs(replica, "completed"), "another worker to run the job")
 
 
 @pytest.mark.parametrize("option", ["--enable-threads", "--lazy-apps"])
-def test_uwsgi_without_a_required_option_gets_a_warning(bare_rig, option):
+@pytest.mark.parametrize("constructor", ["Election('scheduler')", "Jobs()"])
+def test_uwsgi_without_a_required_option_gets_a_warning(bare_rig, option, constructor):
     command = prepare(bare_rig, "uwsgi").replace(option, "")
-    (bare_rig.directory / "wsgi.py").write_text("import election_agent\napp = election_agent.Election('scheduler').supervise()\n")
-    server = spawn(bare_rig, command, PORT=free_port(), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    (bare_rig.directory / "wsgi.py").write_text(f"import election_agent\napp = election_agent.{constructor}.supervise()\n")
+    server = spawn(bare_rig, command, ELECTION_ENDPOINTS=bare_rig.agent.url)
     wait_for(lambda: "the election may not run in uWSGI workers" in server.output, "the warning")

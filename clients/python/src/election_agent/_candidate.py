@@ -5,14 +5,13 @@ from __future__ import annotations
 import logging
 import os
 import random
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import TypeVar
 
-from . import _connections
+from . import _connections, _forks
 from ._client import MIN_BACKOFF
 from ._config import Config
 from ._errors import LeaseLostError
@@ -24,8 +23,6 @@ from ._timing import Flag, Stopwatch
 T = TypeVar("T")
 
 _MAX_STARTUP_WAIT = 5.0
-
-_not_yet_forked: set[Candidate] = set()
 
 
 class Candidate:
@@ -50,7 +47,6 @@ class Candidate:
         self._retiring = False
         self._ending = False  # run() is about to return or raise
         self._pause = 0.0  # before the next campaign
-        self._warn_about_uwsgi()
 
     @property
     def forked(self) -> bool:
@@ -94,6 +90,8 @@ class Candidate:
                         if lease.is_valid():
                             self._ending = True
                             return result
+                    if lease._timeout:
+                        raise lease._timeout
         return None
 
     def supervise(self, work: Callable[[Lease], object], on_stop: Callable[[], object]) -> None:
@@ -133,6 +131,9 @@ class Candidate:
                 self._failed(logging.ERROR, "work failed; resigning and campaigning again", error)
             else:
                 self._failed_after_cancellation(error)
+        if lease._timeout:  # the watchdog has logged it
+            succeeded = False
+            self._health.record(lease._timeout)
         try:
             if not self.forked:
                 on_stop()
@@ -144,14 +145,14 @@ class Candidate:
     @contextmanager
     def _running(self) -> Iterator[None]:
         self._pool.open()
-        _not_yet_forked.add(self)
+        _forks.watch(self, self.is_busy_on, self._log)
         try:
             yield
         except Exception as error:
             self._health.record(error)
             raise
         finally:
-            _not_yet_forked.discard(self)
+            _forks.forget(self)
             self._pool.close()
             self.finished.set()
             self.session.decided.set()
@@ -201,26 +202,3 @@ class Candidate:
     def _failed(self, level: int, message: str, error: BaseException) -> None:
         self._health.record(error)
         self._log.write(level, message, error)
-
-    def _warn_about_uwsgi(self) -> None:
-        """uWSGI forks without running Python's fork hooks, and disables threads by default."""
-        uwsgi = sys.modules.get("uwsgi")
-        if not uwsgi or not hasattr(uwsgi, "worker_id"):
-            return
-        if not getattr(uwsgi, "has_threads", False) or uwsgi.worker_id() == 0:
-            message = "the election may not run in uWSGI workers; use --enable-threads --lazy-apps"
-            self._log.write(logging.WARNING, message)
-
-
-def _warn_about_fork() -> None:
-    candidates = list(_not_yet_forked)
-    # Work that starts child processes is normal.
-    if not any(candidate.is_busy_on(threading.current_thread()) for candidate in candidates):
-        for candidate in candidates:
-            _not_yet_forked.discard(candidate)
-            message = "process forked; the election continues in the parent only"
-            candidate._log.write(logging.WARNING, message)
-
-
-if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_parent=_warn_about_fork, after_in_child=_not_yet_forked.clear)

@@ -21,13 +21,19 @@ class Leadership:
     """One period of leadership: its lease, its second thread and its guarded jobs."""
 
     def __init__(
-        self, token: int, config: Config, session: Session, may_renew: Callable[[], bool]
+        self,
+        token: int,
+        config: Config,
+        session: Session,
+        may_renew: Callable[[], bool],
+        planned_stop_level: int = logging.INFO,
     ) -> None:
         self.lease = session.new_lease(token)
         self.jobs: list[object] = []  # the thread or task of each running job
         self._config = config
         self._session = session
         self._may_renew = may_renew
+        self._planned_stop_level = planned_stop_level
         self._jobs_changed = threading.Condition(threading.RLock())
         self._done = Flag()
         self.thread: threading.Thread | None = None  # renews, or runs the work
@@ -131,7 +137,7 @@ class Leadership:
         if self._stopping is None:
             self._stopping = Stopwatch()
             planned = reason in (CancelReason.CLOSED, CancelReason.PREEMPTED)
-            level = logging.INFO if planned else logging.WARNING
+            level = self._planned_stop_level if planned else logging.WARNING
             log.write(level, "stepping down", reason=reason.value)
         elif not self._warned and self._stopping.elapsed() >= self._config.term:
             self._warned = True

@@ -6,14 +6,16 @@ import logging
 import math
 import os
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from contextvars import ContextVar
 from typing import TypeVar
 
 from ._checkpoint import Checkpoint
+from ._config import Config
 from ._errors import LeaseLostError
 from ._log import Log
 from ._timing import Flag, Stopwatch
+from ._watchdog import Watchdog
 
 T = TypeVar("T")
 
@@ -65,6 +67,8 @@ class Lease:
         self._canceled = Flag()
         self._callbacks: list[Callable[[], object]] = []
         self._value: str | None = None
+        self._may_exit = False
+        self._timeout: Exception | None = None  # set when a watchdog fires
 
     @property
     def fencing_token(self) -> int:
@@ -111,6 +115,17 @@ class Lease:
         if not self.is_valid():
             self._notify()
 
+    def watchdog(self, limit: float) -> AbstractContextManager[None]:
+        """Guard a `with` block against a hang. This can end the process.
+
+        If the block outlasts `limit` seconds, the lease is canceled, and the call counts as a
+        failure of the work. If the block then does not end within the grace period, the process
+        exits with status 70. It never exits on local://, or with a lease that you construct.
+        """
+        return Watchdog(
+            limit, self._grace if self._may_exit else math.inf, self._log, self._time_out
+        )
+
     def read_checkpoint(self) -> str | None:
         """Request the text that this or an earlier leader last stored. None if there is none.
 
@@ -141,6 +156,10 @@ class Lease:
         """Like write_checkpoint(), without blocking the event loop."""
         await _in_thread(self.write_checkpoint, value)
 
+    def _time_out(self, error: Exception) -> None:
+        self._timeout = error
+        self.cancel()
+
     def _wait_until(self, left: Callable[[], float]) -> bool:
         while self.is_valid():
             if left() <= 0:
@@ -164,10 +183,11 @@ class Lease:
 class RenewableLease(Lease):
     """The candidate's side of a lease."""
 
-    def __init__(self, fencing_token: int, grace: float, log: Log, checkpoint: Checkpoint) -> None:
+    def __init__(self, fencing_token: int, config: Config, checkpoint: Checkpoint) -> None:
         super().__init__(fencing_token)
-        self._log = log
-        self._grace = grace
+        self._log = config.log
+        self._grace = config.grace
+        self._may_exit = not config.local  # a breakpoint must not end a debugging session
         self._checkpoint = checkpoint
 
     def read_checkpoint(self) -> str | None:

@@ -1,6 +1,7 @@
 from __future__ import annotations
 
 import logging
+import re
 from contextlib import suppress
 
 from ._timing import Stopwatch
@@ -36,9 +37,10 @@ class FailureLog:
     def failed(self, error: Exception) -> None:
         self.count += 1
         self._logged = {c: at for c, at in self._logged.items() if at.elapsed() < _REPEAT_INTERVAL}
-        if (cause := str(error)) not in self._logged and len(self._logged) < _MAX_CAUSES:
+        cause = re.sub(r"retry in \d+ ms", "", str(error))  # a countdown is not a new cause
+        if cause not in self._logged and len(self._logged) < _MAX_CAUSES:
             self._logged[cause] = Stopwatch()
-            self._log.write(logging.WARNING, "request to agent failed; retrying", error=cause)
+            self._log.write(logging.WARNING, "request to agent failed; retrying", error=str(error))
 
     def succeeded(self) -> None:
         if self.count:

@@ -25,7 +25,7 @@ _MAX_WAIT = 20.0  # below the idle timeout of common proxies
 _MAX_WAIT_MARGIN = 5.0
 _MAX_WAITED = 3600.0
 _MIN_STARTUP_ATTEMPTS = 3  # one address may stand for several agents
-_WORST_PRIORITY = 1_000_000  # takes a vacant election, but preempts nobody
+WORST_PRIORITY = 1_000_000  # takes a vacant election, but preempts nobody
 _NO_LEASE = 1  # a fencing token that no lease has
 
 
@@ -46,6 +46,8 @@ class Health:
 
 class Session:
     """Used by one thread at a time: the renewer while the work runs, else the candidate."""
+
+    preemptible = True
 
     def __init__(self, config: Config, pool: Pool, health: Health) -> None:
         self._config = config
@@ -92,9 +94,23 @@ class Session:
                 self._config.log.write(logging.INFO, "waiting for leadership", leader=leader)
         return None
 
+    def campaign_once(self, stop: Flag) -> int | None:
+        """Return the fencing token if the election was vacant. Does not wait for it."""
+        self._campaign_id = 1 + secrets.randbits(52)
+        wait = 0.001 if self._config.exact_name else 0  # "exclusive" requires a wait
+        try:
+            reply = self._send_campaign(wait, _MAX_WAIT_MARGIN, 0, stop)
+        except UnavailableError:
+            self._withdraw()  # it may have won
+            raise
+        self._succeeded()
+        if not reply.elected and not reply.leader:  # the agent may be in standby
+            self._client.skip(self._client.index)
+        return reply.token if reply.elected else None
+
     def new_lease(self, token: int) -> RenewableLease:
         checkpoint = Checkpoint(self._client, self._config, self._name, token)
-        return RenewableLease(token, self._config.grace, self._config.log, checkpoint)
+        return RenewableLease(token, self._config, checkpoint)
 
     def renew(
         self, lease: RenewableLease, cancel: Flag, tick: Callable[[], float] = lambda: math.inf
@@ -108,7 +124,7 @@ class Session:
         sent = Stopwatch()
         reply = self._client.call("PATCH", body, self._config.term / 6, cancel, tick)
         lease.extend(sent, reply.expires_in)
-        if reply.successor:
+        if reply.successor and self.preemptible:
             lease.cancel(CancelReason.PREEMPTED)
         self._succeeded()
 
@@ -181,22 +197,25 @@ class Session:
             margin = min(max(self._config.term / 6, 2), _MAX_WAIT_MARGIN)
         else:  # a short request confirms the configuration; "exclusive" requires a wait
             wait, margin = 1 if self._config.exact_name else 0, _MAX_WAIT_MARGIN
+        sent = Stopwatch()
+        reply = self._send_campaign(wait, margin, waited, stop)
+        if not reply.elected and sent.elapsed() < wait / 2:
+            self._client.skip(self._client.index)
+            raise UnavailableError("campaign returned early; the agent may be in standby")
+        return reply
+
+    def _send_campaign(self, wait: float, margin: float, waited: float, stop: Flag) -> Reply:
         body = {
             **self._config.campaign_fields,
             "candidate": self._name,
             "campaign_id": self._campaign_id,
-            "priority": _WORST_PRIORITY if self._health.work.yields() else self._config.priority,
+            "priority": WORST_PRIORITY if self._health.work.yields() else self._config.priority,
             "exclusive": bool(self._config.exact_name),
             "past": self._past,
             "wait": round(wait * 1000),
             "waited": round(min(waited, _MAX_WAITED) * 1000),
         }
-        sent = Stopwatch()
-        reply = self._client.call("POST", body, wait + margin, stop)
-        if not reply.elected and sent.elapsed() < wait / 2:
-            self._client.skip(self._client.index)
-            raise UnavailableError("campaign returned early; the agent may be in standby")
-        return reply
+        return self._client.call("POST", body, wait + margin, stop)
 
     def _withdraw(self) -> None:
         """End the campaign, which a proxy may keep open, and release a lease that it has won."""

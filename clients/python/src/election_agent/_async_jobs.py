@@ -1,0 +1,85 @@
+from __future__ import annotations
+
+import asyncio
+import inspect
+import threading
+from collections.abc import Awaitable
+from contextvars import ContextVar
+
+from ._asyncio import _Bridge, _Call
+from ._jobs import BaseJobs
+from ._lease import Lease
+
+# Also set in the tasks that a run creates, as asyncio.wait_for() and gather() do.
+_run_thread: ContextVar[threading.Thread] = ContextVar("run_thread")
+
+
+class AsyncJobs(BaseJobs):
+    """Jobs for asyncio. Closes at the end of an `async with` block.
+
+    A coroutine function runs as a task on the event loop, and is canceled when its lease is. A
+    plain function runs on a thread. The same applies to `after_run`, which is never canceled.
+    """
+
+    _result: asyncio.Future[None] | None = None
+    _background: asyncio.Task[None] | None = None  # the loop keeps only a weak reference
+
+    def supervise(self) -> None:
+        """Run the jobs in the background until close(). Failures are logged and retried."""
+        self._launch()
+        self._background = asyncio.create_task(self._join(), name="election-jobs")
+        self._background.add_done_callback(lambda _: self._stop(None))  # if it never starts
+
+    async def run(self) -> None:
+        """Like supervise(), but returns only after close(). Canceling it closes the jobs."""
+        self._launch()
+        await self._join()
+
+    async def close(self, timeout: float | None = None) -> None:  # noqa: ASYNC109
+        """Start no new run, and wait for the current runs without canceling them.
+
+        After `timeout` seconds, by default 30 minutes, it cancels them and waits about one more
+        term. Does not wait when called from a run.
+        """
+        self._stop(timeout)
+        in_run = self._is_busy_on(_run_thread.get(threading.current_thread()))
+        if self._result and self._is_running() and not in_run:
+            await asyncio.wait([self._result])
+
+    async def __aenter__(self) -> AsyncJobs:
+        return self
+
+    async def __aexit__(self, *exc_info: object) -> None:
+        await self.close()
+
+    def _launch(self) -> None:
+        bridge = _Bridge(self._config)
+
+        def complete(result: object, lease: Lease) -> None:
+            if inspect.isawaitable(result):
+                _await_on_loop(bridge, result, lease)
+
+        self._result = asyncio.wrap_future(self._start(complete, bridge.is_responsive))
+
+    async def _join(self) -> None:
+        try:
+            await asyncio.wait([self._result] if self._result else [])
+        except asyncio.CancelledError:
+            await self.close()
+            raise
+
+
+def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) -> None:
+    thread = threading.current_thread()
+
+    async def wait(_: Lease) -> None:
+        _run_thread.set(thread)
+        await awaitable
+
+    call = bridge.run(lambda: _Call(wait, lease))
+    if inspect.iscoroutine(awaitable):
+        awaitable.close()  # it never started if the lease was canceled first
+    if call.task.cancelled():
+        lease.cancel()  # also if the loop is shutting down, so that the run counts as aborted
+    else:
+        call.task.result()

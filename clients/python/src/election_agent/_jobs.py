@@ -1,0 +1,308 @@
+from __future__ import annotations
+
+import inspect
+import logging
+import os
+import ssl
+import threading
+from collections.abc import Callable, Sequence
+from concurrent.futures import Future
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from . import _connections, _forks, _limits
+from ._config import milliseconds, path_segment
+from ._election import BaseElection, report_closed
+from ._errors import ConfigError
+from ._job import Job, Runtime, now_ms
+from ._job_plan import Plan
+from ._lease import Lease
+from ._log import Log
+from ._schedule import Schedule
+from ._session import WORST_PRIORITY
+from ._timing import Flag, Stopwatch
+from ._watchdog import check_limit
+
+_CLOSE_TIMEOUT = 30 * 60.0
+_MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
+
+
+@dataclass(frozen=True)
+class JobStatus:
+    """The state of one job in this process. Times are as returned by time.time()."""
+
+    next_time: float
+    """The next scheduled time."""
+    last_error: BaseException | None
+    """The most recent failure of a request or a run. Success does not clear it."""
+    last_error_time: float | None
+
+
+@dataclass(frozen=True)
+class JobsStatus:
+    running: bool
+    """Whether run() or supervise() is active."""
+    store_reached: bool
+    """Whether the store has responded at least once, for a startup probe."""
+    jobs: dict[str, JobStatus]
+
+
+class BaseJobs:
+    """The options, the timer and the state that Jobs and AsyncJobs share."""
+
+    def __init__(
+        self,
+        *,
+        endpoints: str | Sequence[str] | None = None,
+        kind: str = "default",
+        name: str | None = None,
+        exact_name: bool = False,
+        term: float = 15.0,
+        after_run: Callable[[], object] | None = None,
+        bearer: str | None = None,
+        bearer_file: str | os.PathLike[str] | None = None,
+        ca_file: str | os.PathLike[str] | None = None,
+        ssl_context: ssl.SSLContext | None = None,
+        logger: logging.Logger | None = None,
+    ) -> None:
+        """Validate the options without contacting an agent. The others are those of Election.
+
+        Args:
+            name: The host in the jobs' records, and the candidate name. Default: the host name.
+            after_run: Called after each call of a job, on its thread. Its errors are only logged.
+
+        Raises:
+            ConfigError: An option is invalid.
+        """
+        self._logger = logger or logging.getLogger("election_agent")
+        self._config = BaseElection(
+            "jobs",
+            endpoints=endpoints,
+            kind=kind,
+            name=name,
+            exact_name=exact_name,
+            term=term,
+            priority=WORST_PRIORITY,
+            bearer=bearer,
+            bearer_file=bearer_file,
+            ca_file=ca_file,
+            ssl_context=ssl_context,
+            logger=self._logger,
+        )._config
+        if after_run is not None:
+            self._check_function("after_run", after_run)
+        self._kind = kind
+        self._after_run = after_run
+        self._log = self._config.log
+        self._jobs: dict[str, Job] = {}
+        self._lock = threading.Lock()
+        self._pid: int | None = None  # of the process that has started the timer
+        self._closed, self._canceled, self._finished = Flag(), Flag(), Flag()
+        self._close_timeouts: list[tuple[Stopwatch, float]] = []
+        self._changed = Flag()  # wakes the timer, which then replaces it
+
+    def add(
+        self,
+        name: str,
+        schedule: str,
+        function: Callable[[Lease, datetime], object],
+        *,
+        zone: str | None = None,
+        attempts: int = 7,
+        timeout: float | None = None,
+    ) -> None:
+        """Add a job, which completes once per scheduled time across all processes.
+
+        Args:
+            name: The name of the job, and of its election.
+            schedule: A cron expression with five fields, a name such as "@daily", or "@every 30s".
+            function: Called with the lease and the scheduled time. It must raise if it fails.
+            zone: The time zone of the schedule, such as "Europe/Berlin". Default: UTC.
+            attempts: How often the function is started for one scheduled time, at most.
+            timeout: Can end the process. Runs the function under Lease.watchdog(timeout).
+
+        Raises:
+            ConfigError: An argument is invalid, or the name is in use.
+        """
+        path = f"/election/{path_segment('kind', self._kind)}/{path_segment('name', name)}"
+        config = replace(self._config, path=path, log=Log(self._logger, f"{self._kind}/{name}"))
+        self._check_function("function", function)
+        if type(attempts) is not int or attempts < 1:
+            raise ConfigError(f"attempts: must be an integer of at least 1, got {attempts!r}")
+        if timeout is not None:
+            check_limit("timeout", timeout)
+        try:
+            plan = Plan(Schedule(schedule, zone), config.name, attempts, now_ms())
+            plan.decide(None, now_ms())  # fails if no time matches in this zone
+        except ConfigError as error:
+            raise ConfigError(f'invalid schedule for job "{name}": {error}') from None
+        if config.local:
+            _limits.check_election(config, self._kind, name)
+        with self._lock:
+            if self._pid is not None:
+                raise RuntimeError("the jobs are already running; add every job before that")
+            if name in self._jobs:
+                raise ConfigError(f'name: job "{name}" has already been added')
+            self._jobs[name] = Job(config, plan, function, timeout)
+
+    def status(self) -> JobsStatus:
+        """Return the state of the jobs in this process. Sends no request."""
+        jobs, now = self._jobs.copy(), now_ms()
+        return JobsStatus(
+            running=self._is_running(),
+            store_reached=any(job.health.last_contact for job in jobs.values()),
+            jobs={
+                name: JobStatus(job.plan.next(now) / 1000, *(job.health.last_error or (None, None)))
+                for name, job in jobs.items()
+            },
+        )
+
+    def _is_busy_on(self, owner: object) -> bool:
+        """Return whether a run cannot end before this thread continues."""
+        return any(job.worker is owner for job in self._jobs.values())
+
+    def _check_function(self, option: str, function: object) -> None:
+        if not callable(function):
+            raise TypeError(f"{option}: must be callable, got {type(function).__name__}")
+
+    def _is_running(self) -> bool:
+        return self._pid == os.getpid() and not self._finished.is_set
+
+    def _start(
+        self, complete: Callable[[object, Lease], None], may_renew: Callable[[], bool]
+    ) -> Future[None]:
+        """Start the timer. The result is complete when the timer has ended."""
+        with self._lock:
+            if self._pid is not None and not self._closed.is_set:
+                raise RuntimeError("the jobs are already running")
+            self._pid = self._pid or os.getpid()
+        result: Future[None] = Future()
+        result.set_running_or_notify_cancel()
+        if self._closed.is_set:
+            report_closed(self._log)
+            self._finished.set()
+            result.set_result(None)
+            return result
+        pool = _connections.pool
+        runtime = Runtime(pool, self._closed, self._canceled, may_renew, complete, self._after_run)
+        for job in self._jobs.values():
+            job.begin(runtime)
+
+        def serve() -> None:
+            try:
+                self._check_until_closed()
+                self._wait_for_runs()
+            finally:
+                _forks.forget(self)
+                pool.close()
+                self._finished.set()
+                result.set_result(None)
+
+        pool.open()
+        _forks.watch(self, self._is_busy_on, self._log)
+        threading.Thread(target=serve, name="election-jobs", daemon=True).start()
+        return result
+
+    def _stop(self, timeout: float | None) -> None:
+        if timeout is not None and timeout != float("inf"):
+            milliseconds("timeout", timeout)
+        self._close_timeouts.append((Stopwatch(), _CLOSE_TIMEOUT if timeout is None else timeout))
+        self._closed.set()
+        self._changed.set()
+
+    def _check_until_closed(self) -> None:
+        while True:
+            self._changed = Flag()
+            if self._closed.is_set:
+                return
+            now, sleep_ms = now_ms(), _MAX_SLEEP_MS
+            for job in self._jobs.values():
+                if job.checking:
+                    continue
+                if (wait_ms := job.ms_until_check(now)) > 0:
+                    sleep_ms = min(sleep_ms, wait_ms)
+                else:
+                    self._start_check(job)
+            self._changed.wait(sleep_ms / 1000)
+
+    def _start_check(self, job: Job) -> None:
+        def check() -> None:
+            try:
+                job.check()
+            finally:
+                job.checking = False
+                self._changed.set()
+
+        job.checking = True
+        try:
+            threading.Thread(target=check, name="election-job", daemon=True).start()
+        except RuntimeError as error:
+            job.checking = False
+            job.log.write(logging.ERROR, "cannot start a thread; retrying", error)
+
+    def _wait_for_runs(self) -> None:
+        def until_timeout() -> float:
+            return min(limit - since.elapsed() for since, limit in self._close_timeouts)
+
+        if self._wait_for_checks(until_timeout):
+            return
+        self._canceled.set()
+        since = Stopwatch()
+        if not self._wait_for_checks(lambda: self._config.close_timeout - since.elapsed()):
+            message = (
+                "close timed out; the lease is held until the work returns or the process exits"
+            )
+            self._log.write(logging.WARNING, message)
+
+    def _wait_for_checks(self, left: Callable[[], float]) -> bool:
+        """Return whether all checks have ended while `left` returned more than 0 seconds."""
+        while True:
+            self._changed = Flag()
+            if not any(job.checking for job in self._jobs.values()):
+                return True
+            if not self._changed.wait_until(left):
+                return False
+
+
+class Jobs(BaseJobs):
+    """Runs scheduled jobs on one of several processes. Closes at the end of a `with` block.
+
+    Each job has an election of its own, and each run has a thread of its own.
+    """
+
+    def supervise(self) -> None:
+        """Run the jobs in the background until close(). Failures are logged and retried."""
+        self._start(_reject_awaitable, lambda: True)
+
+    def run(self) -> None:
+        """Like supervise(), but returns only after close(). KeyboardInterrupt closes the jobs."""
+        self.supervise()
+        with self:
+            self._finished.wait()
+
+    def close(self, timeout: float | None = None) -> None:
+        """Start no new run, and wait for the current runs without canceling them.
+
+        After `timeout` seconds, by default 30 minutes, it cancels them and waits about one more
+        term. Does not wait when called from a run.
+        """
+        self._stop(timeout)
+        if self._is_running() and not self._is_busy_on(threading.current_thread()):
+            self._finished.wait()
+
+    def __enter__(self) -> Jobs:
+        return self
+
+    def __exit__(self, *exc_info: object) -> None:
+        self.close()
+
+    def _check_function(self, option: str, function: object) -> None:
+        super()._check_function(option, function)
+        if inspect.iscoroutinefunction(function):
+            raise TypeError(f"{option} is a coroutine function; use AsyncJobs")
+
+
+def _reject_awaitable(result: object, lease: Lease) -> None:
+    """A coroutine that nobody awaits must not count as a success."""
+    if inspect.isawaitable(result):
+        raise TypeError("the function returned an awaitable; use AsyncJobs")

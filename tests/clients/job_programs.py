@@ -1,0 +1,157 @@
+"""The programs that test Jobs and the watchdog. A language is tested once its files exist, under the names in FILES.
+
+Both programs read one command per line on stdin. Durations are in milliseconds.
+
+jobs/rules calls the library's schedule and decisions, and prints one line for each command. Its words are separated by tabs, and NOW is a
+Unix time in milliseconds. A RECORD is the text of a checkpoint, and is empty if there is none. A rejected schedule or record prints
+`error MESSAGE`.
+
+    times SECONDS SCHEDULE                  LATEST NEXT: the scheduled times at or before, and after, this Unix time, in seconds
+    add NOW SCHEDULE ZONE HOST ATTEMPTS     start over with this job. ZONE is empty if the option is not set: `added STORED_SCHEDULE`
+    decide NOW RECORD                       `wait UNTIL` (without jitter), `register RECORD` or `run RECORD`
+    finish NOW RESULT DURATION CANDIDATE    end the run of the latest `run`: `finished RECORD`
+    pause NOW                               `pause DURATION`
+
+jobs/replica uses the public API. Its KEY=VALUE arguments are name, term, exact_name=1, grace (for `lead`), after_run=fail and skew, which
+is added to the library's wall clock. Endpoints come from the environment. It logs the library's messages above the debug level as lines
+that do not start with "{", and registers an exit handler that fails if the watchdog has to end the process. Its words are separated by
+spaces, and it prints events as JSON lines, beginning with `ready`. SIGTERM closes the jobs and the election, and it then exits.
+
+    add JOB ACTION ATTEMPTS TIMEOUT SCHEDULE    0 selects a default: added, or error {message}. Each call prints started {job, at, token},
+                                                with the scheduled time in seconds. If ACTION returns while the lease is valid, it then
+                                                prints completed {job, at}. after_run prints after_run
+    supervise                                   supervising
+    status                                      status {running, store_reached, jobs: {JOB: {next_time, last_error}}}, with the time in
+                                                seconds, and a message or null
+    close [TIMEOUT]                             close the jobs in the background: closed
+    lead                                        supervise the election "work". Each call prints leading {token}, and waits for steps
+    step LIMIT ACTION                           the work prints stepping, and performs ACTION under a watchdog. If that returns, it prints
+                                                stepped {valid}
+    failures                                    failures {count}: the election's consecutive_failures
+    constructed LIMIT ACTION                    like `step`, in the background and on a constructed lease
+    skew OFFSET                                 change the option
+    open                                        end the current and future actions `gate` and `deaf`
+
+A function named `perform` carries out the actions, and the tests look for it in the stacks. The actions are:
+
+    return, fail, panic     `fail` fails with the message "out of paper". `panic` is the language's most abrupt failure that can be caught
+    gate                    wait for `open` or the cancellation, and return normally
+    deaf                    wait for `open` in short sleeps, and print canceled when the lease is no longer valid
+    read                    read from a socket or FIFO that stays silent, ignoring the cancellation
+    block_log               block the library's log handler, and then act like `read`
+    checkpoint              write a checkpoint, and fail unless that is rejected
+    close                   close the jobs, and return
+"""
+import itertools
+import json
+import pathlib
+import subprocess
+import time
+
+from harness import sdk
+from harness.agent import wait_for
+
+HERE = pathlib.Path(__file__).parent / "jobs"
+FILES = {"python": "{}.py", "typescript": "{}.mjs", "go": "{}.go", "java": "{}.java"}
+LONG_TERM = 600000  # waiting for it to expire fails the test
+
+
+def source(program, language):
+    return HERE / program / FILES[language].format(program.title() if language == "java" else program)
+
+
+def languages(program):
+    return [language for language in FILES if source(program, language).exists()]
+
+
+def command(program, language):
+    """`language` is a key of FILES, or "asyncio"."""
+    if language == "asyncio":
+        return [*command(program, "python"), "asyncio=1"]
+    return list(sdk.program(language, source(program, language)))
+
+
+def ask_rules(language, commands, **variables):
+    """Returns the words of the response to each command."""
+    lines = "".join("\t".join(map(str, words)) + "\n" for words in commands)
+    done = subprocess.run(command("rules", language), input=lines, capture_output=True, encoding="utf-8", timeout=240,
+                          env=sdk.environment(**variables))
+    responses = [line.split("\t") for line in done.stdout.split("\n")[:-1]]
+    assert done.returncode == 0 and len(responses) == len(commands), done.stderr
+    return responses
+
+
+class Replica(sdk.Adapter):
+    name = "the replica"
+
+    def __init__(self, words, endpoints, **options):
+        super(sdk.Adapter, self).__init__()
+        self.reusable = False
+        self.run(*words, *self.begin({"term": LONG_TERM, **options}), stdin=subprocess.PIPE, start_new_session=True,
+                 env=sdk.environment(ELECTION_ENDPOINTS=endpoints))
+
+    def expect(self, name):
+        self.wait_for(lambda: self.all("ready"), "the program to start", 30)
+        return super().expect(name)
+
+    def ask(self, line, event=None):
+        self.send(line)
+        return self.expect(event or line)
+
+    def add(self, job, schedule, action="return", attempts=0, timeout=0):
+        self.ask(f"add {job} {action} {attempts} {timeout} {schedule}", "added")
+        return self
+
+    def supervise(self):
+        self.ask("supervise", "supervising")
+        return self
+
+    def times(self, event, job="report"):
+        return [one["at"] for one in self.all(event) if one["job"] == job]
+
+    def hear(self, line):
+        """Keeps the scheduled time in `at`, where an adapter's events have the time of their arrival."""
+        self.log.append(line)
+        if line.startswith("{"):
+            self.events.append(json.loads(line))
+
+    @property
+    def messages(self):
+        return [line for line in list(self.log) if not line.startswith("{")]
+
+
+class Slot:
+    """A schedule with one time, `at`, within a test. That time is `seconds` from now or slightly later, and the next follows in hours."""
+
+    def __init__(self, seconds):
+        times = itertools.count(int(time.time()) + seconds)
+        self.at, self.interval = next((at, n) for at in times for n in range(7200, 80000, 2) if at % n == 0)
+        self.schedule = f"@every {self.interval}s"
+
+    def record(self):
+        """The record of a job that was registered before `at`. With it, a test does not depend on how fast a replica starts."""
+        due_at = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(self.at + self.interval // 2))
+        return json.dumps({"job": {"schedule": self.schedule, "due_at": due_at}})
+
+
+def store_checkpoint(agent, job, text):
+    path = f"/election/default/{job}"
+    wait_for(lambda: agent.json("POST", path, {"candidate": "test", "term": 15000})[1].get("elected"), "the lease")
+    assert agent.json("PUT", f"/elections/default/{job}/checkpoint", {"leader": "test", "value": text})[0] == 200
+    assert agent.json("DELETE", path, {"leader": "test"})[0] == 200
+
+
+def checkpoint(agent, job="report"):
+    return agent.json("GET", f"/elections/default/{job}/checkpoint")[1].get("value")
+
+
+def last_attempt(agent, job="report"):
+    """Returns the stored result, status, number and host."""
+    attempt = json.loads(checkpoint(agent, job) or '{"job": {}}')["job"].get("attempt", {})
+    return tuple(attempt.get(member) for member in ("result", "status", "number", "host"))
+
+
+def start_replica(rig, language, name, endpoints=None, prefix=(), **options):
+    """The rig ends the process, and prints its output."""
+    rig.programs.append(Replica([*prefix, *command("replica", language)], endpoints or rig.agent.url, name=name, **options))
+    return rig.programs[-1]

@@ -1,0 +1,188 @@
+"""A service with jobs, in Python. job_programs.py has the protocol. With asyncio=1, it uses AsyncJobs and AsyncElection."""
+import asyncio
+import atexit
+import json
+import logging
+import os
+import queue
+import signal
+import socket
+import sys
+import threading
+import time
+
+from election_agent import AsyncElection, AsyncJobs, ConfigError, Election, Jobs, Lease
+
+OPTIONS = dict(argument.split("=", 1) for argument in sys.argv[1:])
+ASYNC = "asyncio" in OPTIONS
+real_time = time.time
+time.time = lambda: real_time() + int(OPTIONS.get("skew", 0)) / 1000
+opened, steps, loop = threading.Event(), queue.Queue(), asyncio.new_event_loop()
+
+
+def emit(event, **fields):
+    os.write(1, (json.dumps({"event": event, **fields}) + "\n").encode())
+
+
+def seconds(milliseconds):
+    return int(milliseconds) / 1000
+
+
+def call(method, *arguments):
+    """With asyncio, calls the method on the loop."""
+    async def on_loop():
+        result = method(*arguments)
+        return await result if asyncio.iscoroutine(result) else result
+
+    return asyncio.run_coroutine_threadsafe(on_loop(), loop).result() if ASYNC else method(*arguments)
+
+
+def in_background(function, *arguments):
+    threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+def perform(action, lease):
+    if action == "fail":
+        raise OSError("out of paper")
+    if action == "panic":
+        sys.exit("out of paper")
+    if action == "close":
+        call(jobs.close)
+    while action == "gate" and not opened.is_set() and not lease.wait(0.02):
+        pass
+    if action == "deaf":
+        lease.on_cancel(lambda: emit("canceled"))
+        opened.wait()
+    if action == "block_log":
+        logging.getLogger().handlers[0].acquire()
+    if action in ("read", "block_log"):
+        atexit.register(lambda: 1 / 0)
+        pair = socket.socketpair()
+        pair[0].recv(1)
+    if action == "checkpoint":
+        try:
+            lease.write_checkpoint("mine")
+        except ConfigError:
+            return
+        raise AssertionError("the checkpoint was accepted")
+
+
+async def perform_async(action, lease):
+    if action == "close":
+        await asyncio.wait_for(jobs.close(), 600)
+    elif action == "gate":
+        while not opened.is_set():
+            await asyncio.sleep(0.02)
+    else:
+        perform("fail" if action == "panic" else action, lease)  # SystemExit would stop the loop
+
+
+def job_function(job, action):
+    def plain(lease, at):
+        emit("started", job=job, at=at.timestamp(), token=lease.fencing_token)
+        perform(action, lease)
+        if lease.is_valid():
+            emit("completed", job=job, at=at.timestamp())
+
+    async def coroutine(lease, at):
+        assert asyncio.get_running_loop() is loop
+        emit("started", job=job, at=at.timestamp(), token=lease.fencing_token)
+        await perform_async(action, lease)
+        emit("completed", job=job, at=at.timestamp())
+
+    return coroutine if ASYNC and action not in ("deaf", "read", "panic") else plain
+
+
+def after_run():
+    emit("after_run")
+    if OPTIONS.get("after_run") == "fail":
+        raise OSError("cannot clean up")
+
+
+def step(lease, limit, action):
+    emit("stepping")
+    with lease.watchdog(seconds(limit)):
+        perform(action, lease)
+    emit("stepped", valid=lease.is_valid())
+
+
+def work(lease):
+    emit("leading", token=lease.fencing_token)
+    while not lease.wait(0.02):
+        if not steps.empty():
+            step(lease, *steps.get())
+
+
+async def work_async(lease):
+    emit("leading", token=lease.fencing_token)
+    while True:
+        await asyncio.sleep(0.02)
+        if not steps.empty():
+            limit, action = steps.get()
+            emit("stepping")
+            try:
+                with lease.watchdog(seconds(limit)):
+                    await perform_async(action, lease)
+            except asyncio.CancelledError:
+                emit("stepped", valid=lease.is_valid())
+                raise
+            emit("stepped", valid=lease.is_valid())
+
+
+def close(*timeout):
+    call(jobs.close, *map(seconds, timeout))
+    emit("closed")
+
+
+def add(job, action, attempts, timeout, *schedule):
+    options = {"attempts": int(attempts), "timeout": seconds(timeout)}
+    try:
+        jobs.add(job, " ".join(schedule), job_function(job, action), **{key: value for key, value in options.items() if value})
+        emit("added")
+    except (ConfigError, RuntimeError) as error:
+        emit("error", message=str(error))
+
+
+def supervise():
+    call(jobs.supervise)
+    emit("supervising")
+
+
+def status():
+    state = jobs.status()
+    each = {name: {"next_time": job.next_time, "last_error": job.last_error and str(job.last_error)} for name, job in state.jobs.items()}
+    emit("status", running=state.running, store_reached=state.store_reached, jobs=each)
+
+
+COMMANDS = {
+    "add": add,
+    "supervise": supervise,
+    "status": status,
+    "close": lambda *timeout: in_background(close, *timeout),
+    "lead": lambda: call(election.supervise, work_async if ASYNC else work),
+    "step": lambda *words: steps.put(words),
+    "failures": lambda: emit("failures", count=election.status().consecutive_failures),
+    "constructed": lambda *words: in_background(step, Lease(1), *words),
+    "open": opened.set,
+    "skew": lambda milliseconds: OPTIONS.update(skew=milliseconds),
+}
+
+
+def read_commands():
+    for line in open(0, closefd=False):
+        name, *words = line.split()
+        COMMANDS[name](*words)
+
+
+logging.basicConfig(level=logging.INFO)
+shared = {"name": OPTIONS["name"], "term": seconds(OPTIONS["term"]), "exact_name": "exact_name" in OPTIONS}
+jobs = (AsyncJobs if ASYNC else Jobs)(after_run=after_run, **shared)
+election = (AsyncElection if ASYNC else Election)("work", grace=seconds(OPTIONS.get("grace", 0)) or None, **shared)
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+if ASYNC:
+    in_background(loop.run_forever)
+in_background(read_commands)
+emit("ready")
+signal.sigwait([signal.SIGTERM])
+call(jobs.close)
+call(election.close)

@@ -1,0 +1,40 @@
+"""Calls the schedule and the decisions of the Python library. job_programs.py has the protocol."""
+import sys
+
+from election_agent import ElectionError
+from election_agent._job_plan import Plan, Run, Wait
+from election_agent._job_record import format_record, parse_record
+from election_agent._schedule import Schedule
+
+
+class Commands:
+    def times(self, seconds, text):
+        schedule = Schedule(text)
+        return schedule.latest(int(seconds)), schedule.next(int(seconds))
+
+    def add(self, now, text, zone, host, attempts):
+        self.plan = Plan(Schedule(text, zone or None), host, int(attempts), int(now))
+        return "added", self.plan.schedule.text
+
+    def decide(self, now, text):
+        decision = self.plan.decide(parse_record(text) if text else None, int(now))
+        if isinstance(decision, Wait):
+            return "wait", decision.until
+        if isinstance(decision, Run):
+            self.run = decision
+        return type(decision).__name__.lower(), format_record(decision.record)
+
+    def finish(self, now, result, duration, candidate):
+        return "finished", format_record(self.plan.finish(self.run, result, int(duration), candidate, int(now)))
+
+    def pause(self, now):
+        return "pause", self.plan.pause(int(now))
+
+
+commands = Commands()
+for line in sys.stdin:
+    name, *arguments = line.rstrip("\n").split("\t")
+    try:
+        print(*getattr(commands, name)(*arguments), sep="\t")
+    except ElectionError as error:
+        print("error", error, sep="\t")

@@ -1,0 +1,395 @@
+"""Jobs with real agents and stores. Most tests count the completed runs at the end, after every replica has closed its jobs."""
+import contextlib
+import functools
+import json
+import os
+import signal
+import sys
+import time
+
+import pytest
+
+import job_programs
+from harness import sdk
+from harness.agent import BUILD, wait_for
+from harness.alerts import Recording
+from harness.electctl import Electctl
+from harness.postgres import Postgres
+from harness.previous import released
+from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
+from scenario import TERM
+
+LANGUAGES = job_programs.languages("replica")
+every_language = pytest.mark.parametrize("language", LANGUAGES)
+with_asyncio = pytest.mark.parametrize("language", [*LANGUAGES, "asyncio"])
+thorough = pytest.mark.thorough
+MINUTE_TERM = 60000  # expires only when the test moves the agent's clock
+
+
+@pytest.fixture
+def start(bare_rig, language):
+    return functools.partial(start_replica, bare_rig, language)
+
+
+def owed(agent, *jobs, seconds=-1):
+    """Registers jobs whose time comes in this many seconds, and returns their slot."""
+    slot = Slot(seconds if seconds > 0 else seconds - 5)
+    for job in jobs or ["report"]:
+        store_checkpoint(agent, job, slot.record())
+    return slot
+
+
+def completions(replicas, job="report"):
+    """Closes the jobs of the live replicas, which waits for their runs."""
+    for replica in replicas:
+        if replica.running():
+            replica.ask("close", "closed")
+    return sorted(at for replica in replicas for at in replica.times("completed", job))
+
+
+def has_result(agent, *attempt, job="report"):
+    wait_for(lambda: last_attempt(agent, job)[:len(attempt)] == attempt, f"the attempt {attempt} of {job}")
+
+
+def is_vacant(agent, job="report"):
+    return agent.json("GET", f"/election/default/{job}")[0] == 404
+
+
+def has_checked(replica):
+    wait_for(lambda: replica.ask("status")["store_reached"], "the replica to read a record")
+
+
+def last_error(replica, job="report"):
+    return replica.ask("status")["jobs"][job]["last_error"] or ""
+
+
+def listed(agent):
+    return {row["election"]: row for row in Electctl(agent).json("jobs")[1]["jobs"]}
+
+
+# --- healthy runs ---
+
+
+@with_asyncio
+def test_each_time_runs_once_and_silently(bare_rig, start):
+    replicas = [start(name) for name in "ab"]
+    later = Slot(3600)
+    for replica in replicas:
+        replica.add("report", "@every 1s", "checkpoint").add("later", later.schedule)
+        assert not replica.ask("status")["store_reached"]
+        replica.supervise()
+    wait_for(lambda: sum(len(replica.times("completed")) for replica in replicas) >= 2 and checkpoint(bare_rig.agent, "later"), "two runs")
+    status = replicas[0].ask("status")
+    assert status["running"] and status["jobs"]["later"] == {"next_time": later.at, "last_error": None}
+
+    times = completions(replicas)
+    assert len(times) == len(set(times)) == sum(len(replica.all("after_run")) for replica in replicas)
+    assert completions(replicas, "later") == [] and [replica.messages for replica in replicas] == [[], []]
+    assert not replicas[0].ask("status")["running"] and is_vacant(bare_rig.agent) and is_vacant(bare_rig.agent, "later")
+    jobs = listed(bare_rig.agent)
+    assert {name: (row["state"], row["schedule"]) for name, row in jobs.items()} == {"report": ("ok", "@every 1s"), "later": ("ok", later.schedule)}
+    assert json.loads(checkpoint(bare_rig.agent))["invoked_at"].startswith(time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(times[-1])))
+    assert jobs["report"]["last_success"]["host"] in ("a", "b") and jobs["later"]["last_success"]["host"] == ""
+
+
+@every_language
+def test_local_runs_jobs_and_add_rejects_invalid_ones(start):
+    replica = start("a", "local://", after_run="fail").add("report", "@every 1s")
+    for arguments, cause in (("report return 0 0 @daily", '"report" has already been added'), ("other return 0 0 0 0 2 * * ?", "seconds field"),
+                             ("other return -1 0 @daily", "attempts"), ("other return 0 -1 @daily", "timeout")):
+        assert cause in replica.ask(f"add {arguments}", "error")["message"]
+    replica.supervise()
+    assert "already running" in replica.ask("add other return 0 0 @daily", "error")["message"]
+    replica.wait_for(lambda: len(replica.times("completed")) >= 2, "two runs")
+    times = completions([replica])
+    assert len(times) == len(set(times)) and "cannot clean up" in replica.output and last_error(replica) == ""
+
+
+def on_store(rig, stack, store):
+    if store == "redis":
+        return rig.cluster(1)[0]
+    if store == "postgresql":
+        agent = rig.new_agent(DRIVER=None, STORE=stack.enter_context(Postgres()).start().url())
+    elif store == "kubernetes":
+        sys.path.append(str(sdk.ROOT / "tests/kube"))
+        from apiserver import kubeconfig
+        from kubeapi import KubeApi
+
+        config = rig.directory / "kubeconfig"
+        config.write_text(json.dumps(kubeconfig(stack.enter_context(contextlib.closing(KubeApi())), None, None)))
+        agent = rig.new_agent(DRIVER="kubernetes", KUBE_IN_CLUSTER="false", KUBE_CONFIG=config)
+    else:
+        agent = rig.new_agent(DRIVER="embedded")
+        if store != "embedded":
+            agent.program = released("election-agent", store)
+    stack.callback(agent.stop)
+    return agent.start()
+
+
+@thorough
+@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", "4864f631"])
+def test_a_job_moves_between_languages_on_every_store(bare_rig, store):
+    """Each language reads the record of the one before it."""
+    with contextlib.ExitStack() as stack:
+        agent, times = on_store(bare_rig, stack, store), []
+        replicas = [start_replica(bare_rig, language, language, agent.url, term=15000) for language in [*LANGUAGES, "asyncio"]]
+        for replica in replicas:
+            replica.add("report", "@every 1s").supervise().expect("completed")
+            times += completions([replica])
+            assert last_attempt(agent) == ("succeeded", 0, 1, replica.options["name"]) and listed(agent)["report"]["state"] == "ok"
+        assert len(times) == len(set(times))
+
+
+@thorough
+@every_language
+def test_a_job_can_also_be_in_a_crontab(bare_rig, start):
+    agent, hour_ago = bare_rig.agent, time.gmtime(time.time() - 3600)
+    schedule = f"CRON_TZ=UTC {hour_ago.tm_min} {hour_ago.tm_hour} * * *"
+
+    def cron(job, script):
+        return Electctl(agent).run("run", job, f"--schedule={schedule}", "--", "sh", "-c", script)
+
+    assert cron("done", "true")[0] == 0 and cron("failed", "exit 3")[0] == 3
+    replica = start("a").add("done", schedule).add("failed", schedule).supervise()
+    has_result(agent, "succeeded", 0, 2, "a", job="failed")
+    assert len(completions([replica], "failed")) == 1 and completions([replica], "done") == []
+    assert cron("failed", "echo repeated") == (0, "", "")
+
+
+# --- faults of replicas ---
+
+
+@thorough
+@every_language
+def test_replicas_that_are_killed_stopped_or_paused_before_a_run_do_not_affect_it(bare_rig, start):
+    slot = owed(bare_rig.agent, "report", "resumed", seconds=3600)
+    killed, stopped, paused, survivor = replicas = [start(name) for name in "abcd"]
+    paused.add("resumed", slot.schedule)  # shows when this replica has noticed the time
+    for replica in replicas:
+        has_checked(replica.add("report", slot.schedule).add(f"tick-{replica.pid}", "@every 1s").supervise())  # keeps the timer awake
+    killed.kill()
+    stopped.signal(signal.SIGTERM)
+    stopped.ended()
+    paused.pause()
+    for replica in paused, survivor:
+        replica.send(f"skew {(slot.at - int(time.time())) * 1000}")
+    has_result(bare_rig.agent, "succeeded", 0, 1, "d")
+    paused.go_on()
+    has_result(bare_rig.agent, "succeeded", job="resumed")
+    assert completions(replicas) == [slot.at]
+
+
+@thorough
+@every_language
+def test_a_run_is_repeated_after_kill_9(bare_rig, clock, start):
+    slot = owed(bare_rig.agent)
+    first, second = (start(name, term=MINUTE_TERM) for name in "ab")
+    first.add("report", slot.schedule, "gate").supervise().expect("started")
+    has_checked(second.add("report", slot.schedule).supervise())
+    assert listed(bare_rig.agent)["report"]["state"] == "running"
+    first.kill()
+    assert second.all("started") == []
+    clock.jump(MINUTE_TERM / 1000)
+    has_result(bare_rig.agent, "succeeded", 0, 2, "b")
+    assert completions([first, second]) == [slot.at]
+
+
+@thorough
+@every_language
+def test_the_only_replica_makes_up_for_a_time_at_which_it_was_down(bare_rig, start):
+    slot = Slot(-100)
+    before = start("a", skew=-3600000).add("report", slot.schedule).supervise()
+    wait_for(lambda: checkpoint(bare_rig.agent), "the registration")
+    assert completions([before]) == []
+    after = start("a", exact_name=1).add("report", slot.schedule).add("new", slot.schedule).supervise()
+    has_result(bare_rig.agent, "succeeded", 0, 1, "a")
+    wait_for(lambda: checkpoint(bare_rig.agent, "new"), "the registration")
+    assert completions([after]) == [slot.at] and completions([after], "new") == []
+
+
+@thorough
+@every_language
+def test_clocks_that_are_ahead_or_behind_do_not_repeat_a_run(bare_rig, start):
+    replicas = [start("ahead", skew=4000), start("behind", skew=-4000)]
+    slot = Slot(-2)
+    for job in "report", "ahead", "behind":
+        store_checkpoint(bare_rig.agent, job, slot.record())
+    for replica in replicas:  # a job of its own shows when a replica has reached the time
+        replica.add("report", slot.schedule).add(replica.options["name"], slot.schedule).supervise()
+    for job in "report", "ahead", "behind":
+        has_result(bare_rig.agent, "succeeded", job=job)
+    assert completions(replicas) == [slot.at]
+
+
+@with_asyncio
+def test_a_job_that_fails_on_one_replica_completes_on_another(bare_rig, start):
+    slot = owed(bare_rig.agent, "report", "panics")
+    *workers, healthy = (start(name) for name in ("broken", "broken", "healthy"))
+    for worker in workers:
+        worker.add("report", slot.schedule, "fail").add("panics", slot.schedule, "panic").supervise()
+    healthy.add("report", slot.schedule).add("panics", slot.schedule)
+    for job in "report", "panics":
+        has_result(bare_rig.agent, "failed", 1, job=job)
+    healthy.supervise()
+    for job in "report", "panics":
+        has_result(bare_rig.agent, "succeeded", job=job)
+    assert completions([*workers, healthy]) == completions([*workers, healthy], "panics") == [slot.at]
+    assert any("out of paper" in last_error(worker) and "job failed; it will be retried" in worker.output for worker in workers)
+
+
+@thorough
+@with_asyncio
+def test_a_timeout_cancels_a_run_and_ends_a_process_that_hangs(bare_rig, clock, start):
+    slot = owed(bare_rig.agent, "report", "slow")
+    healthy, hung = start("healthy"), start("hung", term=TERM)
+    healthy.add("report", slot.schedule).add("slow", slot.schedule, "gate", attempts=1, timeout=100)
+    hung.add("report", slot.schedule, "read", timeout=100).supervise()
+    assert hung.ended() in (70, -signal.SIGKILL) and last_attempt(bare_rig.agent)[0] == "running"
+    clock.jump(TERM / 1000)
+    healthy.supervise()
+    has_result(bare_rig.agent, "succeeded")
+    has_result(bare_rig.agent, "timeout", 124, 1, job="slow")
+    assert completions([hung, healthy]) == [slot.at] and completions([healthy], "slow") == []
+    assert "job failed; no attempts left" in healthy.output and "watchdog limit" in last_error(healthy, "slow")
+
+
+# --- closing ---
+
+
+@thorough
+@pytest.mark.timed
+@every_language
+def test_sigterm_waits_for_a_run_that_is_longer_than_a_term_also_through_a_launcher(bare_rig, start):
+    with Postgres() as database:
+        url = database.start().url()
+        agent = bare_rig.new_agent(DRIVER=None, STORE=url).start()
+        slot = owed(agent, "direct", "launched")
+        # Like npm, the launcher forwards the signal and exits. A background command keeps stdin only through another descriptor.
+        launcher = ["sh", "-c", 'exec 3<&0; "$@" <&3 & trap "kill $!; exit" TERM; wait', "sh"]
+        under_exec = [BUILD / "election-agent", "exec", f"--store={url}", "--"]
+        stopping = {"direct": start("a", "unused", under_exec, term=TERM), "launched": start("b", "unused", under_exec + launcher, term=TERM)}
+        other = start("c", agent.url, term=TERM)
+        try:
+            for job, replica in stopping.items():
+                replica.add(job, slot.schedule, "gate").supervise().expect("started")
+                other.add(job, slot.schedule)
+            other.supervise()
+            for replica in stopping.values():
+                replica.signal(signal.SIGTERM)
+            time.sleep(TERM / 1000 + 1)
+            for job, replica in stopping.items():
+                replica.send("open")
+                has_result(agent, "succeeded", 0, 1, replica.options["name"], job=job)
+                replica.ended()
+                assert completions([replica, other], job) == [slot.at]
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(stopping["launched"].pid, signal.SIGKILL)
+        agent.stop()
+
+
+@with_asyncio
+def test_close_cancels_a_run_only_after_its_timeout(bare_rig, start):
+    agent = bare_rig.agent
+    slot = owed(agent, "report", "closes")
+    replica = start("a").add("report", slot.schedule, "gate").supervise()
+    replica.expect("started")
+    began = time.monotonic()
+    replica.ask("close 300", "closed")
+    assert time.monotonic() - began >= 0.3 and last_attempt(agent) == ("aborted", 75, 1, "a") and is_vacant(agent)
+
+    start("b").add("closes", slot.schedule, "close").supervise()
+    has_result(agent, "succeeded", 0, 1, job="closes")
+
+
+@thorough
+@pytest.mark.timed
+@every_language
+def test_a_waiting_candidate_does_not_preempt_a_run(bare_rig, start):
+    agent, slot = bare_rig.agent, owed(bare_rig.agent)
+    replica = start("a", term=TERM).add("report", slot.schedule, "gate").supervise()
+    replica.expect("started")
+    assert not agent.json("POST", "/election/default/report", {"candidate": "preferred", "term": 60000, "priority": 0, "wait": TERM // 2})[1]["elected"]
+    replica.send("open")
+    has_result(agent, "succeeded", 0, 1)
+
+
+# --- faults of the store ---
+
+
+@thorough
+@every_language
+def test_a_database_crash_before_and_during_a_run(bare_rig, clock, start):
+    with Postgres() as database:
+        agent = bare_rig.new_agent(DRIVER=None, STORE=database.start().url()).start()
+        slot = owed(agent)
+        replicas = [start(name, agent.url, term=15000).add("report", slot.schedule, "gate") for name in "ab"]
+        database.crash()
+        for replica in replicas:
+            replica.supervise()
+        wait_for(lambda: "hold-off" in last_error(replicas[0]), "the hold-off")
+        clock.wait_for(lambda: checkpoint(agent), "the hold-off to end")
+        wait_for(lambda: any(replica.all("started") for replica in replicas), "the run to start")
+        database.crash()
+        for replica in replicas:
+            replica.send("open")
+        has_result(agent, "succeeded", 0, 1)
+        assert completions(replicas) == [slot.at]
+        assert replicas[0].output.count("hold-off") <= 4, "the same cause is logged for each request"
+        agent.stop()
+
+
+@thorough
+@every_language
+def test_the_result_is_written_again_after_an_outage(bare_rig, start):
+    bare_rig.agent = agent = bare_rig.new_agent(DRIVER="embedded").start()
+    slot = owed(agent)
+    replica = start("a").add("report", slot.schedule, "gate").supervise()
+    replica.expect("started")
+    agent.stop()
+    replica.send("open")
+    replica.logs("request to agent failed")
+    agent.start()
+    has_result(agent, "succeeded", 0, 1)
+    assert completions([replica]) == [slot.at] and is_vacant(agent)
+
+
+@every_language
+def test_a_foreign_checkpoint_or_election_is_reported_and_left_alone(bare_rig, start):
+    agent, slot = bare_rig.agent, Slot(-10)
+    texts = {"foreign": "page 41", "damaged": slot.record()[:-1] + ', "invoked_at": "2099-01-01T00:00:00.000Z"}'}
+    replica = start("a", term=1000)
+    for job, text in texts.items():
+        store_checkpoint(agent, job, text)
+        replica.add(job, "@every 1s")
+    assert agent.json("POST", "/election/default/shared", {"candidate": "other", "term": LONG_TERM})[1]["elected"]
+    replica.add("shared", "@every 1s").supervise()
+    wait_for(lambda: "another election may have its name" in last_error(replica, "shared"), "the report")
+    replica.logs("job cannot run", 3)
+    for job, text in texts.items():
+        assert "not a job record" in last_error(replica, job) and checkpoint(agent, job) == text
+    assert replica.all("started") == [] and len(replica.messages) == 3 and "page 41" not in replica.output
+
+
+# --- alerts ---
+
+
+@thorough
+@every_language
+def test_alerts_fire_for_jobs_that_hang_fail_or_have_no_replica(bare_rig, clock, start):
+    agent = bare_rig.agent
+    slot = owed(agent, "healthy", "hangs", "fails", "abandoned")
+    replica = start("a").add("healthy", slot.schedule).add("hangs", slot.schedule, "deaf").add("fails", slot.schedule, "fail", attempts=1).supervise()
+    for job, result in ("healthy", "succeeded"), ("hangs", "running"), ("fails", "failed"):
+        has_result(agent, result, job=job)
+
+    def alerts(state):
+        clock.wait_for(lambda: agent.metric("election_agent_job_state", election="fails", state=state), "the agent to list the jobs", 300, step=15)
+        recording = Recording(clock, bare_rig.directory, agent)
+        recording.repeat(360)
+        return [alert for alert in recording.firing() if alert.startswith("ElectionJob")]
+
+    assert alerts("failed") == ["ElectionJobFailed fails"]
+    clock.jump(slot.interval // 2)
+    assert alerts("overdue") == [f"ElectionJobOverdue {job}" for job in ("abandoned", "fails", "hangs")]
+    assert replica.times("completed", "hangs") == []

@@ -1,0 +1,87 @@
+"""The behavior of Jobs and the watchdog that only Python has."""
+from job_programs import Slot, last_attempt, store_checkpoint
+from scenario import python_program
+
+
+def run(rig, code, **variables):
+    program = python_program(rig, code, **variables)
+    assert program.ended(60) == 0, program.output
+    return program.output
+
+
+def test_a_coroutine_that_nobody_awaits_is_not_a_success(bare_rig):
+    output = run(bare_rig, """
+        async def report(lease, at):
+            pass
+        jobs = Jobs(after_run=lambda: jobs.close())
+        try:
+            jobs.add("report", "@every 1s", report)
+        except TypeError as error:
+            print(error)
+        jobs.add("report", "@every 1s", lambda lease, at: report(lease, at))
+        jobs.run()
+    """)
+    assert output.count("use AsyncJobs") >= 2 and last_attempt(bare_rig.agent)[:2] == ("failed", 1)
+
+
+def test_canceling_run_waits_for_a_coroutine_but_the_end_of_the_loop_aborts_it(bare_rig):
+    slot = Slot(-10)
+    for job in "waited", "aborted":
+        store_checkpoint(bare_rig.agent, job, slot.record())
+    output = run(bare_rig, f"""
+        async def clean_up():
+            print("cleaned up")
+
+        async def main():
+            async def cancel(lease, at):
+                task.cancel()
+                await asyncio.sleep(0.2)
+            jobs = AsyncJobs(after_run=clean_up)
+            jobs.add("waited", "{slot.schedule}", cancel)
+            task = asyncio.create_task(jobs.run())
+            await asyncio.wait([task])
+
+            started, jobs = asyncio.Event(), AsyncJobs()
+            jobs.add("aborted", "{slot.schedule}", lambda lease, at: hang(started))
+            jobs.supervise()
+            await started.wait()
+
+        async def hang(started):
+            started.set()
+            await asyncio.sleep(600)
+
+        asyncio.run(main())
+    """)
+    assert [last_attempt(bare_rig.agent, job)[0] for job in ("waited", "aborted")] == ["succeeded", "aborted"] and "cleaned up" in output
+
+
+def test_the_scheduled_time_is_in_the_zone_and_utc_needs_no_zone_data(bare_rig):
+    store_checkpoint(bare_rig.agent, "report", '{"job":{"schedule":"CRON_TZ=Asia/Tokyo 0 2 * * *","due_at":"2020-01-01T00:00:00.000Z"}}')
+    output = run(bare_rig, """
+        import sys, zoneinfo
+        jobs = Jobs(after_run=lambda: jobs.close())
+        jobs.add("report", "0 2 * * *", lambda lease, at: print(at.isoformat()), zone="Asia/Tokyo")
+        jobs.run()
+
+        zoneinfo.reset_tzpath([])
+        sys.modules["tzdata"] = None
+        Jobs().add("report", "@daily", print, zone="UTC")
+        try:
+            Jobs().add("report", "@daily", print, zone="Europe/Berlin")
+        except ConfigError as error:
+            print(error)
+    """)
+    assert "T02:00:00+09:00" in output and "install tzdata" in output
+
+
+def test_run_ends_with_an_error_after_the_watchdog_has_fired(bare_rig):
+    output = run(bare_rig, """
+        def work(lease):
+            with lease.watchdog(0.01):
+                lease.wait()
+        try:
+            Election("job", term=600).run(work)
+        except TimeoutError as error:
+            print("run failed:", error)
+    """)
+    assert "run failed: work exceeded its watchdog limit of 0.01 s" in output and bare_rig.lease() is None

@@ -1,0 +1,114 @@
+"""lease.watchdog. A process that must not exit has a long grace period, so that a busy machine does not end it."""
+import functools
+import signal
+import time
+
+import pytest
+
+import job_programs
+from harness.agent import wait_for
+from job_programs import start_replica
+
+LANGUAGES = job_programs.languages("replica")
+every_language = pytest.mark.parametrize("language", LANGUAGES)
+with_asyncio = pytest.mark.parametrize("language", [*LANGUAGES, "asyncio"])
+FIRED = "work exceeded its watchdog limit"
+THIRTY_DAYS = 30 * 86400 * 1000
+MINUTE_TERM = 60000
+
+
+@pytest.fixture
+def start(bare_rig, language):
+    return functools.partial(start_replica, bare_rig, language)
+
+
+def lead(replica):
+    return replica.ask("lead", "leading")["token"]
+
+
+def leader_token(agent):
+    return int(agent.json("GET", "/election/work")[1].get("token", 0))
+
+
+@with_asyncio
+def test_a_step_within_its_limit_keeps_the_lease(bare_rig, start):
+    replica = start("a", grace=100)
+    token = lead(replica)
+    replica.ask(f"step {THIRTY_DAYS} gate", "stepping")
+    time.sleep(0.2)  # time for a timer that has overflowed to fire
+    assert replica.ask("open", "stepped")["valid"]
+    assert replica.ask("step 1000 return", "stepped")["valid"]
+    time.sleep(1.3)  # idle time does not count
+    assert replica.running() and leader_token(bare_rig.agent) == token and FIRED not in replica.output
+
+
+@pytest.mark.thorough
+@every_language
+def test_a_step_that_fails_disarms_the_watchdog(start):
+    replica = start("a", grace=100)
+    lead(replica)
+    for action in "fail", "panic":
+        replica.ask(f"step 1000 {action}", "leading")
+    assert replica.ask("failures")["count"] == 2 and FIRED not in replica.output
+
+
+@with_asyncio
+def test_a_step_that_stops_in_the_grace_period_is_a_failure_of_the_work(start):
+    replica = start("a")
+    token = lead(replica)
+    assert not replica.ask("step 50 gate", "stepped")["valid"]
+    assert replica.expect("leading")["token"] > token and replica.ask("failures")["count"] == 1
+    replica.logs(FIRED)
+
+
+@pytest.mark.thorough
+@every_language
+def test_the_lease_is_held_until_the_step_ends_and_a_pause_does_not_use_up_the_grace_period(bare_rig, start):
+    replica = start("a", grace=2000)
+    token = lead(replica)
+    replica.ask("step 2000 deaf", "stepping")
+    replica.pause()
+    time.sleep(4.2)  # the limit and the grace period
+    replica.go_on()
+    replica.expect("canceled")
+    assert leader_token(bare_rig.agent) == token
+    assert not replica.ask("open", "stepped")["valid"]
+    assert replica.expect("leading")["token"] > token
+
+
+@pytest.mark.parametrize("action", ["read", *(pytest.param(action, marks=pytest.mark.thorough) for action in ("deaf", "block_log"))])
+@every_language
+def test_hung_work_ends_its_process_before_a_successor_starts(bare_rig, clock, start, language, action):
+    hung, successor = start("a", term=MINUTE_TERM, grace=500), start("b", term=MINUTE_TERM)
+    token = lead(hung)
+    successor.send("lead")
+    hung.send(f"step 50 {action}")
+    assert hung.ended() == (-signal.SIGKILL if language == "typescript" else 70), hung.output
+    assert hung.all("stepped") == successor.all("leading") == [] and leader_token(bare_rig.agent) == token
+    if action == "read":
+        assert FIRED in hung.output
+        assert language == "typescript" or "perform" in hung.output, "no stack shows the function that hangs"
+    clock.jump(MINUTE_TERM / 1000)
+    assert successor.expect("leading")["token"] > token
+
+
+@pytest.mark.thorough
+@every_language
+def test_the_watchdog_stays_armed_after_another_cancellation(start):
+    replica = start("a", grace=100)
+    lead(replica)
+    replica.ask("step 1000 deaf", "stepping")
+    replica.signal(signal.SIGTERM)
+    assert replica.ended() in (70, -signal.SIGKILL)
+
+
+@every_language
+def test_local_and_constructed_leases_never_end_the_process(start):
+    replica = start("a", "local://", grace=10)
+    lead(replica)
+    replica.send("step 10 deaf")
+    replica.send("constructed 10 deaf")
+    wait_for(lambda: len(replica.all("canceled")) == 2 or not replica.running(), "both cancellations")
+    time.sleep(0.3)  # longer than the grace period
+    replica.send("open")
+    assert [replica.expect("stepped")["valid"] for _ in range(2)] == [False, False]
