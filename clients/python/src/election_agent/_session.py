@@ -26,7 +26,7 @@ _MAX_WAIT_MARGIN = 5.0
 _MAX_WAITED = 3600.0
 _MIN_STARTUP_ATTEMPTS = 3  # one address may stand for several agents
 WORST_PRIORITY = 1_000_000  # takes a vacant election, but preempts nobody
-_NO_LEASE = 1  # a fencing token that no lease has
+_NO_LEASE = 2**53 - 1  # a fencing token that no lease has; on Kubernetes, tokens start at 1
 
 
 class Health:
