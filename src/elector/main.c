@@ -10,6 +10,7 @@
 
 #include "base/fd.h"
 #include "base/log.h"
+#include "base/secret.h"
 #include "elector/elector.h"
 #include "elector/version.h"
 
@@ -32,6 +33,7 @@ static int print_output(struct buf *text)
 int main(int argc, char **argv)
 {
     (void)fd_hold_standard();
+    argv = secret_hide_arguments(argc, argv);
     static struct options options;
     struct error error = ERROR_NONE;
     struct buf text = BUF_EMPTY;

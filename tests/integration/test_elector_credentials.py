@@ -35,6 +35,14 @@ def test_the_token_comes_from_the_environment_and_is_not_logged(agents, elector,
     assert "s3cret" not in "".join(elector.log)
 
 
+def test_a_token_in_the_arguments_is_hidden_from_the_process_list(agents, elector, tokens):
+    agent = agents(AUTH_TOKENS_FILE=tokens).start()
+    elector.run(*ELECTOR, f"--agent={agent.url}", "--bearer=s3cret")
+    wait_for_line(elector, "this pod is the leader")
+    with open(f"/proc/{elector.pid}/cmdline") as arguments:
+        assert "s3cret" not in arguments.read()
+
+
 def test_rotated_certificate_and_token_files_apply_without_a_restart(secure, pki, elector, tokens, tmp_path):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt", AUTH_TOKENS_FILE=tokens).start()
 
