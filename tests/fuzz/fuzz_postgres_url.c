@@ -46,7 +46,7 @@ static void check_any_text(const char *text)
         require(error.code == EA_CONFIG && !str_has_control(str_of(error.text)));
     }
     pg_url_fini(&url);
-    pg_failure_of_login(&failure, text, true); /* as a server's message */
+    pg_failure_of_login(&failure, text); /* as a server's message */
     require(!str_has_control(str_of(failure.text)));
 }
 

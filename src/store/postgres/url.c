@@ -68,7 +68,7 @@ const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword
     return NULL;
 }
 
-static bool looks_like_parameter(struct str name)
+static bool is_plausible_name(struct str name)
 {
     bool plain = name.n >= 3;
     for (size_t i = 0; i < name.n && plain; i++) {
@@ -85,7 +85,7 @@ static bool looks_like_parameter(struct str name)
  */
 static bool can_print(struct str name, bool after_password)
 {
-    return !after_password || (looks_like_parameter(name) && name.p[0] >= 'a' && name.p[0] <= 'z');
+    return !after_password || (is_plausible_name(name) && name.p[0] >= 'a' && name.p[0] <= 'z');
 }
 
 static enum err reject(struct str name, bool printable, const char *problem, struct error *error)
@@ -134,7 +134,7 @@ static struct str swallowed_name(struct str *value)
 /* Returns true if a parameter that libpq does not know can be ignored with a warning. */
 static bool can_ignore(struct str name, struct str value, bool after_password)
 {
-    bool critical = pg_parameter_is_critical(name) || (after_password && !looks_like_parameter(name));
+    bool critical = pg_parameter_is_critical(name) || (after_password && !is_plausible_name(name));
     for (struct str inner; !critical && (inner = swallowed_name(&value)).n > 0;) {
         critical = pg_parameter_is_critical(inner);
     }
