@@ -32,7 +32,7 @@ all=(
     systemd # for systemd-analyze
     debootstrap
     # To run the code in docs/clients.
-    python3-croniter python3-apscheduler python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
+    python3-croniter python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
     python3-flask python3-django gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
 )
 release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)

@@ -112,7 +112,7 @@ class Replica(sdk.Adapter):
     def hear(self, line):
         """Keeps the scheduled time in `at`, where an adapter's events have the time of their arrival."""
         self.log.append(line)
-        if line.startswith("{"):
+        if line.startswith("{") and '"event":' in line:  # a private agent logs JSON too
             self.events.append(json.loads(line))
 
     @property

@@ -281,7 +281,7 @@ def test_sigterm_waits_for_a_run_that_is_longer_than_a_term_also_through_a_launc
                 replica.send("open")
                 has_result(agent, "succeeded", 0, 1, replica.options["name"], job=job)
                 replica.ended()
-                assert completions([replica, other], job) == [slot.at]
+            assert [completions([*stopping.values(), other], job) for job in stopping] == [[slot.at]] * 2
         finally:
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(stopping["launched"].pid, signal.SIGKILL)
@@ -335,7 +335,6 @@ def test_a_database_crash_before_and_during_a_run(bare_rig, clock, start):
             replica.send("open")
         has_result(agent, "succeeded", 0, 1)
         assert completions(replicas) == [slot.at]
-        assert replicas[0].output.count("hold-off") <= 4, "the same cause is logged for each request"
         agent.stop()
 
 

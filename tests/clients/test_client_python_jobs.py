@@ -85,3 +85,30 @@ def test_run_ends_with_an_error_after_the_watchdog_has_fired(bare_rig):
             print("run failed:", error)
     """)
     assert "run failed: work exceeded its watchdog limit of 0.01 s" in output and bare_rig.lease() is None
+
+
+def test_the_countdown_of_a_hold_off_is_logged_once(bare_rig):
+    output = run(bare_rig, """
+        import logging
+        from election_agent._log import FailureLog, Log
+        failures = FailureLog(Log(logging.getLogger(), "job"))
+        for left in 900, 800:
+            failures.failed(UnavailableError(f"election is in its hold-off; retry in {left} ms"))
+    """)
+    assert output.count("request to agent failed") == 1 and "retry in 900 ms" in output
+
+
+def test_a_fork_is_reported_and_the_child_runs_no_job(bare_rig):
+    output = run(bare_rig, """
+        import os
+        jobs = Jobs()
+        jobs.add("report", "@yearly", print)
+        jobs.supervise()
+        if os.fork() == 0:
+            print("running in the child:", jobs.status().running, flush=True)
+            jobs.close()
+            os._exit(0)
+        os.wait()
+        jobs.close()
+    """)
+    assert "process forked" in output and "running in the child: False" in output

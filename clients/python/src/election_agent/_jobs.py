@@ -173,9 +173,9 @@ class BaseJobs:
     ) -> Future[None]:
         """Start the timer. The result is complete when the timer has ended."""
         with self._lock:
-            if self._pid is not None and not self._closed.is_set:
+            if self._pid is not None and not self._finished.is_set:
                 raise RuntimeError("the jobs are already running")
-            self._pid = self._pid or os.getpid()
+            self._pid = os.getpid()
         result: Future[None] = Future()
         result.set_running_or_notify_cancel()
         if self._closed.is_set:
