@@ -101,7 +101,7 @@ def test_a_slow_server_is_kept(primary, on, proxy, clock, other):  # noqa: F811
             former.sql("CHECKPOINT")  # the checkpointer publishes the setting
         second.flowing.set()
         logins = len(second.sockets)
-        slow.hold = lambda data: b"SET TRANSACTION" in data and clock.sleep(2)
+        slow.hold = lambda data: b"SET LOCAL" in data and clock.sleep(2)
         clock.wait_for(lambda: len(second.sockets) > logins, "the search")
         clock.advance(8)
         slow.hold = lambda data: None

@@ -3,7 +3,9 @@
  * connection and the queued operations. Everything here runs on worker thread 0.
  *
  *   postgres.c    the store's operations and the engine's back end
- *   session.c     the order of messages to the server, epochs, and the change feed
+ *   session.c     the order of messages to the server, and epochs
+ *   ddl.c         the creation and upgrade of the tables
+ *   feed.c        the change feed
  *   reconnect.c   the choice of a server, backoff and time limits
  *   search.c      the search for another primary while a server does not respond
  *   timeline.c    the rejection of a primary that has been replaced
@@ -19,7 +21,8 @@
 #include "store/postgres/sql.h"
 #include "store/record/backend.h"
 
-#define PG_BATCH_MAX 100
+#define PG_BATCH_MAX            100
+#define PG_STANDBY_STATE_PREFIX "memo/"
 
 /*
  * A row's version: the transaction ID and time of its write, and the epoch (a period without lost commits).
@@ -78,6 +81,7 @@ enum pg_message {
     PG_UPGRADE,
     PG_NEW_EPOCH,
     PG_POLL,
+    PG_QUICK_POLL,
     PG_BATCH
 };
 
@@ -110,15 +114,24 @@ struct postgres {
     unsigned denied_catalogs;                                        /* see pg_inspect_omit() */
     bool session_is_shared; /* a pooler that the inspection cannot detect, such as Pgpool-II, was noticed */
     bool upgrade_tried;
-    bool polled;   /* a poll has succeeded on this connection in the current epoch */
-    bool verified; /* a write and a poll have succeeded on this connection */
-    bool poll_due;
+    bool polled;         /* a poll has succeeded on this connection in the current epoch */
+    bool verified;       /* a write and a poll have succeeded on this connection */
+    bool poll_due;       /* a change is known, so the next poll is a full one */
+    bool quick_poll_due; /* the polling interval has elapsed */
+    uint64_t busy_polls; /* consecutive full polls that found changes */
+    struct mono full_poll_at;
     /*
      * The server's transaction snapshot at the last poll. The next poll fetches the rows written since that
      * snapshot. If this field is NULL, the next poll fetches all elections.
      */
     char *snapshot;
     struct mono sweep_at;
+    /* The standby state that was last read or written. It is current until the feed shows a change. */
+    struct {
+        bool is_current;
+        uint64_t name_hash;
+        char text[STORE_STANDBY_STATE_BYTES];
+    } standby_state;
 
     struct pg_failure failure; /* why the store is unavailable; the text is empty while it is available */
     struct pg_failure
@@ -191,6 +204,22 @@ void pg_session_close(struct postgres *pg);
 void pg_session_wake(struct postgres *pg);
 /* Publishes pg->failure as the store's status. */
 void pg_session_report(struct postgres *pg);
+
+/* ddl.c */
+/* Appends the statements of PG_CREATE_TABLES or PG_UPGRADE. */
+void pg_ddl_add(struct postgres *pg, enum pg_message message);
+void pg_ddl_report_creation(const struct postgres *pg, PGresult *const *results, size_t n);
+/* True if PG_CREATE_TABLES failed because another process has just created the tables in another schema. */
+bool pg_ddl_lost_race(const struct pg_failure *failure);
+
+/* feed.c */
+void pg_feed_add_poll(struct postgres *pg);
+void pg_feed_add_quick_poll(struct postgres *pg);
+/* True if the next poll can be a quick one. */
+bool pg_feed_is_idle(const struct postgres *pg);
+/* These two functions process a response, and schedule the next poll. */
+void pg_feed_handle_poll(struct postgres *pg, const PGresult *rows, struct str snapshot);
+void pg_feed_handle_quick_poll(struct postgres *pg, const PGresult *rows);
 
 /* reconnect.c */
 void pg_reconnect_init(struct postgres *pg);

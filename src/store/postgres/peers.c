@@ -5,18 +5,19 @@
  *  message/KIND/NAME/ID        a message to other processes
  *  alive/KIND/NAME/CANDIDATE   a heartbeat with the candidate's priority; empty after the candidate has left
  *  alive//KIND/NAME/CANDIDATE  a waiting candidate's priority and term
- *  STANDBY_STATE_PREFIX NAME   the standby state of agents (store_sync_standby_state())
+ *  memo/NAME                   the standby state of agents (store_sync_standby_state())
  *  store/id                    the store ID, which is inserted once and never overwritten
  *
  * Messages are stored as rows because NOTIFY does not pass through a pooler. Waiting candidates use the
  * prefix "alive/" so that earlier releases, which delete old rows with that prefix, clean them up too.
  */
+#include "base/map.h"
 #include "store/postgres/internal.h"
 
 #define MESSAGE_SLOTS 4096
 /* The queue length at which new peer messages, heartbeats and candidate updates are dropped. */
 #define QUEUED_MAX            10000
-#define STANDBY_STATE_POLL_MS 1000
+#define STANDBY_STATE_POLL_MS 250 /* most of these reads need no query */
 
 struct live_candidate {
     char name[NAME_BYTES_MAX + 1];
@@ -284,12 +285,9 @@ void pg_load_store_id(struct postgres *pg)
 
 /* --- the agents' standby state --- */
 
-#define STANDBY_STATE_PREFIX "memo/"
-
 static void on_standby_state(struct postgres *pg, struct pg_op *op)
 {
     struct standby_state_request *standby_state = op->user;
-    standby_state->poll_ms = STANDBY_STATE_POLL_MS;
     standby_state->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
     (void)snprintf(standby_state->reason, sizeof standby_state->reason, "%s",
                    op->reason != NULL ? op->reason : "the status row is locked; retry");
@@ -299,14 +297,26 @@ static void on_standby_state(struct postgres *pg, struct pg_op *op)
             pg_unescape(op->n_rows > 0 ? pg_field(op->rows, op->first_row, PG_VALUE) : STR(""), &buffer);
         (void)snprintf(standby_state->text, sizeof standby_state->text, "%.*s", STR_ARG(text));
         buf_fini(&buffer);
+        pg->standby_state.name_hash = str_hash(str_of(standby_state->name), 0);
+        memcpy(pg->standby_state.text, standby_state->text, sizeof pg->standby_state.text);
     }
+    pg->standby_state.is_current = standby_state->err == EA_OK;
     standby_state->done(standby_state);
 }
 
 void pg_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
-    struct pg_op *op = pg_op_queue(postgres_of(store), standby_state->write ? PG_PUT : PG_NO_WRITE, false);
-    buf_add_str(&op->key, STR(STANDBY_STATE_PREFIX));
+    struct postgres *pg = postgres_of(store);
+    standby_state->poll_ms = STANDBY_STATE_POLL_MS;
+    if (!standby_state->write && pg->polled && pg->standby_state.is_current &&
+        pg->standby_state.name_hash == str_hash(str_of(standby_state->name), 0)) {
+        memcpy(standby_state->text, pg->standby_state.text, sizeof standby_state->text);
+        standby_state->err = EA_OK;
+        standby_state->done(standby_state);
+        return;
+    }
+    struct pg_op *op = pg_op_queue(pg, standby_state->write ? PG_PUT : PG_NO_WRITE, false);
+    buf_add_str(&op->key, STR(PG_STANDBY_STATE_PREFIX));
     pg_escape(&op->key, str_of(standby_state->name));
     pg_escape(&op->value, standby_state->write ? str_of(standby_state->text) : STR(""));
     op->read_bytes = op->key.n;

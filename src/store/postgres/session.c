@@ -7,7 +7,7 @@
  * The probe is a test write. It comes before the first poll, so that the store never loads records from a
  * server that cannot commit, such as a former primary.
  *
- * Every poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
+ * Every full poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
  * error starts the sequence again, after an SQL error on the same session (see connection.h).
  */
 #include <inttypes.h>
@@ -22,9 +22,6 @@
  * a load balancer may lead it to a new primary.
  */
 #define RETRY_SESSION_MS 5000
-#define POLL_US          INT64_C(250000)
-/* The pause between polls, as a multiple of the last poll's duration. */
-#define POLL_PAUSE_FACTOR 10
 
 /* clang-format off */
 /*
@@ -35,45 +32,17 @@
  */
 #define SETTINGS PG_OWN_ROLE "SET LOCAL client_min_messages = warning; SET LOCAL jit = off;" \
                  "SET LOCAL plan_cache_mode = force_generic_plan;"
-#define USE_INDEXES "SET LOCAL enable_seqscan = off;"
 
 static const char begin_sql[] =
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;" SETTINGS USE_INDEXES "SET LOCAL statement_timeout = $1;";
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;" SETTINGS PG_USE_INDEXES "SET LOCAL statement_timeout = $1;";
 
 static const char poll_sql[] =
     "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ;" SETTINGS "SET LOCAL lock_timeout = $1;";
 
-#define POLLED "SELECT 0, " PG_ROW " FROM "
-static const char load_sql[] = POLLED "$R r WHERE key LIKE 'election/%'";
-
-/*
- * CHANGED selects the rows written since the snapshot $1 was taken. OFFSET 0 keeps the planner on the version
- * index instead of the primary key.
- */
-#define FEED_ROWS "epoch = $I AND key NOT LIKE 'alive/%'"
-#define CHANGED   POLLED "(SELECT * FROM $R WHERE version >= pg_snapshot_xmax($1::pg_snapshot) UNION ALL SELECT * FROM $R" \
-                  " WHERE version = ANY (ARRAY(SELECT pg_snapshot_xip($1::pg_snapshot))) OFFSET 0) r WHERE " FEED_ROWS
-#define IN_ORDER  " ORDER BY written;"
-static const char changed_sql[] = USE_INDEXES CHANGED;
-static const char all_changed_sql[] = CHANGED IN_ORDER;
-static const char changed_without_index_sql[] = POLLED "$R r WHERE NOT pg_visible_in_snapshot(version, $1) AND " FEED_ROWS;
-
-/*
- * Serializes DDL, because concurrent CREATE ... IF NOT EXISTS statements can fail. Earlier releases take one of the
- * last two locks, which they name after their key prefix ($1).
- */
-#define LOCK(name) "pg_advisory_xact_lock(hashtext(" name "))"
-static const char lock_sql[] = "SELECT " LOCK("'election-agent DDL'") ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
-
-/*
- * Repeats the inspection's check under the lock. The invalid cast aborts the transaction without procedural code,
- * which the role may not be allowed to run.
- */
-#define LOST_RACE_STATE "22P02"
-static const char no_rival_sql[] =
-    "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_RIVAL_TABLES
-    " AND to_regclass($r) IS NULL;";
-static const char is_new_sql[] = "SELECT to_regclass($r) IS NULL;";
+/* Each statement adds to the response, so a quick poll applies its settings in one that returns no row. */
+static const char quick_poll_sql[] =
+    PG_OWN_ROLE "SELECT WHERE concat(set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),"
+    " set_config('plan_cache_mode', 'force_generic_plan', true), set_config('lock_timeout', $1, true)) = '';";
 
 static const char new_epoch_sql[] =
     "INSERT INTO $E AS e VALUES (true, gen_random_uuid(), pg_current_xact_id(), clock_timestamp())"
@@ -153,20 +122,7 @@ static void send_inspect(struct postgres *pg)
 static void send_ddl(struct postgres *pg, enum pg_message message)
 {
     begin(pg, begin_sql);
-    pg_add(pg, lock_sql, str_of(pg->sql.prefix));
-    if (message == PG_CREATE_TABLES) {
-        pg_add(pg, no_rival_sql, STR(""));
-        pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));
-        pg_add(pg, is_new_sql, STR(""));
-        pg_add(pg, pg_sql_schema, STR(""));
-        /*
-         * pg_sql_schema inserts an epoch row that declares the store new, so that no hold-off is needed. That
-         * is wrong if this process has seen an epoch before, because then the tables existed and were lost.
-         * Delete the row in that case. The next poll finds it missing and starts a hold-off.
-         */
-        pg_add(pg, pg->sql.epoch[0] != '\0' ? "DELETE FROM $E;" : "", STR(""));
-    }
-    pg_add(pg, pg_sql_upgrade, STR(""));
+    pg_ddl_add(pg, message);
     send_message(pg, message);
 }
 
@@ -197,32 +153,20 @@ static void send_new_epoch(struct postgres *pg, struct str rejected)
     send_message(pg, PG_NEW_EPOCH);
 }
 
-static void add_poll_query(struct postgres *pg)
-{
-    /* The common case, which uses a prepared statement. */
-    if (pg->snapshot != NULL && pg->server.has_index && pg->scope.n == 0) {
-        pg_add(pg, USE_INDEXES, STR(""));
-        pg_execute(pg, all_changed_sql, str_of(pg->snapshot));
-        return;
-    }
-    if (pg->snapshot == NULL) {
-        pg_add(pg, load_sql, STR(""));
-    } else {
-        pg_add(pg, pg->server.has_index ? changed_sql : changed_without_index_sql, str_of(pg->snapshot));
-    }
-    if (pg->scope.n > 0) {
-        pg_add(pg, " AND (key = $1", buf_str(&pg->scope));
-        pg_add(pg, " OR key BETWEEN $1 AND $1 || '~')", buf_str(&pg->scope_messages));
-    }
-    pg_add(pg, IN_ORDER, STR(""));
-}
-
 static void send_poll(struct postgres *pg)
 {
-    pg->poll_due = false;
+    pg->poll_due = pg->quick_poll_due = false;
     begin(pg, poll_sql);
-    add_poll_query(pg);
+    pg_feed_add_poll(pg);
     send_message(pg, PG_POLL);
+}
+
+static void send_quick_poll(struct postgres *pg)
+{
+    pg->quick_poll_due = false;
+    begin(pg, quick_poll_sql);
+    pg_feed_add_quick_poll(pg);
+    send_message(pg, PG_QUICK_POLL);
 }
 
 static void send_batch(struct postgres *pg)
@@ -242,8 +186,12 @@ static void send_next(struct loop *loop, struct loop_task *task)
     }
     bool has_batch = pg->n_queued > 0;
     if (pg->connection.conn != NULL && !pg->connection.busy && !is_up_without_tables(pg)) {
-        if (!pg->polled || (pg->poll_due && !(has_batch && pg->message == PG_POLL))) {
+        /* Polls and batches alternate, so that neither starves. */
+        bool may_poll = !has_batch || (pg->message != PG_POLL && pg->message != PG_QUICK_POLL);
+        if (!pg->polled || (may_poll && (pg->poll_due || (pg->quick_poll_due && !pg_feed_is_idle(pg))))) {
             send_poll(pg);
+        } else if (may_poll && pg->quick_poll_due) {
+            send_quick_poll(pg);
         } else if (has_batch) {
             send_batch(pg);
         }
@@ -260,23 +208,7 @@ void pg_session_wake(struct postgres *pg)
     }
 }
 
-/* --- the change feed --- */
-
-static void feed_row(struct postgres *pg, const PGresult *rows, int row)
-{
-    struct str key = pg_field(rows, row, PG_KEY);
-    struct election_id id;
-    if (pg_key_read(key, &id)) {
-        struct cas_record record;
-        pg_row_read(pg, rows, row, &record);
-        cas_cache_update(&pg->cas, key.p, &id, &record);
-        cas_record_fini(&record);
-    } else if (str_starts(key, STR("message/")) && pg->cas.options.on_message != NULL) {
-        struct buf text = BUF_EMPTY;
-        pg->cas.options.on_message(pg->cas.options.user, pg_unescape(pg_field(rows, row, PG_VALUE), &text));
-        buf_fini(&text);
-    }
-}
+/* --- epochs and availability --- */
 
 static struct mono epoch_began(const struct postgres *pg, const PGresult *epoch)
 {
@@ -324,35 +256,11 @@ static void begin_epoch(struct postgres *pg, const PGresult *epoch)
 
 static void handle_poll(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
 {
-    struct mono now = loop_now(pg->cas.loop);
-    bool load = pg->snapshot == NULL;
+    /* The feed may have missed a change of the standby state while it was interrupted. */
+    pg->standby_state.is_current = pg->standby_state.is_current && pg->polled;
     pg->polled = true;
     pg->server_id = str_hash(pg_field(epoch, 0, EPOCH_SERVER), 0);
-    mem_free(pg->snapshot);
-    pg->snapshot = mem_text(pg_field(epoch, 0, EPOCH_SNAPSHOT));
-    if (load) {
-        cas_cache_load_begin(&pg->cas);
-    }
-    for (int row = 0; row < libpq.ntuples(rows); row++) {
-        feed_row(pg, rows, row);
-    }
-    if (load) {
-        cas_cache_load_end(&pg->cas);
-    }
-    /*
-     * Schedule the next poll. The pause grows with this poll's duration, but is capped so that one stalled
-     * poll does not delay later changes for long.
-     */
-    int64_t pause_us = load ? 0 : POLL_PAUSE_FACTOR * mono_sub(now, pg->sent_at);
-    pause_us = pause_us < POLL_US ? POLL_US : pause_us > 4 * POLL_US ? 4 * POLL_US : pause_us;
-    /*
-     * While the database is slow, pause for at least twice the last round trip. Otherwise every second round
-     * trip would be a poll, which delays renewals.
-     */
-    if (pg->cas.slow_ms > 0 && 2000 * pg->connection.took_ms > pause_us) {
-        pause_us = 2000 * pg->connection.took_ms;
-    }
-    loop_timer_start(pg->cas.loop, &pg->timer, mono_add_us(now, pause_us));
+    pg_feed_handle_poll(pg, rows, pg_field(epoch, 0, EPOCH_SNAPSHOT));
     mark_available(pg);
 }
 
@@ -467,13 +375,7 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         handle_inspection(pg, results, n);
         break;
     case PG_CREATE_TABLES:
-        if (pg_is_true(results[n - 1], 0, 0) && !pg_sql_prefix_has_schema(&pg->sql) &&
-            strcmp(pg->sql.schema, "public") == 0) {
-            log_warning("postgres",
-                        "tables created in schema public, where migration tools can reject or drop them; "
-                        "move them to schema " PG_OWN_SCHEMA,
-                        LOG_TEXT("prefix", pg->sql.prefix));
-        }
+        pg_ddl_report_creation(pg, results, n);
         /* Inspect the new tables, so that this process recognizes them if they are moved. */
         pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
         send_message(pg, PG_INSPECT);
@@ -490,6 +392,11 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
         break;
     case PG_UPGRADE:
         server->has_index = true;
+        break;
+    case PG_QUICK_POLL:
+        if (n > 0) {
+            pg_feed_handle_quick_poll(pg, results[n - 1]);
+        }
         break;
     case PG_POLL:
     case PG_BATCH:
@@ -532,7 +439,7 @@ static void on_failure(struct pg_connection *connection, const struct pg_failure
                     LOG_TEXT("why", with_host.text));
         pg_reconnect(pg);
     } else if ((pg->message == PG_INSPECT && pg_inspect_omit(&pg->denied_catalogs, failure)) ||
-               (pg->message == PG_CREATE_TABLES && strcmp(failure->sqlstate, LOST_RACE_STATE) == 0)) {
+               (pg->message == PG_CREATE_TABLES && pg_ddl_lost_race(failure))) {
         pg_reconnect(pg);
     } else if (failure->cause == PG_SHARED && !pg->session_is_shared) {
         log_info("postgres", "a pooler shares the session; statements are no longer prepared",
@@ -550,7 +457,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     if (pg->connection.conn == NULL) {
         pg_reconnect(pg);
     } else {
-        pg->poll_due = true;
+        pg->quick_poll_due = true;
         pg_session_wake(pg);
     }
 }

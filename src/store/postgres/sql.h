@@ -80,7 +80,8 @@ extern const char pg_sql_upgrade[];
  * The first statement of a transaction. It resets the role, because a pooler can reuse a session in which
  * another client has run SET ROLE.
  */
-#define PG_OWN_ROLE "SET LOCAL role TO DEFAULT;"
+#define PG_OWN_ROLE    "SET LOCAL role TO DEFAULT;"
+#define PG_USE_INDEXES "SET LOCAL enable_seqscan = off;"
 
 /*
  * An SQL condition that is false if the epoch row `e` was restored from a dump. The `xact` column holds the

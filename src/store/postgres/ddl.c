@@ -1,0 +1,56 @@
+/* Creates or upgrades the tables, while other processes may be doing the same. */
+#include "base/log.h"
+#include "store/postgres/internal.h"
+
+/* clang-format off */
+/*
+ * Serializes DDL, because concurrent CREATE ... IF NOT EXISTS statements can fail. Earlier releases take one of the
+ * last two locks, which they name after their key prefix ($1).
+ */
+#define LOCK(name) "pg_advisory_xact_lock(hashtext(" name "))"
+static const char lock_sql[] = "SELECT " LOCK("'election-agent DDL'") ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
+
+/*
+ * Repeats the inspection's check under the lock. The invalid cast aborts the transaction without procedural code,
+ * which the role may not be allowed to run.
+ */
+#define LOST_RACE_STATE "22P02"
+static const char no_rival_sql[] =
+    "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_RIVAL_TABLES
+    " AND to_regclass($r) IS NULL;";
+static const char is_new_sql[] = "SELECT to_regclass($r) IS NULL;";
+/* clang-format on */
+
+void pg_ddl_add(struct postgres *pg, enum pg_message message)
+{
+    pg_add(pg, lock_sql, str_of(pg->sql.prefix));
+    if (message == PG_CREATE_TABLES) {
+        pg_add(pg, no_rival_sql, STR(""));
+        pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));
+        pg_add(pg, is_new_sql, STR(""));
+        pg_add(pg, pg_sql_schema, STR(""));
+        /*
+         * pg_sql_schema inserts an epoch row that declares the store new, so that no hold-off is needed. That
+         * is wrong if this process has seen an epoch before, because then the tables existed and were lost.
+         * Delete the row in that case. The next poll finds it missing and starts a hold-off.
+         */
+        pg_add(pg, pg->sql.epoch[0] != '\0' ? "DELETE FROM $E;" : "", STR(""));
+    }
+    pg_add(pg, pg_sql_upgrade, STR(""));
+}
+
+void pg_ddl_report_creation(const struct postgres *pg, PGresult *const *results, size_t n)
+{
+    if (pg_is_true(results[n - 1], 0, 0) && !pg_sql_prefix_has_schema(&pg->sql) &&
+        strcmp(pg->sql.schema, "public") == 0) {
+        log_warning("postgres",
+                    "tables created in schema public, where migration tools can reject or drop them; "
+                    "move them to schema " PG_OWN_SCHEMA,
+                    LOG_TEXT("prefix", pg->sql.prefix));
+    }
+}
+
+bool pg_ddl_lost_race(const struct pg_failure *failure)
+{
+    return strcmp(failure->sqlstate, LOST_RACE_STATE) == 0;
+}

@@ -1,0 +1,81 @@
+"""An idle process polls with a small query, which still notices every kind of change. bench/postgres_traffic.py measures the traffic."""
+import pytest
+
+from harness.clock import advance_until
+from harness.postgres import PgBouncer
+from harness.replicated import Endpoint
+from harness.rest_calls import campaign, resign, says
+from test_postgres import LONG, on, prefix  # noqa: F401
+from test_postgres_faults import primary  # noqa: F401
+from test_postgres_hosts import url_of
+
+POLL_S = 2  # far less than the 10 s between full polls
+
+
+class Meter(Endpoint):
+    queries = received = 0
+
+    def relay(self, data, source, sink):
+        if source.getsockname()[1] != self.port:
+            self.received += len(data)
+            self.queries += data.count(b"Z\0\0\0\5I")  # ReadyForQuery
+        sink.sendall(data)
+
+
+@pytest.fixture(params=["direct", "pooled"])
+def meter(request, primary):  # noqa: F811
+    with PgBouncer(primary) as pooler:
+        endpoint = Meter(pooler.start() if request.param == "pooled" else primary)
+        yield endpoint
+        endpoint.stop()
+
+
+def state(agent):
+    return agent.json("GET", "/status")[1]["state"]
+
+
+def test_an_idle_agent_receives_little(clock, meter, on):  # noqa: F811
+    on(url_of(meter)).start()
+    clock.advance(2)
+    began, meter.queries, meter.received = clock.monotonic(), 0, 0
+    clock.advance(20, step=0.05)
+    seconds = clock.monotonic() - began
+    assert 0 < meter.queries <= 4.3 * seconds and meter.received < 400 * seconds
+
+
+@pytest.mark.parametrize("has_index", [True, pytest.param(False, marks=pytest.mark.thorough)])
+def test_an_idle_agent_notices_changes_without_notifications(clock, primary, on, prefix, has_index):  # noqa: F811
+    def after_idling(change, condition, what):
+        clock.advance(1.5)
+        change()
+        clock.wait_for(condition, what, POLL_S)
+
+    writer = on(primary.url()).start()
+    if not has_index:
+        primary.sql(f"""DROP INDEX {prefix}_version; ALTER TABLE {prefix}_records OWNER TO postgres; GRANT ALL ON {prefix}_records TO app""")
+    with PgBouncer(primary) as pooler:
+        idle = on(pooler.start().url()).start()
+        after_idling(lambda: campaign(writer, "job", "a", LONG), lambda: idle.metric("election_agent_elections") == 1, "the grant")
+        after_idling(lambda: resign(writer, "job", "a"), lambda: not idle.metric("election_agent_elections"), "the resignation")
+        for wanted in "standby", "active":
+            after_idling(lambda: writer.json("PUT", "/status", {"state": wanted}), lambda: state(idle) == wanted, f"the state {wanted}")
+        writer.stop()
+        after_idling(lambda: primary.sql(f"DELETE FROM {prefix}_epoch"), lambda: says(idle, "may have lost commits"), "the new epoch")
+
+
+def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, prefix):  # noqa: F811
+    """With a logged epoch table, a reconnection reloads only the elections."""
+    host = Endpoint(primary)
+    try:
+        writer = on(primary.url()).start()
+        primary.sql(f"ALTER TABLE {prefix}_epoch SET LOGGED")
+        clock.wait_for(lambda: says(writer, "may have lost commits"), "the new epoch")
+        agent = on(url_of(host)).start()
+        host.target = None
+        host.disconnect(*host.sockets)
+        clock.wait_for(lambda: not agent.ready(), "the outage")
+        advance_until(lambda: writer.json("PUT", "/status", {"state": "standby"})[0] == 200, "the change")
+        host.target = primary
+        clock.wait_for(lambda: state(agent) == "standby", "the new state", 5)
+    finally:
+        host.stop()
