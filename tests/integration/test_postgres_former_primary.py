@@ -65,7 +65,7 @@ def test_a_single_address_that_leads_to_a_lower_timeline(primary, standby, on, p
         clock.advance(2)
         host.target = {"former primary": lambda: primary, "restored backup": primary.start, "another cluster": lambda: other}[server]()
         clock.wait_for(lambda: says(agent, SKIPPING) or agent.ready(), "the next server")
-        assert (says(agent, SKIPPING), agent.ready()) == (server == "former primary", server != "former primary")
+        assert (says(agent, SKIPPING), bool(agent.ready())) == (server == "former primary", server != "former primary")
 
 
 @pytest.mark.thorough

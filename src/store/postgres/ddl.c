@@ -15,8 +15,8 @@ static const char lock_sql[] = "SELECT " LOCK("'election-agent DDL'") ", " LOCK(
  * which the role may not be allowed to run.
  */
 #define LOST_RACE_STATE "22P02"
-static const char no_rival_sql[] =
-    "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_RIVAL_TABLES
+static const char no_conflict_sql[] =
+    "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_CONFLICTING_TABLES
     " AND to_regclass($r) IS NULL;";
 static const char is_new_sql[] = "SELECT to_regclass($r) IS NULL;";
 /* clang-format on */
@@ -25,7 +25,7 @@ void pg_ddl_add(struct postgres *pg, enum pg_message message)
 {
     pg_add(pg, lock_sql, str_of(pg->sql.prefix));
     if (message == PG_CREATE_TABLES) {
-        pg_add(pg, no_rival_sql, STR(""));
+        pg_add(pg, no_conflict_sql, STR(""));
         pg_add(pg, pg->server.lacks_schema ? "CREATE SCHEMA IF NOT EXISTS " PG_OWN_SCHEMA ";" : "", STR(""));
         pg_add(pg, is_new_sql, STR(""));
         pg_add(pg, pg_sql_schema, STR(""));

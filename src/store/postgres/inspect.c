@@ -219,10 +219,10 @@ static void plan_tables(struct pg_sql *sql, const PGresult *tables, const PGresu
         (void)snprintf(sql->schema, sizeof sql->schema, "%s", pg_field(row, 0, SERVER_SCHEMA).p);
     }
     bool is_own = strcmp(sql->schema, PG_OWN_SCHEMA) == 0;
-    int rival = is_own && libpq.ntuples(tables) > 0 ? 0 : find_schema(tables, PG_OWN_SCHEMA);
-    if (rival >= 0 && find_schema(tables, sql->schema) < 0) {
-        (void)snprintf(server->rival_schema, sizeof server->rival_schema, "%s",
-                       pg_field(tables, rival, TABLE_QUOTED_SCHEMA).p);
+    int conflict = is_own && libpq.ntuples(tables) > 0 ? 0 : find_schema(tables, PG_OWN_SCHEMA);
+    if (conflict >= 0 && find_schema(tables, sql->schema) < 0) {
+        (void)snprintf(server->conflicting_schema, sizeof server->conflicting_schema, "%s",
+                       pg_field(tables, conflict, TABLE_QUOTED_SCHEMA).p);
     }
     server->lacks_schema = is_own && pg_is_true(row, 0, SERVER_LACKS_OWN_SCHEMA);
     server->may_create_schema = pg_is_true(row, 0, SERVER_MAY_CREATE_SCHEMA);
@@ -305,7 +305,7 @@ bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *s
         return false;
     }
     const char *base = pg_sql_base(sql);
-    if (strcmp(server->rival_schema, PG_OWN_SCHEMA) == 0) {
+    if (strcmp(server->conflicting_schema, PG_OWN_SCHEMA) == 0) {
         pg_failure_set(failure, PG_PERMANENT,
                        "tables not created: %s_records exists in schema " PG_OWN_SCHEMA
                        "; select it with the key prefix " PG_OWN_SCHEMA
@@ -313,13 +313,14 @@ bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *s
                        base, base, base);
         return false;
     }
-    if (server->rival_schema[0] != '\0') {
+    if (server->conflicting_schema[0] != '\0') {
         pg_failure_set(failure, PG_PERMANENT,
                        "tables not created: they exist in schema %s; move them in one transaction: %s"
                        "ALTER TABLE %s.\"%s_records\" SET SCHEMA " PG_OWN_SCHEMA "; "
                        "ALTER TABLE %s.\"%s_epoch\" SET SCHEMA " PG_OWN_SCHEMA ";",
-                       server->rival_schema, server->lacks_schema ? "CREATE SCHEMA " PG_OWN_SCHEMA "; " : "",
-                       server->rival_schema, base, server->rival_schema, base);
+                       server->conflicting_schema,
+                       server->lacks_schema ? "CREATE SCHEMA " PG_OWN_SCHEMA "; " : "",
+                       server->conflicting_schema, base, server->conflicting_schema, base);
         return false;
     }
     if (server->lacks_schema && !server->may_create_schema) {

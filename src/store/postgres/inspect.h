@@ -12,7 +12,7 @@
  * Selects the records tables that forbid creating one in the selected schema. Tables in PG_OWN_SCHEMA exclude
  * all others with the same prefix, so that a rolling change to or from that schema cannot split an election.
  */
-#define PG_RIVAL_TABLES                                                                 \
+#define PG_CONFLICTING_TABLES                                                           \
     "pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = '$P_records'" \
     " AND relpersistence <> 't' AND nspname <> $S AND '" PG_OWN_SCHEMA "' IN (nspname, $S)"
 
@@ -37,8 +37,8 @@ struct pg_server {
      * unless their key prefix has a schema. It is avoided if it would wake the processes of another store.
      */
     bool uses_plain_channel;
-    /* a schema whose tables forbid creating new ones (see PG_RIVAL_TABLES), as an SQL identifier; or empty */
-    char rival_schema[PG_SCHEMA_BYTES];
+    /* a schema whose tables forbid creating new ones (see PG_CONFLICTING_TABLES), as an SQL identifier; or empty */
+    char conflicting_schema[PG_SCHEMA_BYTES];
     /*
      * Some logical replication publications automatically include new tables. If one would include this
      * store's tables, this is its name. Otherwise the string is empty.
