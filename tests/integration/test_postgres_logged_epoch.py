@@ -97,7 +97,7 @@ def test_the_feed_reports_writes_with_reused_transaction_ids(primary, on, prefix
         polls = []
 
         def switch_between_polls(data):
-            positions = re.findall(rb"'\d+:(\d+):[\d,]*'", data)
+            positions = re.findall(rb"'\d+:(\d+):[\d,]*[' ]", data)
             if positions and int(positions[0]) > last and not polls:
                 polls.append(data)
                 address.target = standby
@@ -105,6 +105,8 @@ def test_the_feed_reports_writes_with_reused_transaction_ids(primary, on, prefix
                 wait_for(lambda: has_reconnected(pooler), "PgBouncer")
 
         link.hold = switch_between_polls
+        # Only a change makes an idle agent advance its position.
+        primary.sql(f"UPDATE {prefix}_records SET version = pg_current_xact_id(), epoch = (SELECT id FROM {prefix}_epoch) WHERE key = 'store/id'")
         wait_for(lambda: listed(observer) == {"job": "a"}, "the new primary's election")
 
 

@@ -5,7 +5,7 @@
  *  message/KIND/NAME/ID        a message to other processes
  *  alive/KIND/NAME/CANDIDATE   a heartbeat with the candidate's priority; empty after the candidate has left
  *  alive//KIND/NAME/CANDIDATE  a waiting candidate's priority and term
- *  memo/NAME                   the standby state of agents (store_sync_standby_state())
+ *  PG_STANDBY_STATE_PREFIX NAME  the standby state of agents (store_sync_standby_state())
  *  store/id                    the store ID, which is inserted once and never overwritten
  *
  * Messages are stored as rows because NOTIFY does not pass through a pooler. Waiting candidates use the
