@@ -5,6 +5,7 @@ scheduler_lib = static_library(
     'departure.c',
     'peers.c',
     'queue.c',
+    'quiet.c',
     'remote.c',
     'scheduler.c',
     'succession.c',

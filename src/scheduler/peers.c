@@ -121,7 +121,13 @@ void peers_send(const struct scheduler_worker *worker, const struct peer_message
     publish(worker, message, false);
 }
 
-/* Returns true for the announcement of a candidate that has been waiting, and for the reply to it. */
+void peers_send_routine(const struct scheduler_worker *worker, struct peer_message message)
+{
+    message.waited_ms = ROUTINE_AFTER_MS;
+    publish(worker, &message, true);
+}
+
+/* Returns true for the announcement of a candidate that has been waiting, and for a routine `who`. */
 static bool is_repetition(const struct peer_message *message)
 {
     return !message->by_handover && message->waited_ms >= ROUTINE_AFTER_MS;
@@ -133,6 +139,11 @@ static bool is_routine_announcement(const struct waiter_work *work, const struct
     bool is_known = work->announced_token == 0 ? work->earlier_wait_ms >= ROUTINE_AFTER_MS
                                                : work->announced_token == message->token;
     return is_known && is_repetition(message) && !work->was_polled;
+}
+
+static uint64_t hash_candidate(const struct waiter *waiter)
+{
+    return str_hash(waiter->candidacy.candidate, scheduler_of(waiter)->campaign_seed) | 1;
 }
 
 /*
@@ -155,12 +166,21 @@ static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, st
     if (!wait_queue_is_first(&waiter->entry)) {
         return false;
     }
+    const struct quiet_lease *known =
+        quiet_find(&scheduler_of(waiter)->quiet, message->kind, message->election, message->token);
+    if (waiter->work->earlier_wait_ms >= ROUTINE_AFTER_MS && !waiter->work->must_announce &&
+        quiet_covers(known, message->priority)) {
+        return false;
+    }
+    /* The first announcement stays a challenge, which takes effect if the leader's priority gets worse. */
+    bool cannot_preempt = known != NULL && message->priority >= known->priority &&
+                          waiter->work->announced_token == message->token;
     bool is_new = waiter->work->must_announce || waiter->work->announced_token != message->token ||
                   mono_before(now, mono_add_ms(waiter->worker->since, SUBSCRIBE_MS));
     waiter->work->announced_token = message->token;
     waiter->work->must_announce = false;
     if (leader_is_local || waiter->has_stepped_down || waiter->successor_token == message->token ||
-        waiter->unchallenged_token == message->token) {
+        cannot_preempt) {
         message->type = PEER_WAITING;
         return is_new;
     }
@@ -182,7 +202,13 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     }
     departure_note_lease(&scheduler->departures, step_down.kind, step_down.election, lease->leader,
                          lease->token);
-    bool leader_is_local = find_leader(scheduler, &step_down) != NULL;
+    const struct waiter *leader = find_leader(scheduler, &step_down);
+    bool leader_is_local = leader != NULL;
+    if (leader_is_local && !leader->is_shutting_down) {
+        const struct peer_message own =
+            peers_message_of(&leader->candidacy, PEER_LEADER_PRIORITY, lease->token);
+        (void)quiet_put(&scheduler->quiet, &own, true, now);
+    }
     /*
      * A namesake is a candidate that waits at this agent and has the same name as the lease's leader. A
      * handover may have created the lease for the namesake. To find out, send a PEER_STEP_DOWN in its name:
@@ -216,21 +242,47 @@ void peers_announce(struct waiter *waiter, const struct election_lease *lease)
     }
 }
 
+/*
+ * Returns whether the other agents must be notified that the candidate's call has ended. That is not the case
+ * if it was never announced, or if it cannot preempt the leader and will probably call again.
+ */
+static bool must_retract(const struct waiter *waiter, bool will_return)
+{
+    struct scheduler *scheduler = scheduler_of(waiter);
+    const struct waiter_candidacy *candidacy = &waiter->candidacy;
+    uv_mutex_lock(&scheduler->lock);
+    struct quiet_lease *known = quiet_find(&scheduler->quiet, candidacy->kind, candidacy->election, 0);
+    bool was_quiet = known != NULL && known->announced_hash == hash_candidate(waiter);
+    bool is_announced = was_quiet || waiter->work->announced_token != 0;
+    if (was_quiet) {
+        known->announced_hash = 0;
+    }
+    bool stays = will_return && known != NULL && known->is_settled &&
+                 candidacy->priority >= known->priority &&
+                 (was_quiet || waiter->work->announced_token == known->token) &&
+                 !quiet_covers(known, candidacy->priority);
+    if (stays) {
+        known->announced_hash = hash_candidate(waiter);
+        known->announced_priority = candidacy->priority;
+    }
+    uv_mutex_unlock(&scheduler->lock);
+    return is_announced && !stays;
+}
+
 void peers_retract(const struct waiter *waiter, bool elected)
 {
+    /* A client that has repeated its call before will probably do so again. */
+    bool will_return = waiter->work->timed_out && waiter->work->earlier_wait_ms >= ROUTINE_AFTER_MS;
     /*
-     * Send a message only if this candidate or handover was announced earlier. An elected candidate needs no
-     * message, because the store notifies the other agents of the new leader.
+     * An elected candidate needs no message, because the store notifies the other agents of the new leader.
      *
      * The fencing token 1 is a placeholder. Receivers do not use the value, but reject a message with the
      * token 0.
      */
-    if (waiter->is_handover ? waiter->drain_ms > 0 : waiter->work->announced_token != 0 && !elected) {
+    if (waiter->is_handover ? waiter->drain_ms > 0 : !elected && must_retract(waiter, will_return)) {
         struct peer_message message = peers_message_of(
             &waiter->candidacy, waiter->is_handover ? PEER_HANDOVER_DONE : PEER_WITHDRAWN, 1);
-        /* A client that has repeated its call before will probably do so again. */
-        publish(waiter->worker, &message,
-                waiter->work->timed_out && waiter->work->earlier_wait_ms >= ROUTINE_AFTER_MS);
+        publish(waiter->worker, &message, will_return);
     }
 }
 
@@ -271,6 +323,10 @@ static bool record_announcement(struct scheduler *scheduler, const struct peer_m
         first->work->must_announce = true;
         queue_wake(first);
     }
+    struct quiet_lease *known = quiet_find(&scheduler->quiet, message->kind, message->election, 0);
+    if (first == NULL && known != NULL && known->announced_priority < message->priority) {
+        known->announced_hash = 0; /* The same, for a quiet candidate that is between two calls. */
+    }
     return true;
 }
 
@@ -308,15 +364,12 @@ static bool on_step_down(struct scheduler *scheduler, const struct peer_message 
     return false;
 }
 
-static void on_leader_priority(struct scheduler *scheduler, const struct peer_message *message)
+static void on_leader_priority(struct scheduler *scheduler, const struct peer_message *message,
+                               struct mono now)
 {
     struct waiter *first = queue_first(&scheduler->queues, message->kind, message->election);
-    if (first == NULL) {
-        return;
-    }
-    bool cannot_preempt = !first->is_handover && first->candidacy.priority >= message->priority;
-    first->unchallenged_token = cannot_preempt ? message->token : 0;
-    if (!cannot_preempt) {
+    (void)quiet_put(&scheduler->quiet, message, is_repetition(message), now);
+    if (first != NULL && first->entry.priority < message->priority) {
         first->work->was_polled |= !is_repetition(message);
         queue_wake(first);
     }
@@ -376,7 +429,7 @@ void peers_receive(const struct scheduler_worker *worker, const struct peer_mess
         (void)record_announcement(scheduler, message, loop_now(worker->loop));
         break;
     case PEER_LEADER_PRIORITY:
-        on_leader_priority(scheduler, message);
+        on_leader_priority(scheduler, message, loop_now(worker->loop));
         break;
     case PEER_TAKE_OVER:
     case PEER_TRANSFER:

@@ -25,6 +25,8 @@
 struct peer_message peers_message_of(const struct waiter_candidacy *candidacy, enum peer_message_type type,
                                      uint64_t token);
 void peers_send(const struct scheduler_worker *worker, const struct peer_message *message);
+/* Sends a PEER_LEADER_PRIORITY that wakes no agent, and that lets waiters become quiet. */
+void peers_send_routine(const struct scheduler_worker *worker, struct peer_message message);
 void peers_receive(const struct scheduler_worker *worker, const struct peer_message *message);
 
 /*

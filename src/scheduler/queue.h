@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "scheduler/departure.h"
+#include "scheduler/quiet.h"
 #include "scheduler/remote.h"
 #include "scheduler/waiter.h"
 
@@ -62,6 +63,8 @@ struct scheduler {
     struct remote_table remote_waiters;
     struct remote_table remote_handovers;
     struct departures departures;
+    struct quiet_table quiet;
+    struct wall started; /* Constant, so it can be read without the lock. */
     struct {
         uint64_t hash;
         struct mono at;

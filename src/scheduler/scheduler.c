@@ -31,7 +31,8 @@ static void notify_leaders(struct scheduler *scheduler, const struct election_ev
 void scheduler_event(struct scheduler *scheduler, const struct election_event *event)
 {
     bool has_ended = event->action != ACTION_ELECTED && event->action != ACTION_HANDED_OVER;
-    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0 && scheduler->departures.n == 0) {
+    if (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0 && scheduler->departures.n == 0 &&
+        scheduler->quiet.n == 0) {
         return;
     }
     uv_mutex_lock(&scheduler->lock);
@@ -49,6 +50,7 @@ void scheduler_event(struct scheduler *scheduler, const struct election_event *e
         (void)remote_remove(&scheduler->remote_waiters, event->kind, event->election, event->leader, 0);
         (void)remote_remove(&scheduler->remote_handovers, event->kind, event->election, event->leader, 0);
     }
+    quiet_remove(&scheduler->quiet, event->kind, event->election, event->token + has_ended);
     notify_leaders(scheduler, event, has_ended);
     uv_mutex_unlock(&scheduler->lock);
 }
@@ -315,6 +317,8 @@ struct scheduler *scheduler_new(const struct scheduler_options *options)
     remote_init(&scheduler->remote_waiters, seed);
     remote_init(&scheduler->remote_handovers, seed);
     departures_init(&scheduler->departures, seed, options->is_private);
+    quiet_init(&scheduler->quiet, seed);
+    scheduler->started = loop_wall(options->loops[0]);
     for (unsigned i = 0; i < options->n_workers; i++) {
         scheduler->workers[i] = (struct scheduler_worker){
             .scheduler = scheduler, .loop = options->loops[i], .store = options->store, .index = i};
@@ -339,6 +343,7 @@ bool scheduler_is_busy(struct scheduler *scheduler, unsigned index)
 
 void scheduler_free(struct scheduler *scheduler)
 {
+    quiet_fini(&scheduler->quiet);
     departures_fini(&scheduler->departures);
     remote_fini(&scheduler->remote_handovers);
     remote_fini(&scheduler->remote_waiters);

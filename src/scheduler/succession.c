@@ -9,6 +9,8 @@
  */
 #define CONFIRMED_MS 1000
 #define POLLS_MAX    5
+/* Quiet waiters depend on the message that reports a worse priority, so this many renewals repeat it. */
+#define PRIORITY_REPETITIONS 3
 
 /* --- Finding the challenger, which should replace the leader. These functions require the lock. --- */
 
@@ -237,6 +239,61 @@ struct str succession_find_successor(struct scheduler_worker *worker, const stru
         succession_poll(&leader);
     }
     return name;
+}
+
+/*
+ * Returns whether a waiter that cannot preempt the leader is still repeating its announcements. The caller
+ * holds the lock.
+ */
+static bool has_needless_challenger(const struct scheduler *scheduler, const struct peer_message *leader,
+                                    const struct quiet_lease *known)
+{
+    const struct waiter *local = queue_first(&scheduler->queues, leader->kind, leader->election);
+    if (local != NULL && local->entry.priority >= leader->priority &&
+        (known == NULL || !known->is_settled || local->entry.priority < known->priority)) {
+        return true;
+    }
+    struct mono reported_at = known != NULL ? known->reported_at : (struct mono){0};
+    const struct remote_candidate *at =
+        remote_first(&scheduler->remote_waiters, leader->kind, leader->election);
+    while (at != NULL && (at->token != leader->token || at->entry.priority < leader->priority ||
+                          !mono_before(reported_at, at->challenged_at))) {
+        at = remote_next(at);
+    }
+    return at != NULL;
+}
+
+bool succession_report_priority(struct scheduler_worker *worker, const struct election_request *renewal)
+{
+    struct scheduler *scheduler = worker->scheduler;
+    /* Waiters can have become quiet before this agent started, and it then knows nothing of them. */
+    bool is_inherited = renewal->lease.elected_at.us < scheduler->started.us;
+    if (!store_is_shared(worker->store) || (scheduler->n_entries == 0 && scheduler->remote_waiters.n == 0 &&
+                                            scheduler->quiet.n == 0 && !is_inherited)) {
+        return false;
+    }
+    struct peer_message message = {.type = PEER_LEADER_PRIORITY,
+                                   .kind = renewal->kind,
+                                   .election = renewal->election,
+                                   .token = renewal->lease.token,
+                                   .priority = renewal->priority};
+    uv_mutex_lock(&scheduler->lock);
+    struct quiet_lease *known = quiet_find(&scheduler->quiet, message.kind, message.election, message.token);
+    bool is_poll = quiet_is_outdated(known, message.priority);
+    bool is_due =
+        is_poll || has_needless_challenger(scheduler, &message, known) ||
+        (known != NULL ? known->repetitions > 0 : is_inherited && !quiet_is_full(&scheduler->quiet));
+    known = is_due ? quiet_put(&scheduler->quiet, &message, !is_poll, loop_now(worker->loop)) : NULL;
+    if (known != NULL) {
+        known->repetitions = is_poll ? PRIORITY_REPETITIONS : known->repetitions - (known->repetitions > 0);
+    }
+    uv_mutex_unlock(&scheduler->lock);
+    if (is_poll) {
+        peers_send(worker, &message);
+    } else if (known != NULL) {
+        peers_send_routine(worker, message);
+    }
+    return is_poll;
 }
 
 void succession_handed_over(struct scheduler_worker *worker, const struct election_request *request)

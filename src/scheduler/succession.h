@@ -9,6 +9,8 @@
 
 #include "scheduler/waiter.h"
 
+#define SUCCESSION_POLL_MS 250
+
 struct succession_challenger {
     struct seniority seniority;
     bool is_handover; /* True if a handover chose this challenger. False if its priority did. */
@@ -69,5 +71,10 @@ bool succession_pass(struct waiter *waiter, bool is_retry, struct lease_version 
  */
 struct str succession_find_successor(struct scheduler_worker *worker, const struct election_request *request,
                                      const struct election_options *options);
+/*
+ * Call once for each renewal that specifies a priority, before succession_find_successor(). Reports that
+ * priority to the waiters if they need it. Returns true if it has become worse. Quiet waiters have then been polled, and need up to SUCCESSION_POLL_MS to reply.
+ */
+bool succession_report_priority(struct scheduler_worker *worker, const struct election_request *renewal);
 /* Call after a successful handover. Lets the target claim the lease, at whichever agent it waits. */
 void succession_handed_over(struct scheduler_worker *worker, const struct election_request *request);

@@ -465,7 +465,6 @@ void waiter_begin(struct waiter *waiter, int64_t waited_ms)
     waiter->saw_vacancy = false;
     waiter->is_handover_target = false;
     waiter->offered_token = 0;
-    waiter->unchallenged_token = 0;
     waiter->is_leaving = false;
     waiter->since = time_after(waiter, -waited_ms);
     list_init(&waiter->work->throttled);

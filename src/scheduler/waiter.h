@@ -166,11 +166,6 @@ struct waiter {
     uint64_t offered_token; /* The token of a lease that has been offered to this waiter. */
     /* The token of the leader that replaced this waiter. The waiter does not preempt that leader. */
     uint64_t successor_token;
-    /*
-     * The token of a leader whose priority is equal to or better than this waiter's. The waiter cannot
-     * preempt that leader.
-     */
-    uint64_t unchallenged_token;
     /* Set when the waiter steps down. Cleared when the next leader's token is stored in `successor_token`. */
     bool has_stepped_down;
     /* True if the election was reported vacant since the waiter's last store operation began. */
