@@ -41,7 +41,9 @@ def test_a_refused_leader_stops_in_time_and_leads_again(rig, clock, refusal, err
     assert leader.expect("canceled")["reason"] == "expiring" and leader.expect("stopped")
     assert int(rig.lease()["token"]) == leader.token
 
+    wait_for(lambda: rig.proxy.sent("DELETE"), "the resignation, which is repeated for one term")
     clock.jump(600)
+    leader.query(f"jump_clock 0 {2 * 600000 - GRACE}")
     wait_for(lambda: len(rig.proxy.sent("POST")) > 1 + 3 or leader.all("error"), "a campaign after every endpoint has refused one")
     status = ask(leader, "status")
     assert status["running"] and not status["leading"], status
