@@ -12,6 +12,9 @@ Unix time in milliseconds. A RECORD is the text of a checkpoint, and is empty if
     finish NOW RESULT DURATION CANDIDATE    end the run of the latest `run`: `finished RECORD`
     pause NOW                               `pause DURATION`
 
+Rules.java declares the library's package, and rules.mjs imports modules from ./node_modules/election-agent-client/dist. Go's program is
+GO_RULES instead, a test file of the library, whose TestMain reads the commands if its only argument is `rules`.
+
 jobs/replica uses the public API. Its KEY=VALUE arguments are name, term, exact_name=1, grace (for `lead`), after_run=fail and skew, which
 is added to the library's wall clock. Endpoints come from the environment. It logs the library's messages above the debug level as lines
 that do not start with "{", and registers an exit handler that fails if the watchdog has to end the process. Its words are separated by
@@ -38,7 +41,7 @@ A function named `perform` carries out the actions, and the tests look for it in
     gate                    wait for `open` or the cancellation, and return normally
     deaf                    wait for `open` in short sleeps, and print canceled when the lease is no longer valid
     read                    read from a socket or FIFO that stays silent, ignoring the cancellation
-    block_log               block the library's log handler, and then act like `read`
+    block_log               block the library's log handler, and then act like `read`. In Node.js, the handler throws instead
     checkpoint              write a checkpoint, and fail unless that is rejected
     close                   close the jobs, and return
 """
@@ -53,10 +56,13 @@ from harness.agent import wait_for
 
 HERE = pathlib.Path(__file__).parent / "jobs"
 FILES = {"python": "{}.py", "typescript": "{}.mjs", "go": "{}.go", "java": "{}.java"}
+GO_RULES = sdk.ROOT / "clients/go/election/job_rules_test.go"
 LONG_TERM = 600000  # waiting for it to expire fails the test
 
 
 def source(program, language):
+    if (program, language) == ("rules", "go"):
+        return GO_RULES
     return HERE / program / FILES[language].format(program.title() if language == "java" else program)
 
 
@@ -64,10 +70,16 @@ def languages(program):
     return [language for language in FILES if source(program, language).exists()]
 
 
+def build_go_rules(home):
+    sdk.execute(sdk.go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", home / "main", cwd=GO_RULES.parent)
+
+
 def command(program, language):
     """`language` is a key of FILES, or "asyncio"."""
     if language == "asyncio":
         return [*command(program, "python"), "asyncio=1"]
+    if source(program, language) == GO_RULES:
+        return [sdk.cached("go-rules", sdk.library_files("go"), build_go_rules) / "main", "rules"]
     return list(sdk.program(language, source(program, language)))
 
 

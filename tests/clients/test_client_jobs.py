@@ -156,6 +156,17 @@ def test_a_job_can_also_be_in_a_crontab(bare_rig, start):
     assert cron("failed", "echo repeated") == (0, "", "")
 
 
+@thorough
+@every_language
+def test_a_job_takes_over_the_record_of_once_per(bare_rig, start):
+    agent, slot = bare_rig.agent, Slot(-100)
+    assert Electctl(agent).run("run", "report", "--once-per=1d", "--", "true")[0] == 0
+    success = listed(agent)["report"]["last_success"]
+    replica = start("a").add("report", slot.schedule).supervise()
+    wait_for(lambda: slot.schedule in checkpoint(agent), "the registration")
+    assert completions([replica]) == [] and listed(agent)["report"]["last_success"] == success and replica.messages == []
+
+
 # --- faults of replicas ---
 
 
@@ -221,6 +232,7 @@ def test_clocks_that_are_ahead_or_behind_do_not_repeat_a_run(bare_rig, start):
     assert completions(replicas) == [slot.at]
 
 
+@thorough
 @with_asyncio
 def test_a_job_that_fails_on_one_replica_completes_on_another(bare_rig, start):
     slot = owed(bare_rig.agent, "report", "panics")
@@ -351,6 +363,21 @@ def test_the_result_is_written_again_after_an_outage(bare_rig, start):
     agent.start()
     has_result(agent, "succeeded", 0, 1)
     assert completions([replica]) == [slot.at] and is_vacant(agent)
+
+
+@thorough
+@every_language
+def test_forget_allows_new_attempts_but_does_not_repeat_a_success(bare_rig, start):
+    agent, slot = bare_rig.agent, owed(bare_rig.agent, "report", "done")
+    broken = start("a").add("report", slot.schedule, "fail", attempts=1).add("done", slot.schedule).supervise()
+    has_result(agent, "failed")
+    has_result(agent, "succeeded", job="done")
+    completions([broken])
+    for job in "report", "done":
+        assert Electctl(agent).run("jobs", "forget", job)[0] == 0
+    fixed = start("a").add("done", slot.schedule).add("report", slot.schedule, attempts=1).supervise()
+    has_result(agent, "succeeded", 0, 1)
+    assert completions([fixed]) == [slot.at] and completions([fixed], "done") == [] and list(listed(agent)) == ["report"]
 
 
 @every_language

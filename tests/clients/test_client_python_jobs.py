@@ -112,3 +112,55 @@ def test_a_fork_is_reported_and_the_child_runs_no_job(bare_rig):
         jobs.close()
     """)
     assert "process forked" in output and "running in the child: False" in output
+
+
+def test_a_signal_handler_can_close_the_jobs_during_a_run_and_while_they_start(bare_rig):
+    output = run(bare_rig, """
+        import os, signal, time
+        from election_agent import _forks
+        signal.signal(signal.SIGTERM, lambda *_: jobs.close())
+
+        def report(lease, at):
+            os.kill(os.getpid(), signal.SIGTERM)
+            lease.wait(0.2)
+        jobs = Jobs()
+        jobs.add("report", "@every 1s", report)
+        jobs.run()
+
+        _forks.watch = lambda *_: signal.raise_signal(signal.SIGTERM)  # called just before the timer starts
+        signal.alarm(30)
+        jobs = Jobs()
+        jobs.add("report", "@every 1s", report)
+        jobs.run()
+        print("running:", jobs.status().running)
+    """)
+    assert "running: False" in output and last_attempt(bare_rig.agent)[0] == "succeeded"
+
+
+def test_a_cancellation_callback_can_close_the_jobs(bare_rig):
+    run(bare_rig, """
+        import signal
+        def report(lease, at):
+            lease.on_cancel(jobs.close)
+            jobs.close(0)
+            lease.wait()
+        signal.alarm(30)
+        jobs = Jobs()
+        jobs.add("report", "@every 1s", report)
+        jobs.run()
+    """)
+    assert last_attempt(bare_rig.agent)[0] == "aborted"
+
+
+def test_the_watchdog_ends_only_the_worker_of_a_server_that_forks(bare_rig):
+    output = run(bare_rig, """
+        import os, time
+        def work(lease):
+            with lease.watchdog(0.01):
+                time.sleep(600)
+        election = Election("job", term=600, grace=0.1)
+        if os.fork() == 0:
+            election.run(work)
+        print("worker:", os.waitstatus_to_exitcode(os.wait()[1]))
+    """)
+    assert "worker: 70" in output and bare_rig.lease()

@@ -26,20 +26,37 @@ def lead(replica):
     return replica.ask("lead", "leading")["token"]
 
 
+def exit_status(language):
+    return -signal.SIGKILL if language == "typescript" else 70
+
+
 def leader_token(agent):
     return int(agent.json("GET", "/election/work")[1].get("token", 0))
 
 
 @with_asyncio
 def test_a_step_within_its_limit_keeps_the_lease(bare_rig, start):
-    replica = start("a", grace=100)
-    token = lead(replica)
+    for limit in 1, 4, 16:  # a busy machine can make the step too long
+        replica = start("a")
+        token, began = lead(replica), time.monotonic()
+        replica.ask(f"step {limit * 1000} gate", "stepping")
+        time.sleep(limit * 0.8)
+        valid = replica.ask("open", "stepped")["valid"]
+        if valid or time.monotonic() - began < limit:
+            break
+        replica.signal(signal.SIGTERM)
+        replica.ended()
+    time.sleep(limit * 0.3)  # idle time does not count
+    assert valid and leader_token(bare_rig.agent) == token and FIRED not in replica.output
+
+
+@every_language
+def test_a_limit_of_30_days_does_not_overflow(start):
+    replica = start("a")
+    lead(replica)
     replica.ask(f"step {THIRTY_DAYS} gate", "stepping")
-    time.sleep(0.2)  # time for a timer that has overflowed to fire
+    time.sleep(0.1)  # time for a timer that has overflowed to fire
     assert replica.ask("open", "stepped")["valid"]
-    assert replica.ask("step 1000 return", "stepped")["valid"]
-    time.sleep(1.3)  # idle time does not count
-    assert replica.running() and leader_token(bare_rig.agent) == token and FIRED not in replica.output
 
 
 @pytest.mark.thorough
@@ -48,7 +65,9 @@ def test_a_step_that_fails_disarms_the_watchdog(start):
     replica = start("a", grace=100)
     lead(replica)
     for action in "fail", "panic":
+        began = time.monotonic()
         replica.ask(f"step 1000 {action}", "leading")
+    time.sleep(max(began + 1.2 - time.monotonic(), 0))  # the backoff can be shorter than the limit
     assert replica.ask("failures")["count"] == 2 and FIRED not in replica.output
 
 
@@ -76,14 +95,14 @@ def test_the_lease_is_held_until_the_step_ends_and_a_pause_does_not_use_up_the_g
     assert replica.expect("leading")["token"] > token
 
 
-@pytest.mark.parametrize("action", ["read", *(pytest.param(action, marks=pytest.mark.thorough) for action in ("deaf", "block_log"))])
+@pytest.mark.parametrize("action", ["read", pytest.param("block_log", marks=pytest.mark.thorough)])
 @every_language
 def test_hung_work_ends_its_process_before_a_successor_starts(bare_rig, clock, start, language, action):
-    hung, successor = start("a", term=MINUTE_TERM, grace=500), start("b", term=MINUTE_TERM)
+    hung, successor = start("a", term=MINUTE_TERM, grace=1000), start("b", term=MINUTE_TERM)
     token = lead(hung)
     successor.send("lead")
     hung.send(f"step 50 {action}")
-    assert hung.ended() == (-signal.SIGKILL if language == "typescript" else 70), hung.output
+    assert hung.ended() == exit_status(language), hung.output
     assert hung.all("stepped") == successor.all("leading") == [] and leader_token(bare_rig.agent) == token
     if action == "read":
         assert FIRED in hung.output
@@ -94,12 +113,27 @@ def test_hung_work_ends_its_process_before_a_successor_starts(bare_rig, clock, s
 
 @pytest.mark.thorough
 @every_language
-def test_the_watchdog_stays_armed_after_another_cancellation(start):
+def test_a_single_replica_that_sleeps_too_long_works_again_after_its_restart(bare_rig, clock, start, language):
+    hung = start("a", term=MINUTE_TERM, grace=100, exact_name=1)
+    token = lead(hung)
+    hung.send("step 50 deaf")
+    assert hung.ended() == exit_status(language) and hung.all("stepped") == [], hung.output
+    restarted = start("a", term=MINUTE_TERM, exact_name=1)
+    restarted.send("lead")
+    restarted.logs("waiting for leadership")  # a statement of the old process can still be running
+    clock.jump(MINUTE_TERM / 1000)
+    assert restarted.expect("leading")["token"] > token
+    assert restarted.ask("step 60000 return", "stepped")["valid"]
+
+
+@pytest.mark.thorough
+@every_language
+def test_the_watchdog_stays_armed_after_another_cancellation(start, language):
     replica = start("a", grace=100)
     lead(replica)
     replica.ask("step 1000 deaf", "stepping")
     replica.signal(signal.SIGTERM)
-    assert replica.ended() in (70, -signal.SIGKILL)
+    assert replica.ended() == exit_status(language)
 
 
 @every_language

@@ -88,7 +88,7 @@ class Job:
         self.plan = plan
         self.health = Health(config.term)
         self.log = config.log
-        self.checking = False
+        self.checker: threading.Thread | None = None  # the thread of the current check
         self.worker: threading.Thread | None = None  # the thread of the current run
         self._config = config
         self._function = function

@@ -87,7 +87,7 @@ class Plan:
 
     def pause(self, now: int) -> int:
         """Return the time to wait after a lost campaign or an error."""
-        return _pause(now - self.latest(now))
+        return min(_pause(now - self.latest(now)), self.next(now) - now)
 
     def latest(self, time: int) -> int:
         return self.schedule.latest(time // _SECOND) * _SECOND

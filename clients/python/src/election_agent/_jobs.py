@@ -97,6 +97,7 @@ class BaseJobs:
         self._jobs: dict[str, Job] = {}
         self._lock = threading.Lock()
         self._pid: int | None = None  # of the process that has started the timer
+        self._timer: threading.Thread | None = None
         self._closed, self._canceled, self._finished = Flag(), Flag(), Flag()
         self._close_timeouts: list[tuple[Stopwatch, float]] = []
         self._changed = Flag()  # wakes the timer, which then replaces it
@@ -159,14 +160,17 @@ class BaseJobs:
 
     def _is_busy_on(self, owner: object) -> bool:
         """Return whether a run cannot end before this thread continues."""
-        return any(job.worker is owner for job in self._jobs.values())
+        jobs = self._jobs.values()  # cancellation callbacks run on the timer and on the checker
+        return owner is self._timer or any(owner in (job.worker, job.checker) for job in jobs)
 
     def _check_function(self, option: str, function: object) -> None:
         if not callable(function):
             raise TypeError(f"{option}: must be callable, got {type(function).__name__}")
 
     def _is_running(self) -> bool:
-        return self._pid == os.getpid() and not self._finished.is_set
+        # A signal handler that interrupts _start() must not wait for a timer that has not started.
+        has_started = self._timer is not None and self._timer.is_alive()
+        return has_started and self._pid == os.getpid() and not self._finished.is_set
 
     def _start(
         self, complete: Callable[[object, Lease], None], may_renew: Callable[[], bool]
@@ -200,7 +204,8 @@ class BaseJobs:
 
         pool.open()
         _forks.watch(self, self._is_busy_on, self._log)
-        threading.Thread(target=serve, name="election-jobs", daemon=True).start()
+        self._timer = threading.Thread(target=serve, name="election-jobs", daemon=True)
+        self._timer.start()
         return result
 
     def _stop(self, timeout: float | None) -> None:
@@ -217,7 +222,7 @@ class BaseJobs:
                 return
             now, sleep_ms = now_ms(), _MAX_SLEEP_MS
             for job in self._jobs.values():
-                if job.checking:
+                if job.checker:
                     continue
                 if (wait_ms := job.ms_until_check(now)) > 0:
                     sleep_ms = min(sleep_ms, wait_ms)
@@ -230,14 +235,14 @@ class BaseJobs:
             try:
                 job.check()
             finally:
-                job.checking = False
+                job.checker = None
                 self._changed.set()
 
-        job.checking = True
+        job.checker = threading.Thread(target=check, name="election-job", daemon=True)
         try:
-            threading.Thread(target=check, name="election-job", daemon=True).start()
+            job.checker.start()
         except RuntimeError as error:
-            job.checking = False
+            job.checker = None
             job.log.write(logging.ERROR, "cannot start a thread; retrying", error)
 
     def _wait_for_runs(self) -> None:
@@ -258,7 +263,7 @@ class BaseJobs:
         """Return whether all checks have ended while `left` returned more than 0 seconds."""
         while True:
             self._changed = Flag()
-            if not any(job.checking for job in self._jobs.values()):
+            if not any(job.checker for job in self._jobs.values()):
                 return True
             if not self._changed.wait_until(left):
                 return False

@@ -71,19 +71,16 @@ class Schedule:
 
     def latest(self, time: int) -> int:
         """Return the last scheduled time at or before `time`."""
-        span = 60
-        while (found := self._times.first(time - span, time)) is None:
-            if span > _HORIZON:
-                raise ConfigError("the expression never matches in this time zone")
-            span *= 2
-        end = time  # there is no scheduled time after `end`, up to `time`
-        while found < end:
-            middle = (found + end + 1) // 2
-            later = self._times.first(middle, end)
+        found, low, high = None, time - _HORIZON, time
+        while low <= high:
+            middle = (low + high) // 2
+            later = self._times.first(middle, high)
             if later is None:
-                end = middle - 1
+                high = middle - 1
             else:
-                found = later
+                found, low = later, later + 1
+        if found is None:
+            raise ConfigError("the expression never matches in this time zone")
         return found
 
 
@@ -250,10 +247,8 @@ def _expand_macro(words: list[str]) -> list[str]:
     text = " ".join(words).lower()
     if text in _MACROS:
         return _MACROS[text].split()
-    if f"@{text}" in _MACROS:
-        raise ConfigError(f"expected 5 fields or a name that starts with @; did you mean @{text}?")
-    if text.startswith("@"):
-        raise ConfigError(f"expected {', '.join(_MACROS)} or @every")
+    if len(words) == 1 or text.startswith("@"):
+        raise ConfigError(f"expected 5 fields, {', '.join(_MACROS)} or @every")
     return words
 
 
