@@ -4,7 +4,6 @@ With an exact name, the rival has the client's name, so only the fencing token p
 That is the stricter case, so a scenario also runs with a suffix only if the client then sends other requests.
 """
 import threading
-import time
 
 import pytest
 
