@@ -88,6 +88,7 @@ api_lib = static_library(
     'api.c',
     'call/call.c',
     'call/closing.c',
+    'call/postpone.c',
     'call/readiness.c',
     'codec/json_decode.c',
     'codec/json_encode.c',

@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import threading
+import time
 import types
 
 import pytest
@@ -91,6 +92,7 @@ def test_closing_work_keeps_its_lease_until_it_resigns(launch, clock, protocol):
     token = lead(client)
     waiting = client.start("Campaign", **{**CAMPAIGN, "candidate": "bob"}, wait=60_000)
     launcher.exit()
+    clock.jump(6)
     assert waiting.end() == client.call("Campaign", **{**CAMPAIGN, "election": "other"}).code == "LEAVING"
     assert client.call("ExtendElectedTerm", **RENEWAL).code == "HELD"  # without a priority
 
@@ -172,8 +174,8 @@ def test_a_leader_without_an_open_connection_keeps_the_agent(launch, clock, conn
     launcher.finish()
 
 
-def test_a_member_leaves_its_group_when_the_command_exits(launch):
-    launcher = launch()
+def test_a_member_leaves_its_group_when_the_command_exits(launch, clock):
+    launcher = launch(env=clock.environment())
     client = launcher.client()
     lead(client)
     member = {"kind": "default", "group": "orders", "member": "alice", "shards": 2, "term": TERM_S * 1000}
@@ -181,8 +183,40 @@ def test_a_member_leaves_its_group_when_the_command_exits(launch):
     waiting = client.start("Assign", **member, wait=60_000, **{key: joined[key] for key in ("slot", "token", "version")})
     wait_for(lambda: re.search(r'requests_in_flight{.*assign.*} 1', launcher.call("GET", "/metrics")[1], re.I), "the call to wait")
     launcher.exit()
+    wait_for(lambda: client.call("GetLeader", kind="default", election=joined["slot"]).code == "NOT_FOUND", "the slot's resignation")
+    clock.jump(6)
     assert waiting.end() == "LEAVING"
-    assert client.call("GetLeader", kind="default", election=joined["slot"]).code == "NOT_FOUND"
+
+
+@pytest.mark.timed
+@pytest.mark.parametrize("protocol", ["http1.1", "grpc"])
+def test_a_process_has_time_to_close_before_its_waiting_calls_are_rejected(launch, protocol):
+    """A library logs each rejection as a failure, and its signal handler can run after the launcher has exited."""
+    launcher = launch()
+    client = launcher.client(protocol)
+    token = lead(client)
+    member = {"kind": "default", "group": "orders", "member": "alice", "shards": 2, "term": TERM_S * 1000}
+    joined = client.call("Assign", **member).responses[0]
+    member.update({key: joined[key] for key in ("slot", "token", "version")})
+
+    def start_calls():
+        return [client.start("Campaign", **{**CAMPAIGN, "candidate": "bob"}, wait=60_000), client.start("Assign", **member, wait=60_000)]
+
+    calls = start_calls()
+    wait_for(lambda: len(re.findall(r'requests_in_flight{.*(assign|campaign).*} 1', launcher.call("GET", "/metrics")[1], re.I)) == 2, "the calls")
+    exiting = time.monotonic()
+    launcher.exit()
+    calls += start_calls()
+    for call in start_calls():
+        call.close()
+    assert client.call("Resign", **JOB, leader="alice", token=token).code == "OK"
+    wait_for(lambda: any(call.code for call in calls), "a rejection")
+    assert time.monotonic() - exiting > 4.9
+    assert [call.end() for call in calls] == ["LEAVING"] * 4
+    assert client.call("GetLeader", **JOB).code == "NOT_FOUND"
+    assert client.call("Resign", kind="default", election=joined["slot"], leader="alice", token=joined["token"]).code == "NOT_FOUND"
+    launcher.finish()
+    assert launcher.warnings() == []
 
 
 def test_a_grpc_stream_is_drained_without_a_deadline_and_survives_a_crash(launch, clock):

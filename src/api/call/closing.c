@@ -19,6 +19,8 @@
 #define RECONNECT_MS 1000
 /* A client whose connection closes within this time of the command's exit has probably exited too. */
 #define SAME_EXIT_US INT64_C(3000000)
+/* The time for an application that was signaled together with the command to close its elections. */
+#define CLOSE_MS 5000
 
 struct closing_lease {
     uint64_t hash; /* Of the kind, the election and the leader. */
@@ -135,6 +137,12 @@ void closing_begin(struct closing *closing, struct mono now)
 bool closing_has_begun(const struct closing *closing)
 {
     return closing != NULL && atomic_load(&closing->has_begun);
+}
+
+struct mono closing_rejects_after(const struct closing *closing)
+{
+    /* `begun_at` is constant once `has_begun` is set. */
+    return closing_has_begun(closing) ? mono_add_ms(closing->begun_at, CLOSE_MS) : (struct mono){0};
 }
 
 /*

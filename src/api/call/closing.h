@@ -25,6 +25,8 @@ void closing_free(struct closing *closing);
 /* Call when the command has exited. */
 void closing_begin(struct closing *closing, struct mono now);
 bool closing_has_begun(const struct closing *closing);
+/* Returns the time until which waiting calls stay open (postpone.h), or 0 before the closing phase. */
+struct mono closing_rejects_after(const struct closing *closing);
 /* Call after closing_begin(). Once this has returned true, the leases need no agent anymore. */
 bool closing_try_end(struct closing *closing, struct mono now);
 

@@ -15,6 +15,7 @@
 
 #include "api/access/election_limit.h"
 #include "api/call/closing.h"
+#include "api/call/postpone.h"
 #include "api/call/readiness.h"
 #include "api/codec/pb.h"
 #include "api/observe/report.h"
@@ -76,7 +77,11 @@ static void release(struct assign_call *state)
 static void fail(struct assign_call *state, enum err err, struct str message)
 {
     release(state);
-    call_fail(state->call, err, message);
+    if (err == EA_LEAVING) {
+        call_fail_leaving(state->call, message);
+    } else {
+        call_fail(state->call, err, message);
+    }
 }
 
 static void fail_store(struct assign_call *state, const struct election_request *request)
@@ -435,11 +440,12 @@ void assign_shards(struct api_call *call)
     call->state = state;
     struct error error = ERROR_NONE;
     enum err err = validate(state, &error);
-    if (err == EA_OK && atomic_load(&call->worker->api->draining)) {
-        err = error_set(&error, EA_LEAVING, "%s", err_text(EA_LEAVING));
-    }
     if (err != EA_OK) {
         call_fail(call, err, str_of(error.text));
+        return;
+    }
+    if (atomic_load(&call->worker->api->draining)) {
+        call_fail_leaving(call, str_of(err_text(EA_LEAVING)));
         return;
     }
     if (control_reject_if_inactive(call)) {

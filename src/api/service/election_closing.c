@@ -1,5 +1,6 @@
 /* The part of the Election service's unary methods in the closing phase of a private agent (api/call/closing.h). */
 #include "api/call/closing.h"
+#include "api/call/postpone.h"
 #include "api/service/election.h"
 #include "core/placeholders.h"
 
@@ -33,7 +34,12 @@ bool election_reject_while_closing(struct election_call *state)
         return false;
     }
     if (request->op == OP_CAMPAIGN) {
-        call_fail(call, EA_LEAVING, STR("campaign rejected: the command of election-agent exec has exited"));
+        struct str message = STR("campaign rejected: the command of election-agent exec has exited");
+        if (state->wait_ms > 0) {
+            call_fail_leaving(call, message);
+        } else {
+            call_fail(call, EA_LEAVING, message);
+        }
         return true;
     }
     /* A client that sends no priority does not read `successor`, and would never stop. */

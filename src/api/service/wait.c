@@ -3,6 +3,7 @@
  * is waiting at this agent. See scheduler/DESIGN.md.
  */
 
+#include "api/call/postpone.h"
 #include "api/service/control.h"
 #include "api/service/election.h"
 #include "api/service/handlers.h"
@@ -170,7 +171,7 @@ static void on_left(struct waiter *waiter)
         election_decline_campaign(state);
         break;
     case END_SHUTDOWN:
-        call_fail(state->call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
+        call_fail_leaving(state->call, str_of(err_text(EA_LEAVING)));
         break;
     case END_NONE:
     case END_TIMEOUT: /* One last store operation provides the current leader for the response. */
@@ -291,7 +292,7 @@ static void enqueue(struct election_call *state)
     struct api_call *call = state->call;
     struct api_worker *worker = call->worker;
     if (atomic_load(&worker->api->draining)) {
-        call_fail(call, EA_LEAVING, str_of(err_text(EA_LEAVING)));
+        call_fail_leaving(call, str_of(err_text(EA_LEAVING)));
         return;
     }
     struct waiting_call *waiting = state->waiting;
