@@ -41,12 +41,7 @@ await new Election('scheduler', { termMs: Number(process.env.TERM_MS) }).run(asy
 @contextlib.contextmanager
 def launched(directory, command, **variables):
     with Postgres() as database, Replicas(directory, command, database.start().url(), **variables) as replicas:
-        try:
-            yield replicas
-        finally:
-            for replica in replicas.all:  # an orphan stays in its launcher's process group
-                with contextlib.suppress(ProcessLookupError):
-                    os.killpg(replica.pid, signal.SIGKILL)
+        yield replicas
 
 
 def stop_launcher(replica):

@@ -103,13 +103,16 @@ class Replicas(contextlib.AbstractContextManager):
 
     def __init__(self, directory, command, store=None, **variables):
         self.directory, self.command, self.variables = directory.resolve(), command, variables
+        if store and store.startswith("postgres"):
+            self.variables = {"EA_KEY_PREFIX": "election.ela", **variables}  # as in the README
         self.prefix = [BUILD / "election-agent", "exec", f"--store={store}", "--"] if store else []
         self.all = []
 
     def __exit__(self, error, *_):
         for replica in self.all:
-            if replica.running():
-                os.killpg(replica.pid, signal.SIGKILL)
+            if replica.running() or replica.reader.is_alive():  # an orphan stays in its launcher's process group
+                with contextlib.suppress(ProcessLookupError):
+                    os.killpg(replica.pid, signal.SIGKILL)
             while helpers := replica.helpers():
                 for pid in helpers:
                     with contextlib.suppress(ProcessLookupError):
@@ -124,7 +127,7 @@ class Replicas(contextlib.AbstractContextManager):
 
     def add(self, term_s=15):
         log_file = self.directory / f"agent-{len(self.all)}.log"
-        self.all.append(Replica(log_file, self.prefix, self.command, TERM_MS=term_s * 1000, **self.variables))
+        self.all.append(Replica(log_file, self.prefix, self.command, REPLICA=len(self.all), TERM_MS=term_s * 1000, **self.variables))
         return self.all[-1]
 
     def ticks(self, name, after=0):
