@@ -195,6 +195,18 @@ static void succeed(struct quorum *q, struct attempt *a)
     }
 }
 
+/*
+ * Forgets the lease that a resignation did not find. A withdrawal or a late resignation has another token than
+ * the candidate's current lease, which must remain restorable.
+ */
+static void forget_known_lease(struct quorum *q, const struct attempt *a)
+{
+    const struct known_lease *known = known_leases_find(q, &a->names);
+    if (known == NULL || a->expected_token == 0 || a->expected_token == known->claim.token) {
+        known_leases_remove(q, &a->names, a->names.candidate);
+    }
+}
+
 static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_slot *latest,
                             const struct quorum_reply *reply)
 {
@@ -210,7 +222,7 @@ static void resign_evaluate(struct quorum *q, struct attempt *a, struct attempt_
     } else if (counts.other_owner >= q->majority) {
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (counts.released == 0 && counts.not_found >= q->majority) {
-        known_leases_remove(q, &a->names, a->names.candidate);
+        forget_known_lease(q, a);
         attempt_fail(q, a, EA_NOT_FOUND, NULL);
     } else if (attempt_pending(q, a) == 0) {
         attempt_fail(q, a, EA_UNAVAILABLE, reason_no_quorum);

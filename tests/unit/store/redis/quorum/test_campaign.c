@@ -516,6 +516,27 @@ static void a_leader_known_here_needs_one_round_trip(void **state)
     rig_free(rig);
 }
 
+/* The agent needs the known lease to restore it after a loss of data. A withdrawal has such a token. */
+static void a_resignation_with_another_token_keeps_the_known_lease(void **state)
+{
+    struct rig *rig = rig_new(3);
+    struct ask first = {0};
+    uint64_t token = elect(rig, &first, "a");
+    const uint64_t others[] = {token - 1, (UINT64_C(1) << 53) - 1};
+    for (unsigned i = 0; i < 2; i++) {
+        struct ask resignation = {0};
+        rig_resign(rig, &resignation, "a", others[i]);
+        rig_exchange(rig, 0, 2, QUORUM_RESIGN, R(NO, .name = STR("a"), .token = token));
+        assert_int_equal(resignation.request.err, EA_NOT_FOUND);
+    }
+    struct ask again = {0};
+    rig_campaign(rig, &again, "a");
+    struct quorum_owner owner = owner_of(rig_expect(rig, 0, QUORUM_RENEW));
+    rig_exchange(rig, 0, 1, QUORUM_RENEW, R(OK, .token = token, .owner = owner));
+    assert_int_equal(again.request.lease.token, token);
+    rig_free(rig);
+}
+
 static void a_known_leader_whose_tenure_is_gone_begins_as_everybody_does(void **state)
 {
     struct rig *rig = rig_new(3);
@@ -872,6 +893,7 @@ int main(void)
         cmocka_unit_test(the_fault_undo_adopted_undoes_a_tenure_that_was_there_before),
         cmocka_unit_test(an_answer_with_a_greater_owner_is_not_counted_and_looked_at_once_more),
         cmocka_unit_test(a_leader_known_here_needs_one_round_trip),
+        cmocka_unit_test(a_resignation_with_another_token_keeps_the_known_lease),
         cmocka_unit_test(a_known_leader_whose_tenure_is_gone_begins_as_everybody_does),
         cmocka_unit_test(a_recovering_node_is_peeked_at_and_helps_nobody_to_win),
         cmocka_unit_test(two_ready_nodes_new_and_own_on_the_recovering_one_is_no_win),
