@@ -279,6 +279,23 @@ static void on_accept(struct stream *stream, void *user)
     http_server_accept(group_server->server, stream);
 }
 
+/*
+ * 0.0.0.0 also accepts IPv6 connections, as it does in nais/elector and other Go programs. If the application
+ * has the IPv6 port, the sidecar listens only on IPv4.
+ */
+static enum err open_listener(struct listener **out, struct loop *loop,
+                              const struct listener_options *options, struct error *error)
+{
+    struct listener_options dual_stack = *options;
+    struct error ignored = ERROR_NONE;
+    dual_stack.address = STR("::");
+    if (str_eq(options->address, STR("0.0.0.0")) &&
+        listener_open(out, loop, &dual_stack, &ignored) == EA_OK) {
+        return EA_OK;
+    }
+    return listener_open(out, loop, options, error);
+}
+
 static enum err open_group_server(struct route_group_server *group_server, const struct address *address,
                                   struct error *error)
 {
@@ -296,7 +313,7 @@ static enum err open_group_server(struct route_group_server *group_server, const
         .on_accept = on_accept,
         .user = group_server,
     };
-    enum err err = listener_open(&group_server->listener, loop, &listen, error);
+    enum err err = open_listener(&group_server->listener, loop, &listen, error);
     if (err == EA_OK) {
         log_info("http", "listening", LOG_TEXT("pages", names[group_server->group]),
                  LOG_TEXT("address", address->host), LOG_UINT("port", listener_port(group_server->listener)));
