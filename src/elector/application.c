@@ -68,6 +68,7 @@ static void observe_status(struct application *a, const struct kube_application 
         a->failing_since = MONO_NEVER;
     }
     a->restarts = state->restarts;
+    a->may_be_working = state->has_working_container && !a->options.needs_ready;
     a->down = failing && (was_down || !holds || mono_sub(now, a->failing_since) >= GRACE_US);
     log_state(a, state, was_down, holds);
 }

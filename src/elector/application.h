@@ -25,6 +25,8 @@ struct application_options {
 
 struct application {
     bool down; /* True if this pod must not lead, because it is failing or cannot receive traffic. */
+    /* True if `down` may be due only to a helper container, because it is unknown which is the application. */
+    bool may_be_working;
 
     struct application_options options;
     struct kube_pod_call call;

@@ -10,8 +10,9 @@
 #include "base/mem.h"
 #include "elector/application.h"
 #include "elector/backend.h"
+#include "elector/release_check.h"
 #include "elector/routing.h"
-#include "kube/lease.h"
+#include "kube/lease_sharing.h"
 
 #define CALL_TIMEOUT_US INT64_C(5000000) /* The timeout of one request to the API server. */
 #define DENIED_RETRY_US INT64_C(5000000)
@@ -37,6 +38,7 @@ struct kubernetes_backend {
     enum lease_election_action pending;
     const char *pod_namespace;
     struct application application;
+    struct release_check release_check;
     struct routing *routing; /* NULL without --service. */
     bool unhealthy;          /* True while the check of --health-url or --health-file fails. */
     struct loop_timer timer;
@@ -167,8 +169,15 @@ static void on_lease_response(struct kube_lease_call *call)
 
 static void update_eligibility(struct kubernetes_backend *self)
 {
-    lease_election_set_health(&self->election, !self->unhealthy && !self->application.down,
-                              loop_now(self->loop));
+    bool is_in_doubt = self->options->strategy == LEASE_ELECTION_OWNER && !self->stopping &&
+                       self->application.down && self->application.may_be_working;
+    enum release_check_case situation = !is_in_doubt                            ? RELEASE_CHECK_IDLE
+                                        : lease_election_holds(&self->election) ? RELEASE_CHECK_HOLDING
+                                        : self->election.lease.uid[0] == '\0'   ? RELEASE_CHECK_NO_LEASE
+                                                                                : RELEASE_CHECK_IDLE;
+    release_check_follow(&self->release_check, situation);
+    bool may_lead = !self->application.down || release_check_permits_leading(&self->release_check);
+    lease_election_set_health(&self->election, !self->unhealthy && may_lead, loop_now(self->loop));
 }
 
 static void refresh_labels(struct kubernetes_backend *self, const struct kube_pod_call *call)
@@ -181,7 +190,6 @@ static void refresh_labels(struct kubernetes_backend *self, const struct kube_po
 static void on_application_checked(void *user, const struct kube_pod_call *call)
 {
     refresh_labels(user, call);
-    update_eligibility(user);
     advance(user);
 }
 
@@ -199,10 +207,11 @@ static void on_pod_response(struct kube_pod_call *call)
     }
     if (outcome == LEASE_ELECTION_DONE || !required) {
         /*
-         * With --strategy=owner, this pod holds the Lease if the Lease's owner is this pod's UID. Take the
-         * UID from the response: after a restart, election.pod is still empty here.
+         * With --strategy=owner, this pod holds the Lease if it is the owner and has not released it. Take
+         * the UID from the response: after a restart, election.pod is still empty here.
          */
-        bool holds = outcome == LEASE_ELECTION_DONE && strcmp(self->election.lease.owner, call->uid) == 0;
+        bool holds = outcome == LEASE_ELECTION_DONE && self->election.lease.holder[0] != '\0' &&
+                     strcmp(self->election.lease.owner, call->uid) == 0;
         application_observe(&self->application, call, holds);
         update_eligibility(self);
     }
@@ -249,6 +258,12 @@ static void apply_write(struct kubernetes_backend *self, struct kube_lease *leas
     lease->renewed = write->renewed;
     lease->transitions = write->transitions;
     lease->duration_s = renew ? (int32_t)(self->options->lease_duration / SECOND_US) : 0;
+    kube_lease_protect_holder(lease);
+    /*
+     * An owner also keeps the Lease that it releases, so that Kubernetes deletes it with the pod. After a
+     * rollback, nais/elector campaigns only if there is no Lease.
+     */
+    kube_lease_set_owner(lease, renew ? NULL : self->options->pod_name, self->election.pod);
 }
 
 static void create_lease(struct kubernetes_backend *self, const struct lease_write *write)
@@ -257,9 +272,6 @@ static void create_lease(struct kubernetes_backend *self, const struct lease_wri
     snprintf(lease.ns, sizeof lease.ns, "%s", self->options->election_namespace);
     snprintf(lease.name, sizeof lease.name, "%s", self->options->election);
     apply_write(self, &lease, write);
-    if (self->options->strategy == LEASE_ELECTION_OWNER) {
-        kube_lease_set_owner(&lease, self->options->pod_name, self->election.pod);
-    }
     kube_lease_create(self->kube, &self->call, &lease);
     kube_lease_fini(&lease);
 }
@@ -270,8 +282,6 @@ static void update_lease(struct kubernetes_backend *self, const struct lease_wri
     struct kube_lease lease = {.meta = NULL};
     kube_lease_copy(&lease, &self->lease);
     apply_write(self, &lease, write);
-    bool owner = self->options->strategy == LEASE_ELECTION_OWNER && write->holder[0] != '\0';
-    kube_lease_set_owner(&lease, owner ? self->options->pod_name : NULL, owner ? self->election.pod : NULL);
     kube_lease_update(self->kube, &self->call, &lease);
     kube_lease_fini(&lease);
 }
@@ -330,6 +340,7 @@ static void advance(void *backend)
     if (self->closed) {
         return;
     }
+    update_eligibility(self);
     self->host.changed(self->host.user);
     send_next_request(self);
     application_follow(&self->application, lease_election_holds(&self->election));
@@ -425,7 +436,7 @@ static struct backend_view get_view(void *backend)
         .leader = c->leader,
         .known = c->known,
         .leads = lease_election_leads(c),
-        .ineligible = c->unhealthy,
+        .ineligible = self->unhealthy || self->application.down,
         .ready = informed && lease_election_knows_pod(c),
         .changes = c->changes,
         .won = c->won,
@@ -474,6 +485,12 @@ static enum err open_backend(void **out, const struct backend_options *host, str
                                                                        .needs_ready = o->service[0] != '\0',
                                                                        .checked = on_application_checked,
                                                                        .user = self});
+    release_check_init(&self->release_check, &(struct release_check_options){.loop = self->loop,
+                                                                             .kube = self->kube,
+                                                                             .ns = o->election_namespace,
+                                                                             .lease = o->election,
+                                                                             .checked = advance,
+                                                                             .user = self});
     *out = self;
     return EA_OK;
 }
@@ -525,6 +542,7 @@ static void close_backend(void *backend)
     kube_lease_cancel(&self->call);
     kube_pod_cancel(&self->pod_call);
     application_fini(&self->application);
+    release_check_fini(&self->release_check);
     routing_free(self->routing);
     self->routing = NULL;
 }

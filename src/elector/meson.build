@@ -25,6 +25,7 @@ elector_lib = static_library(
     'holder.c',
     'options.c',
     'http_api.c',
+    'release_check.c',
     'routing.c',
   ),
   include_directories: src_inc,

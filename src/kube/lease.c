@@ -5,23 +5,11 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "kube/lease_sharing.h"
 #include "kube/timestamp.h"
 
 #define API  "coordination.k8s.io/v1"
 #define PATH "/apis/" API "/namespaces/"
-
-#define MARGIN_S 1
-/*
- * The annotation that marks a stored duration as including MARGIN_S. Its value holds the duration without the
- * margin, and the Lease's renewTime. Example: "15s from 2026-01-01T12:00:00.123456Z".
- */
-#define MARGIN_ANNOTATION "election-agent/holder-counts-on"
-#define MARGIN_BYTES      64
-/*
- * The leaseDurationSeconds of a Lease that does not expire. The field cannot be omitted, because other
- * programs would treat the Lease as expired.
- */
-#define UNLIMITED_S INT32_MAX
 
 static const char *const preserved_metadata[] = {"labels", "annotations", "ownerReferences", "finalizers"};
 static const char *const spec_known[] = {"holderIdentity", "leaseDurationSeconds", "leaseTransitions",
@@ -114,52 +102,6 @@ struct str kube_lease_owner(const struct kube_lease *lease)
         }
     }
     return str_from(NULL, 0);
-}
-
-/* --- the one-second margin on the duration (see lease.h) --- */
-
-static void margin_text(const struct kube_lease *lease, char out[MARGIN_BYTES])
-{
-    char time[KUBE_TIME_BYTES];
-    kube_time_format(lease->renewed, time);
-    (void)snprintf(out, MARGIN_BYTES, "%ds from %s", (int)lease->duration_s, time);
-}
-
-/*
- * Reverses add_margin() by subtracting MARGIN_S from the duration. MARGIN_ANNOTATION must match the Lease's
- * duration and renewTime. A mismatch means that another program wrote the Lease last and added no margin, so
- * the duration stays unchanged.
- */
-static void remove_margin(struct kube_lease *lease)
-{
-    char text[MARGIN_BYTES];
-    if (lease->duration_s == UNLIMITED_S) {
-        lease->duration_s = 0;
-    } else if (lease->duration_s > MARGIN_S) {
-        lease->duration_s -= MARGIN_S;
-        margin_text(lease, text);
-        if (!str_eq(kube_lease_annotation(lease, MARGIN_ANNOTATION), str_of(text))) {
-            lease->duration_s += MARGIN_S;
-        }
-    }
-}
-
-/*
- * Prepares a Lease for writing: adds MARGIN_S to its duration, and records that in an annotation. Modifies
- * `lease`, so pass a copy.
- */
-static void add_margin(struct kube_lease *lease)
-{
-    char text[MARGIN_BYTES];
-    if (lease->holder[0] == '\0') {
-        kube_lease_remove_annotation(lease, MARGIN_ANNOTATION);
-    } else if (lease->duration_s == 0) {
-        lease->duration_s = UNLIMITED_S;
-    } else if (lease->duration_s < UNLIMITED_S - MARGIN_S) {
-        margin_text(lease, text);
-        kube_lease_annotate(lease, MARGIN_ANNOTATION, str_of(text));
-        lease->duration_s += MARGIN_S;
-    }
 }
 
 /* --- from JSON --- */
@@ -260,7 +202,7 @@ static enum err decode_spec(struct kube_lease *out, const json_t *spec, struct e
     for (size_t i = 0; out->rest != NULL && i < ARRAY_LENGTH(spec_known); i++) {
         (void)json_object_del(out->rest, spec_known[i]);
     }
-    remove_margin(out);
+    kube_lease_adjust_after_read(out);
     return EA_OK;
 }
 
@@ -305,14 +247,15 @@ void kube_lease_encode(const struct kube_lease *lease, struct buf *out)
     struct kube_lease copy = {.meta = NULL};
     kube_lease_copy(&copy, lease);
     lease = &copy;
-    add_margin(&copy);
+    kube_lease_adjust_before_write(&copy);
     json_t *meta = copy.meta != NULL ? json_incref(copy.meta) : json_object();
     json_t *spec = copy.rest != NULL ? json_incref(copy.rest) : json_object();
     set_text(meta, "name", lease->name);
     set_text(meta, "namespace", lease->ns);
     set_text(meta, "uid", lease->uid);
     set_text(meta, "resourceVersion", lease->version);
-    set_text(spec, "holderIdentity", lease->holder);
+    /* Write an empty holder too, because nais/elector crashes on a Lease without this field. */
+    (void)json_object_set_new(spec, "holderIdentity", json_string(lease->holder));
     if (lease->duration_s > 0) {
         (void)json_object_set_new(spec, "leaseDurationSeconds", json_integer(lease->duration_s));
     }

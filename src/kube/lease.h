@@ -4,9 +4,7 @@
  *
  * The timestamps in a Lease come from the writer's clock, so they are never compared with the local clock.
  *
- * The stored leaseDurationSeconds includes a safety margin of one second. client-go compares renewTime in
- * whole seconds, so it can miss a renewal and consider the Lease expired up to a second early. Each write
- * records in an annotation that the margin was added, so that kube_lease_decode() can subtract it again.
+ * A decoded Lease can differ from the stored one, as lease_sharing.h describes.
  */
 #pragma once
 
@@ -26,7 +24,7 @@ struct kube_lease {
     char holder[KUBE_NAME_BYTES_MAX + 1]; /* spec.holderIdentity. Empty if the Lease has no holder. */
     /*
      * The lease duration, or 0 if the Lease does not expire. The stored leaseDurationSeconds is one second
-     * longer; see the top of this file.
+     * longer; see lease_sharing.h.
      */
     int32_t duration_s;
     int64_t transitions;  /* spec.leaseTransitions, or 0 if absent. */

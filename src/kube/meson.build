@@ -19,6 +19,7 @@ kube_lib = static_library(
     'client/transfer.c',
     'items.c',
     'lease.c',
+    'lease_sharing.c',
     'list.c',
     'pod.c',
     'pods/cache.c',

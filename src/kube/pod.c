@@ -120,6 +120,9 @@ void kube_pod_read_application(const json_t *pod, const char *container, struct 
         const json_t *status = json_array_get(regular, i);
         if (all || str_eq(text_at(status, "name"), name)) {
             add_container(out, status, may_complete);
+            out->has_working_container |=
+                json_object_get(json_object_get(status, "state"), "running") != NULL &&
+                !str_eq(text_at(status, "name"), STR("elector"));
             initializing = initializing || str_eq(waiting_reason(status), STR("PodInitializing"));
         }
     }

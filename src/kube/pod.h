@@ -15,7 +15,9 @@ struct kube_application {
     bool failing;
     char container[KUBE_NAMESPACE_BYTES_MAX + 1]; /* The first failing container. */
     char reason[KUBE_REASON_BYTES];               /* The reason for its failure, such as ImagePullBackOff. */
-    int64_t restarts;         /* The total restart count of the application's containers. */
+    int64_t restarts; /* The total restart count of the application's containers. */
+    /* True if a checked container is running. A container named "elector" is the sidecar, and does not count. */
+    bool has_working_container;
     bool unknown_container;   /* True if the pod has no container with the requested name. */
     bool ready;               /* The pod's Ready condition. A Service sends traffic only to ready pods. */
     char unready_reason[160]; /* The condition's message, which lists the containers that are not ready. */

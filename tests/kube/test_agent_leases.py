@@ -95,7 +95,7 @@ def test_grpc_says_the_same(agents, kube):
         with pytest.raises(grpc.RpcError) as error:
             stub.GetLeader(pb.GetLeaderRequest(election="job"))
         assert error.value.code() == grpc.StatusCode.NOT_FOUND
-    assert "holderIdentity" not in spec(kube) and spec(kube)["leaseTransitions"] == moved.token
+    assert spec(kube)["holderIdentity"] == "" and spec(kube)["leaseTransitions"] == moved.token
 
 
 def test_names_become_dns_names_and_come_back(agents, kube):
@@ -171,7 +171,7 @@ def test_an_expiry_is_told_by_every_agent_and_stands_in_the_lease(agents, kube, 
     for agent in two:
         wait_for(lambda: agent.metric("election_agent_leader_changes_total", reason="expired") == 1, "the expiry to be told")
         assert agent.metric("election_agent_leader_changes_total", reason="resigned") == 0
-    assert "holderIdentity" not in spec(kube)
+    assert spec(kube)["holderIdentity"] == ""
     assert lease(kube)["metadata"]["annotations"][LAST].startswith("expired ")
     for agent in two:
         agent.kill()
@@ -209,7 +209,7 @@ def test_a_grant_that_nobody_was_told_of_is_taken_back(agents, kube, clock):
     assert spec(kube)["holderIdentity"] == "a"
     assert hidden.hits > 0
     kube.heal()
-    clock.wait_for(lambda: "holderIdentity" not in spec(kube), "the grant to be taken back", 20)
+    clock.wait_for(lambda: spec(kube)["holderIdentity"] == "", "the grant to be taken back", 20)
     assert campaign(agent, "job", "b")[1]["elected"]
 
 

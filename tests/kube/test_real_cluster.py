@@ -369,6 +369,8 @@ ANSWERS = {  # what is asked: method, path, body; status, reason, and how the me
     "another uid": ("PUT", LEASES + "/gone", lease("gone", metadata={"uid": WRONG_UID}), 409, "Conflict",
                     'Operation cannot be fulfilled on leases.coordination.k8s.io "gone": StorageError: invalid object, Code: 4, Key: /registry/'
                     f"leases/default/gone, ResourceVersion: 0, AdditionalErrorMsg: Precondition failed: UID in precondition: {WRONG_UID}, UID"),
+    **{f"a permission check on {name}": ("PUT", f"{LEASES}/{name}", lease(name, metadata={"uid": WRONG_UID, "resourceVersion": "1"}), 409,
+                                         "Conflict", "Operation cannot be fulfilled") for name in ("gone", "held")},
     "delete another": ("DELETE", LEASES + "/held", {"preconditions": {"uid": WRONG_UID}}, 409, "Conflict",
                        f'Operation cannot be fulfilled on Lease.coordination.k8s.io "held": the UID in the precondition ({WRONG_UID}) does not'),
     "whole seconds": ("POST", LEASES, spec(renewTime="2026-11-24T13:10:09Z"), 400, "BadRequest", NO_LEASE + 'parsing time "2026-11-24T13:10:09Z'

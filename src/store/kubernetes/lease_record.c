@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "kube/lease_sharing.h"
+
 #define MS_PER_S 1000
 #define US_PER_S INT64_C(1000000)
 
@@ -92,6 +94,7 @@ static void write_annotations(const struct cas_record *record, struct kube_lease
     if (record->last != ACTION_COUNT) {
         buf_format(&text, "%s %" PRId64, election_action_name(record->last), record->token);
         annotate(lease, LEASE_LAST_ANNOTATION, &text);
+        kube_lease_protect_holder(lease);
     }
     if (election_options_are_set(&record->options)) {
         char options[ELECTION_OPTIONS_TEXT_BYTES];

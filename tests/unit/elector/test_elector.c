@@ -313,7 +313,8 @@ static void a_renewer_creates_the_lease_and_releases_it_at_its_end(void **state)
         {"GET " LEASES "/e", NULL, 404, "leases \"e\" not found", NULL},
         {"GET " POD, NULL, 403, "forbidden", NULL}, /* renew needs no permission on pods */
         {"POST " LEASES, "'holderIdentity':'me','leaseDurationSeconds':16,", 201, WRITTEN, stop},
-        {"PUT " LEASES "/e", "'spec':{'leaseDurationSeconds':15,", 200, WRITTEN, NULL}, /* without a holder */
+        {"PUT " LEASES "/e", "'spec':{'holderIdentity':'','leaseDurationSeconds':15,", 200, WRITTEN,
+         NULL}, /* without a holder */
     };
     struct http_api_view view = run(LEASE_ELECTION_RENEW, "", steps, "me* - ");
     assert_int_equal(view.won, 1);
@@ -422,7 +423,7 @@ static void a_sick_application_does_not_lead(void **state)
         {"GET " LEASES "/e", NULL, 404, "not found", be_well}, /* sick until then: it did not stand */
         {"GET " POD, NULL, 200, LIVING_POD, NULL},
         {"POST " LEASES, "'holderIdentity':'me'", 201, WRITTEN, fall_sick},
-        {"PUT " LEASES "/e", "'spec':{'leaseDurationSeconds':15,", 200, WRITTEN, stop},
+        {"PUT " LEASES "/e", "'spec':{'holderIdentity':'','leaseDurationSeconds':15,", 200, WRITTEN, stop},
     };
     assert_int_equal(run(LEASE_ELECTION_RENEW, "a file", steps, "me* - ").lost, 1);
 }
