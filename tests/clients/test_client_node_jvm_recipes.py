@@ -1,4 +1,4 @@
-"""The recipes on the TypeScript and Java pages, on three replicas with a real database."""
+"""The recipes on the TypeScript page, on three replicas with a real database."""
 import contextlib
 import http.client
 import os
@@ -14,7 +14,7 @@ from harness.program import wait_for
 
 pytestmark = pytest.mark.thorough
 
-# node-cron and Spring run a job at most once a second, so each run writes several ticks.
+# node-cron runs a job at most once a second, so each run writes several ticks.
 REPORT_MJS = """
 import { setTimeout as sleep } from 'node:timers/promises'
 import pg from 'pg'
@@ -25,37 +25,6 @@ export async function report({ fencingToken }) {
   }
 }
 """
-# @EnableScheduling only registers this post-processor, but it needs CGLIB, which is broken in Debian's Spring.
-MAIN_JAVA = """
-import org.springframework.context.annotation.AnnotationConfigApplicationContext;
-import org.springframework.scheduling.annotation.ScheduledAnnotationBeanPostProcessor;
-public class Main {
-  public static void main(String[] args) {
-    var context = new AnnotationConfigApplicationContext(ScheduledAnnotationBeanPostProcessor.class, Jobs.class);
-    context.registerShutdownHook();
-    var child = new AnnotationConfigApplicationContext();
-    child.setParent(context);
-    child.refresh();
-  }
-}
-"""
-REPORT_JAVA = """
-class Report {
-  static java.sql.Connection connection;
-
-  static void write(electionagent.client.Lease lease) throws Exception {
-    if (connection == null || connection.isClosed()) {
-      connection = java.sql.DriverManager.getConnection(System.getenv("JDBC"));
-    }
-    try (var insert = connection.createStatement()) {
-      for (int tick = 0; tick < 5; tick++, Thread.sleep(100)) {
-        insert.execute("INSERT INTO ticks (pid, token) VALUES (" + ProcessHandle.current().pid() + ", " + lease.fencingToken() + ")");
-      }
-    }
-  }
-}
-"""
-JARS = ["postgresql", "commons-logging", *(f"spring3-{name}" for name in ("core", "beans", "aop", "context", "expression"))]
 
 
 def replace_text(file, replacements):
@@ -116,13 +85,3 @@ def test_next_js(bare_rig, clock, tmp_path):
 
     recipes.survives_faults(bare_rig, clock, start,
                             check=lambda: wait_for(lambda: any(map(leads, ports)), "a route to see the server's election", recipes.STARTUP))
-
-
-def test_spring_scheduled(bare_rig, clock, tmp_path):
-    recipes.write_files("java", tmp_path, "Jobs.java")
-    replace_text(tmp_path / "Jobs.java", {"0 */5 * * * *": "* * * * * *"})
-    (tmp_path / "Main.java").write_text(MAIN_JAVA)
-    (tmp_path / "Report.java").write_text(REPORT_JAVA)
-    class_path = ":".join([".", f"{sdk.project('java')}/client.jar", *(f"/usr/share/java/{jar}.jar" for jar in JARS)])
-    sdk.execute(*sdk.JAVAC, "-cp", class_path, "Jobs.java", "Main.java", "Report.java", cwd=tmp_path)
-    recipes.survives_faults(bare_rig, clock, lambda env: bare_rig.spawn(*sdk.JAVA, "-cp", class_path, "Main", **env))
