@@ -4,6 +4,7 @@
 #   make build      Build the optimized programs, libelection and its examples in build/
 #   make test       Run the quick tests (a few minutes)
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
+#   make test-frameworks  Run the manual's recipes on current frameworks from PyPI and Maven Central
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
 #   make test-release  Build a release, and run its archives in new Debian roots and on old libraries (needs root)
 #   make test-arm64    Cross-build for arm64, and run the C tests and an election under qemu-user
@@ -38,7 +39,7 @@ CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 PYTEST       := $(PYTHON) -B -m pytest -v -rs -p no:cacheprovider
 
-.PHONY: help run test test-all test-cluster test-release test-arm64 build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
+.PHONY: help run test test-all test-frameworks test-cluster test-release test-arm64 build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -49,6 +50,11 @@ test: deps-test
 
 test-all: deps-all
 	@$(PYTHON) tools/test.py --all $(TEST_ARGS)
+
+test-frameworks:
+	@tools/deps.sh build test frameworks
+	@BUILD_TARGETS="election-agent electctl" tools/build.sh $(BUILD) $(RELEASE)
+	@$(PYTHON) tools/test.py --frameworks $(TEST_ARGS)
 
 test-cluster:
 	@tests/cluster/run.sh --check

@@ -1,8 +1,8 @@
 #!/usr/bin/env bash
 # Installs what is missing for the named sets: build, test (`make test`), optional (what `make test` uses if it is present),
 # all (the rest of `make test-all`), cluster (`make test-cluster`), chaos (`make failovers`), root (debian_root.sh),
-# qemu (`make test-arm64`), portable (`make test-release`), and lint, format, fuzz, docs, deb, clients, release and bench
-# for the targets of those names.
+# qemu (`make test-arm64`), portable (`make test-release`), frameworks (`make test-frameworks`), and lint, format, fuzz, docs, deb,
+# clients, release and bench for the targets of those names.
 # Without apt, it only checks the build requirements. Without root, it lists the missing packages, and fails unless only the
 # tests need them.
 # shellcheck disable=SC2034 # the sets are selected by name
@@ -35,6 +35,7 @@ all=(
     python3-croniter python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
     python3-flask python3-django gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
 )
+frameworks=("${clients[@]}" maven)
 release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
 qemu=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
 portable=(debootstrap)
@@ -46,7 +47,7 @@ cluster=(git containerd runc containernetworking-plugins etcd-server iptables ip
 wanted=()
 for set in "$@"; do
     case $set in
-    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster | release | qemu | portable) packages="${set}[@]" ;;
+    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster | release | qemu | portable | frameworks) packages="${set}[@]" ;;
     *) echo "deps.sh: unknown set '$set'; the head of this script lists them" >&2; exit 2 ;;
     esac
     wanted+=("${!packages}")
@@ -60,6 +61,7 @@ present() {
     case $1 in
     nodejs) command -v node >/dev/null ;;
     nginx-light) command -v nginx >/dev/null ;;
+    maven) command -v mvn >/dev/null ;;
     redis-tools) command -v redis-cli >/dev/null ;;
     postgresql) compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null ;;
     default-jdk-headless) [[ $(javac --version 2>&1) =~ javac\ (1[7-9]|[2-9][0-9]) ]] ;;
@@ -164,6 +166,7 @@ case $sets in *" all "*)
 esac
 case $sets in *" all "* | *" lint "*) programs+=(go-nocgo golangci-lint ruff actionlint) ;; esac
 case $sets in *" optional "*) programs+=(go-nocgo) ;; esac
+case $sets in *" frameworks "*) programs+=(python=3.15) ;; esac
 case $sets in *" cluster "*) programs+=(kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm coredns) ;; esac
 case $sets in *" portable "*) programs+=(kubernetes-helm sysroot_linux-64=2.34 libcurl=7.76.1 libcurl=7.81) ;; esac
 for program in "${programs[@]}"; do

@@ -4,6 +4,7 @@
     tools/test.py                    the release build without the thorough tests, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
+    tools/test.py --frameworks       only tests/frameworks, which no other run includes; `make test-frameworks` prepares it
     tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
@@ -191,7 +192,8 @@ def test_build(name: str, pattern: str | None, part: str, chaos: bool) -> Counts
     suites = set() if part == "rest" else {"quick", "thorough"} if chaos or pattern else {"quick"}
     jobs = CORES * (JOBS_PER_CORE[name] if part == "quick" else THOROUGH_JOBS_PER_CORE)
     total = run_pass(f"{name}, parallel", lambda: run_c_tests(name, pattern, suites),
-                     python("parallel", "tests", "--ignore=tests/chaos", "-m", "not timed and not serial", *workers(jobs)))
+                     python("parallel", "tests", "--ignore=tests/chaos", "--ignore=tests/frameworks",
+                            "-m", "not timed and not serial", *workers(jobs)))
     file = ROOT / BUILDS[name]["dir"] / f"pytest-parallel-{part}.json"
     # The file is missing only after a reported failure or skip.
     selection: dict[str, Any] = json.loads(file.read_text()) if file.exists() else {"files": {}, "deferred": 0}
@@ -218,10 +220,22 @@ def lint(quick: bool) -> Counts:
     return counts
 
 
+def summarize(total: Counts, *notes: str) -> int:
+    """Prints the last lines, and returns the exit status."""
+    if total.passed + total.failed == 0:
+        report("no test ran")
+        total.failed = 1
+    for reason, count in skip_reasons.most_common():
+        report(f"{count} skipped: {reason}")
+    print(*notes, total, sep="\n")
+    return 1 if total.failed else 0
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
+    parser.add_argument("--frameworks", action="store_true")
     parser.add_argument("--only", action="append", choices=[*BUILDS, "lint"])
     parser.add_argument("-k", dest="pattern")
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
@@ -230,6 +244,9 @@ def main() -> int:
     names = [name for name in BUILDS if name in wanted]
     quick = not options.all and not options.rest and not options.only
     handle_signals()
+    if options.frameworks:
+        frameworks = functools.partial(run_pytest, "release", options.pattern, "frameworks", "tests/frameworks", *workers(CORES * THOROUGH_JOBS_PER_CORE))
+        return summarize(sum((run_pass("frameworks", frameworks) for _ in range(options.repeat)), Counts()))
 
     total = Counts()
     began = time.monotonic()
@@ -262,16 +279,8 @@ def main() -> int:
             total += linted.result()
     finally:
         background.shutdown(cancel_futures=True)
-    if total.passed + total.failed == 0:
-        report("no test ran")
-        total.failed = 1
-    for reason, count in skip_reasons.most_common():
-        report(f"{count} skipped: {reason}")
-    if quick and total.deferred:
-        report(f"{total.deferred} tests were left to `make test-all`, which also runs chaos tests, sanitizers and static analysis")
-    report(f"in {time.monotonic() - began:.0f} s")
-    print(total)
-    return 1 if total.failed else 0
+    notes = [f"{total.deferred} tests were left to `make test-all`, which also runs chaos tests, sanitizers and static analysis"]
+    return summarize(total, *(notes if quick and total.deferred else []), f"in {time.monotonic() - began:.0f} s")
 
 
 if __name__ == "__main__":
