@@ -253,15 +253,19 @@ def test_a_job_that_fails_on_one_replica_completes_on_another(bare_rig, start):
 @with_asyncio
 def test_a_timeout_cancels_a_run_and_ends_a_process_that_hangs(bare_rig, clock, start):
     slot = owed(bare_rig.agent, "report", "slow")
-    healthy, hung = start("healthy"), start("hung", term=TERM)
+    healthy, workers = start("healthy"), [start("hung", term=TERM) for _ in range(2)]
     healthy.add("report", slot.schedule).add("slow", slot.schedule, "gate", attempts=1, timeout=100)
-    hung.add("report", slot.schedule, "read", timeout=100).supervise()
+    for worker in workers:
+        worker.add("report", slot.schedule, "read", timeout=100)
+    for worker in workers:
+        worker.supervise()
+    hung = wait_for(lambda: next((worker for worker in workers if not worker.running()), None), "a worker to exit")
     assert hung.ended() in (70, -signal.SIGKILL) and last_attempt(bare_rig.agent)[0] == "running"
+    has_checked(healthy.supervise())
     clock.jump(TERM / 1000)
-    healthy.supervise()
     has_result(bare_rig.agent, "succeeded")
     has_result(bare_rig.agent, "timeout", 124, 1, job="slow")
-    assert completions([hung, healthy]) == [slot.at] and completions([healthy], "slow") == []
+    assert completions([*workers, healthy]) == [slot.at] and completions([healthy], "slow") == []
     assert "job failed; no attempts left" in healthy.output and "watchdog limit" in last_error(healthy, "slow")
 
 

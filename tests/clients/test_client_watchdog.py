@@ -6,8 +6,9 @@ import time
 import pytest
 
 import job_programs
-from harness.agent import wait_for
+from harness.agent import BUILD, wait_for
 from job_programs import start_replica
+from scenario import TERM
 
 LANGUAGES = job_programs.languages("replica")
 every_language = pytest.mark.parametrize("language", LANGUAGES)
@@ -95,7 +96,7 @@ def test_the_lease_is_held_until_the_step_ends_and_a_pause_does_not_use_up_the_g
     assert replica.expect("leading")["token"] > token
 
 
-@pytest.mark.parametrize("action", ["read", pytest.param("block_log", marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("action", ["read", *(pytest.param(action, marks=pytest.mark.thorough) for action in ("deaf", "block_log"))])
 @every_language
 def test_hung_work_ends_its_process_before_a_successor_starts(bare_rig, clock, start, language, action):
     hung, successor = start("a", term=MINUTE_TERM, grace=1000), start("b", term=MINUTE_TERM)
@@ -124,6 +125,22 @@ def test_a_single_replica_that_sleeps_too_long_works_again_after_its_restart(bar
     clock.jump(MINUTE_TERM / 1000)
     assert restarted.expect("leading")["token"] > token
     assert restarted.ask("step 60000 return", "stepped")["valid"]
+
+
+@pytest.mark.thorough
+@pytest.mark.timed
+@every_language
+def test_a_server_under_exec_survives_its_hung_worker_whose_replacement_waits_for_the_lease(start, language):
+    server = [BUILD / "election-agent", "exec", "--store=memory", "--", "sh", "-c", '"$@"; echo "worker exited with $?"; exec "$@"', "sh"]
+    replica = start("a", "unused", server, term=TERM, grace=100)
+    replica.expect("ready")
+    began = time.monotonic()
+    token = lead(replica)
+    replica.send("step 50 read")
+    replica.logs(f"worker exited with {128 + signal.SIGKILL if language == 'typescript' else 70}")
+    assert lead(replica) > token and time.monotonic() - began >= TERM / 1000 and replica.all("stepped") == []
+    replica.signal(signal.SIGTERM)
+    replica.ended()
 
 
 @pytest.mark.thorough
