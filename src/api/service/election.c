@@ -357,20 +357,19 @@ static void on_options(struct election_request *read)
 }
 
 /*
- * Checks whether the leader that has just renewed should be preempted. Returns false if the renewal is not
- * preemptible or no preferred candidate is waiting. The caller then sends the response.
+ * Checks whether the leader that has just renewed should be preempted. Returns false if no preferred
+ * candidate is waiting. The caller then sends the response.
  *
  * Otherwise returns true and reads the election's options, because some stores do not return them with a
  * renewal. on_options() then sends the response, and includes `successor` if the options allow preemption
  * now.
  */
-static bool find_successor(struct election_call *state)
+static bool read_options(struct election_call *state)
 {
     const struct election_request *request = &state->request;
     const struct api_worker *worker = state->call->worker;
-    if (!state->preemptible ||
-        succession_find_successor(scheduler_worker_of(state), request, &(struct election_options){0}).n ==
-            0) {
+    if (succession_find_successor(scheduler_worker_of(state), request, &(struct election_options){0}).n ==
+        0) {
         return false;
     }
     struct mono now = loop_now(worker->loop);
@@ -387,6 +386,44 @@ static bool find_successor(struct election_call *state)
         .user = state,
     };
     store_submit(worker->store, worker->index, read);
+    return true;
+}
+
+static void on_waiters_polled(struct loop *loop, struct loop_timer *timer)
+{
+    struct election_call *state = CONTAINER_OF(timer, struct election_call, retry);
+    state->call->on_gone = NULL;
+    if (!read_options(state)) {
+        respond_granted(state);
+    }
+}
+
+static void on_gone_during_poll(struct api_call *call)
+{
+    struct election_call *state = call->state;
+    loop_timer_stop(call->ex->loop, &state->retry);
+    respond_granted(state);
+}
+
+/*
+ * Like read_options(), for any request. If the leader's priority has become worse, the response first waits
+ * for the replies of quiet waiters. Otherwise they could preempt the leader only at its next renewal.
+ */
+static bool find_successor(struct election_call *state)
+{
+    struct api_call *call = state->call;
+    if (!state->preemptible) {
+        return false;
+    }
+    if (!succession_report_priority(scheduler_worker_of(state), &state->request) || call->gone) {
+        return read_options(state);
+    }
+    int64_t limit_ms = state->request.term_ms / 12; /* Clients wait for a sixth of the term. */
+    int64_t wait_ms = limit_ms < SUCCESSION_POLL_MS ? limit_ms : SUCCESSION_POLL_MS;
+    call->waited_us += wait_ms * 1000;
+    call->on_gone = on_gone_during_poll;
+    state->retry.fire = on_waiters_polled;
+    loop_timer_start(call->ex->loop, &state->retry, mono_add_ms(loop_now(call->ex->loop), wait_ms));
     return true;
 }
 
