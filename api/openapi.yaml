@@ -183,7 +183,7 @@ paths:
         required: false
         description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
           and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
-          With a `token` of 1, the request only withdraws.
+          With a `token` of 9007199254740991, the request only withdraws.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
@@ -424,7 +424,7 @@ paths:
         required: false
         description: Also withdraw the campaigns of `leader` with this `campaign_id`, at every agent,
           and release a lease that they have won. This takes effect even if the response is NOT_FOUND.
-          With a `token` of 1, the request only withdraws.
+          With a `token` of 9007199254740991, the request only withdraws.
         schema: {type: string, pattern: '^[0-9]+$', default: '0'}
       requestBody:
         required: false
@@ -1800,8 +1800,8 @@ components:
             by `leader`.', default: '0'}
         withdraw: {type: string, pattern: '^[0-9]+$', description: 'Also withdraw the campaigns of `leader`
             with this `campaign_id`, at every agent, and release a lease that they have won. This takes
-            effect even if the response is NOT_FOUND. With a `token` of 1, the request only withdraws.',
-          default: '0'}
+            effect even if the response is NOT_FOUND. With a `token` of 9007199254740991, the request
+            only withdraws.', default: '0'}
     SetCheckpointRequest:
       type: object
       required: [leader, value]

@@ -539,8 +539,9 @@ static void run(struct api_call *call, enum election_op op,
     if (election_reject_while_closing(state)) {
         return;
     }
-    /* Skip the store, because a Kubernetes Lease from a manifest gives its first leader this token. */
-    if (op == OP_RESIGN && state->campaign_id != 0 && state->request.token == TOKEN_NO_LEASE) {
+    uint64_t token = state->request.token;
+    if (op == OP_RESIGN && state->campaign_id != 0 &&
+        (token == TOKEN_NO_LEASE || token == TOKEN_NO_LEASE_RELEASED)) {
         call_fail(call, EA_NOT_FOUND, missing_message(&state->request));
         return;
     }
