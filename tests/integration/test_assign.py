@@ -33,9 +33,9 @@ def failure(future):
     return status, response.get("code")
 
 
-def send_without_reading(target, member):
+def send_without_reading(target, member, wait=LONG_WAIT_MS):
     connection = http.client.HTTPConnection("127.0.0.1", target.http_port, timeout=60)
-    connection.request("POST", member.path, json.dumps(member.body(wait=LONG_WAIT_MS)))
+    connection.request("POST", member.path, json.dumps(member.body(wait=wait)))
     return connection
 
 
@@ -302,6 +302,18 @@ def test_a_member_keeps_its_slot_after_a_disconnect(agent):
         wait_for(lambda: waiting_calls(agent) == 1, "the call")
     wait_for(lambda: waiting_calls(agent) == 0, "the disconnect")
     assert slots(agent) == {"orders.member-0": "ann"}
+
+
+def test_a_member_that_stops_while_it_joins_keeps_no_slot(agents, redis):
+    agent = agents(DRIVER="redis", REDIS_URLS=redis.url).start()
+    bob = Member(agent, "bob")
+    bob.assign()
+    redis.pause()
+    with contextlib.closing(send_without_reading(agent, Member(agent, "ann"), wait=0)):
+        wait_for(lambda: waiting_calls(agent) == 1, "the call")
+    redis.go_on()
+    wait_for(lambda: waiting_calls(agent) == 0, "the call to end")
+    assert slots(agent) == {"orders.member-0": "bob"}
 
 
 def test_limits(agents):

@@ -204,7 +204,6 @@ static void hold_slot(struct assign_call *state, const struct election_lease *le
     state->lease_version = lease->version;
     state->timed_out = state->in->wait == 0;
     if (!state->timed_out) {
-        call->ex->long_lived = true;
         loop_timer_start(call->worker->loop, &state->timeout, mono_add_ms(call->arrived, state->in->wait));
     }
     wait_for_round(state);
@@ -450,6 +449,10 @@ void assign_shards(struct api_call *call)
     }
     if (control_reject_if_inactive(call)) {
         return;
+    }
+    /* Otherwise a closed HTTP/1.1 connection is no disconnect, and a stopped member would keep its new slot. */
+    if (state->waiter.token == 0 || in->wait > 0) {
+        call->ex->long_lived = true;
     }
     state->group = group_open(call->worker, state->kind, state->group_name, in->term);
     if (state->waiter.token != 0) {

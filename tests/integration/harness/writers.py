@@ -55,12 +55,9 @@ def launcher(language, directory):
 
 
 class Writers(Replicas):
-    """The agents and the work connect to `pooler` if there is one."""
-
-    def __init__(self, directory, language, database, pooler=None):
-        server = pooler or database
-        super().__init__(directory, launcher(language, directory), server.url(), DATABASE=server.url(),
-                         JDBC=f"jdbc:postgresql://127.0.0.1:{server.port}/app?user=app&password={PASSWORD}&prepareThreshold=0")
+    def __init__(self, directory, language, database):
+        super().__init__(directory, launcher(language, directory), database.url(), DATABASE=database.url(),
+                         JDBC=f"jdbc:postgresql://127.0.0.1:{database.port}/app?user=app&password={PASSWORD}")
         self.prefix.insert(-1, "--key_prefix=election.ela")
         self.database = database
         database.sql(TABLE, user="app")
