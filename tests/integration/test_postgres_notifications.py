@@ -10,8 +10,9 @@ import pytest
 
 from harness.holders import Holder
 from harness.postgres import Postgres, program
+from harness.previous import released
 from harness.program import Program, wait_for
-from harness.rest_calls import campaign
+from harness.rest_calls import campaign, extend
 
 pytestmark = pytest.mark.xdist_group("postgres_notifications")
 
@@ -37,6 +38,9 @@ class Listener(Program):
         self.write_line(f"NOTIFY {self.prefix}_changes, 'mark {self.marks}';")
         self.wait_for(lambda: f'"mark {self.marks}"' in self.output, "the notification")
         return set(re.findall(r'payload "(message/[^"]*)"', self.output))
+
+    def rows(self):
+        return set(self.postgres.sql(f"SELECT key FROM {self.prefix}_records WHERE key LIKE 'message/%'").splitlines())
 
     def messages(self):
         """Returns (type, candidate, was notified) for each message."""
@@ -70,16 +74,79 @@ def start_waiting(agent, candidate, **fields):
     return Program().run("curl", "-s", f"{agent.url}/election/job", "-d", body)
 
 
+def call_again(agent, priority):
+    assert campaign(agent, "job", "old", TERM, wait=100, waited=WAITED, priority=priority)[1]["leader"] == "leader"
+
+
+def renew(agent, priority):
+    status, response = extend(agent, "job", "leader", TERM, priority=priority)
+    assert status == 200
+    return response.get("successor")
+
+
+def wait_until_quiet(agent, listener, priority, between=lambda: None):
+    """Repeats a candidate's call until three calls in a row cause no message."""
+    def is_quiet():
+        before = listener.rows()
+        for _ in range(3):
+            call_again(agent, priority)
+            between()
+        return listener.rows() <= before
+
+    wait_for(is_quiet, "calls without a message")
+
+
 def test_repeated_calls_of_a_waiting_candidate_wake_no_agent(site):
+    one, two, listener = site
+    assert campaign(one, "job", "leader", TERM)[1]["elected"]
+    for _ in range(2):
+        call_again(two, 5)
+    routine = {("move", "old", False), ("gone", "old", False)}
+    listener.expect(*routine)
+    assert listener.messages() == routine
+
+
+def test_a_candidate_that_cannot_preempt_a_hold_stream_becomes_quiet(site):
     one, two, listener = site
     leader = Holder(one, "leader", TERM, priority=1)
     leader.wait("elected")
-    for _ in range(2):
-        assert campaign(two, "job", "old", TERM, wait=300, waited=WAITED, priority=5)[1]["leader"] == "leader"
-    routine = {("move", "old", False), ("who", "", False), ("gone", "old", False)}
-    listener.expect(*routine)
-    assert listener.messages() - {("wait", "old", False)} == routine
+    wait_until_quiet(two, listener, 5)
+    assert not any(notified for _, _, notified in listener.messages())
+    client = start_waiting(two, "old", waited=WAITED, priority=6)
+    wait_for(lambda: any(row["priority"] == 6 for row in two.json("GET", "/elections/default/job")[1]["candidates"]), "the call")
+    client.kill()
+    listener.expect(("gone", "old", True))
     leader.end()
+
+
+@pytest.mark.parametrize("restarts", [False, True])
+def test_a_quiet_candidate_preempts_a_leader_whose_priority_gets_worse(site, restarts):
+    one, two, listener = site
+    assert campaign(one, "job", "leader", TERM)[1]["elected"]
+    wait_until_quiet(two, listener, 1, lambda: renew(one, 1))
+    client = start_waiting(two, "old", waited=WAITED, priority=1)
+    if restarts:
+        one.stop()
+        one.start()
+    wait_for(lambda: renew(one, 2) == "old", "the successor")
+    client.kill()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("old", ["leader", "waiter"])
+def test_preemption_beside_a_released_agent(site, old):
+    one, two, listener = site
+    replaced = one if old == "leader" else two
+    replaced.stop()
+    replaced.program = released("election-agent", "4864f631")
+    replaced.start()
+    assert campaign(one, "job", "leader", TERM)[1]["elected"]
+    for _ in range(5):
+        call_again(two, 1)
+        assert not renew(one, 1)
+    client = start_waiting(two, "old", waited=WAITED, priority=1)
+    wait_for(lambda: renew(one, 2) == "old", "the successor")
+    client.kill()
 
 
 def test_a_new_candidate_and_a_disconnection_wake_all_agents(site):

@@ -18,14 +18,14 @@ LEADER = "web-1.000000000000"
 SIBLING = "web-1.111111111111"
 OTHER = "web-2.222222222222"
 
-# Starts the workers that are named in its arguments. Each prints when its work starts.
+# Starts three workers with the priority in its argument. Each prints when its work starts.
 REPLICA = """
 import os, sys
 from election_agent import Election
 def work(lease):
     os.write(1, b"+\\n")
     lease.wait()
-elections = [Election("job", name=name, term=9) for name in sys.argv[1:]]
+elections = [Election("job", name=name, term=9, priority=int(sys.argv[1]), fail_back_delay=600) for name in "abc"]
 for election in elections:
     election.supervise(work)
 sys.stdin.read()
@@ -136,10 +136,21 @@ def test_a_released_agent_waits_for_the_drain_too(agents, redis, clock):
     eventually(sibling.done, "the end of the campaign")
 
 
+@pytest.mark.thorough
+def test_step_downs_on_postgresql(request, agents, clock):
+    url = postgres_for(request).url()
+
+    def start(prefix):
+        return [agents(f"{prefix}-{i}", DRIVER=None, EMBEDDED_PATH=None, STORE=url, KEY_PREFIX=prefix).start() for i in range(2)]
+
+    test_another_replica_overtakes_the_former_leader_and_its_siblings(start("order"))
+    test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(start("drain"), True)
+
+
 @pytest.mark.timed
 @pytest.mark.parametrize("rounds", [1, pytest.param(8, marks=pytest.mark.thorough)])
 def test_the_work_moves_between_replicas_under_exec(request, rounds):
-    """A private agent pauses all its workers, whatever their names. The other replica uses the same names."""
+    """A private agent pauses all its workers, whatever their names. The other replicas use the same names."""
     url = postgres_for(request).url()
     log = []
 
@@ -149,8 +160,8 @@ def test_the_work_moves_between_replicas_under_exec(request, rounds):
             if line == "+":
                 log.append(self)
 
-    def start():
-        replica = Replica().run(BUILD / "election-agent", "exec", f"--store={url}", "--", sys.executable, "-Bc", REPLICA, "a", "b", "c",
+    def start(priority):
+        replica = Replica().run(BUILD / "election-agent", "exec", f"--store={url}", "--", sys.executable, "-Bc", REPLICA, priority,
                                 stdin=subprocess.PIPE, env=environment(PYTHONPATH=str(ROOT / "clients/python/src")))
         request.addfinalizer(replica.kill)
         return replica
@@ -158,9 +169,11 @@ def test_the_work_moves_between_replicas_under_exec(request, rounds):
     def elect(command, *words):
         return Electctl().run("elect", command, "job", "--store", url, *words)
 
-    replicas = [start() for _ in range(3)]
-    wait_for(lambda: log and elect("info", "-o", "json")[1].count('"priority"') >= 9, "all workers", 30)
-    next(replica for replica in replicas if replica is not log[0]).kill()  # its workers are still listed as candidates
+    start(1).wait_for(lambda: log, "the first leader", 30)
+    start(2)  # without the pause, the worse priority loses
+    doomed = start(1)
+    wait_for(lambda: elect("info", "-o", "json")[1].count('"priority"') >= 9, "all workers", 30)
+    doomed.kill()  # its workers are still listed as candidates
     for done in range(1, rounds + 1):
         assert elect("step-down")[0] == 0
         wait_for(lambda: len(log) > done, "the successor")

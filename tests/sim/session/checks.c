@@ -5,23 +5,8 @@
 #include "../../unit/api/hold/invariants.h"
 #include "../../unit/scheduler/invariants.h"
 #include "api/hold/session.h"
+#include "checks.h"
 #include "core/names.h"
-#include "ssim.h"
-
-#define FAIL(world, ...) trace_fail((world)->trace, __func__, __VA_ARGS__)
-
-/* Clocks differ, and what happens on an agent is seen from outside a moment later. */
-#define SLACK_US (50 * US_PER_MS)
-
-static int64_t slower(int64_t ms)
-{
-    return ms * (US_PER_MS * 102 / 100);
-}
-
-static int64_t faster(int64_t ms)
-{
-    return ms * (US_PER_MS * 98 / 100) - SLACK_US;
-}
 
 /* --- leaders, as they see themselves --- */
 
@@ -304,10 +289,13 @@ void check_successor(const struct client *leader, const struct news *news)
     struct world *world = client_world(leader);
     bool outranks = false;
     world->counters->successors++;
+    world->counters->retirements_checked +=
+        leader->retired_token == leader->token && !world->weather.is_rough;
     for (unsigned i = 0; i < world->n_clients; i++) {
         const struct client *other = &world->clients[i];
-        outranks = outranks || (strcmp(other->name, news->successor) == 0 &&
-                                other->election == leader->election && other->priority < leader->priority);
+        outranks =
+            outranks || (strcmp(other->name, news->successor) == 0 && other->election == leader->election &&
+                         other->priority < waiter_renewal_priority(leader));
     }
     if (!outranks) {
         FAIL(world, "%s is to step down for %s, which does not outrank it", leader->name, news->successor);

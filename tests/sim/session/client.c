@@ -62,6 +62,7 @@ void client_die(struct client *client)
     NOTE(world, "%s dies", client->name);
     world->counters->deaths++;
     client_stop(client);
+    client->waiting_since = 0;
     client->token = 0; /* who starts anew knows nothing */
     client->past = 0;
     client->resigned = 0;
@@ -93,7 +94,8 @@ unsigned client_pick_agent(struct client *client)
 {
     struct world *world = client_world(client);
     const struct agent *home = &world->agents[client->home];
-    if (!home->up || home->leaves || world_chance(world, 200)) {
+    bool may_roam = !world->weather.repeats_calls && !world->weather.is_private;
+    if (!home->up || home->leaves || (may_roam && world_chance(world, 200))) {
         client->home = (unsigned)rng_below(&world->rng, world->n_agents);
     }
     return client->home;
@@ -110,7 +112,7 @@ void client_extend(struct client *client)
     if (client->way == WAY_WAITS) {
         request.priority_given_case =
             GRPC__ELECTION_AGENT__V1__EXTEND_ELECTED_TERM_REQUEST__PRIORITY_GIVEN_PRIORITY;
-        request.priority = client->priority;
+        request.priority = waiter_renewal_priority(client);
     }
     request.token = client->token;
     client->asked_at = world->now;
@@ -142,7 +144,8 @@ static void stop_slowly(struct client *client, const struct talk *stream)
     struct facts *facts = &world->facts[client->election];
     if (client->way == WAY_WAITS && client_believes(client) && client->token == facts->token) {
         facts->step_down.agent = stream->agent;
-        client->stopping_until = client->renewing_since + world_range_us(world, facts->drain_ms / 2, facts->drain_ms);
+        client->stopping_until =
+            client->renewing_since + world_range_us(world, facts->drain_ms / 2, facts->drain_ms);
         world->counters->slow_stops += client->stopping_until > client->until;
     }
 }
@@ -157,6 +160,10 @@ static void hear_answer(struct client *client, const struct talk *stream, const 
             if (news->successor[0] != '\0') {
                 check_successor(client, news);
                 client_resign(client);
+            } else if (client->way == WAY_WAITS) {
+                struct facts *facts = &world->facts[client->election];
+                facts->renewed_at = facts->renewed_at != 0 ? facts->renewed_at : world->now;
+                check_quiet_waiter_preempts(client);
             }
         } else if (stream->ask == ASK_RESIGN || stream->ask == ASK_HANDOVER) {
             client->quiet_until = world->now + world_range_us(world, 0, 2000);
@@ -229,7 +236,7 @@ void client_init(struct world *world, unsigned index)
         .finish_at = NEVER,
         .quiet_until = world->now + world_range_us(world, 0, 3000),
     };
-    if (world->weather.step_downs && world_chance(world, 500)) {
+    if (world->weather.repeats_calls || (world->weather.step_downs && world_chance(world, 500))) {
         client->way = WAY_WAITS;
     }
     client->fast = client->fast && client->way == WAY_HOLD;

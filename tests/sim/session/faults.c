@@ -6,6 +6,7 @@
 #include "api/hold/timing.h"
 #include "core/options.h"
 #include "scheduler/departure.h"
+#include "scheduler/quiet.h"
 #include "scheduler/scheduler.h"
 #include "scheduler/wait_queue.h"
 
@@ -29,6 +30,8 @@ REAL(int64_t, departure_pause_ms, const struct departures *table, const struct d
      struct str candidate, uint64_t past)
 REAL(struct mono, departure_paused_until, const struct departures *table, const struct departure *departure,
      struct str candidate, uint64_t past)
+REAL(bool, quiet_covers, const struct quiet_lease *lease, int32_t priority)
+REAL(bool, quiet_is_outdated, const struct quiet_lease *lease, int32_t priority)
 
 void __wrap_wait_queue_join(struct wait_queues *lines, struct queue_entry *place, struct str kind,
                             struct str election, int32_t priority)
@@ -108,4 +111,14 @@ struct mono __wrap_departure_paused_until(const struct departures *table, const 
     return faults_now == MUTATION_fault_no_pause
                ? (struct mono){0}
                : __real_departure_paused_until(&copy, departure, candidate, past);
+}
+
+bool __wrap_quiet_covers(const struct quiet_lease *lease, int32_t priority)
+{
+    return faults_now != MUTATION_fault_never_quiet && __real_quiet_covers(lease, priority);
+}
+
+bool __wrap_quiet_is_outdated(const struct quiet_lease *lease, int32_t priority)
+{
+    return faults_now != MUTATION_fault_priority_unreported && __real_quiet_is_outdated(lease, priority);
 }

@@ -146,6 +146,8 @@ enum way {
     WAYS
 };
 
+#define SSIM_RETIRED_BY 2 /* Added to the priority of a leader that retires. */
+
 struct client {
     unsigned index;
     enum way way;
@@ -180,6 +182,8 @@ struct client {
     int64_t heartbeat_at;
     int64_t asked_at;       /* `question`, or a campaign, was sent */
     int64_t renewing_since; /* When the first renewal after the last successful one was sent, or 0. */
+    int64_t waiting_since;  /* The start of the current series of waiting calls, or 0. */
+    uint64_t retired_token; /* The client renews this lease with a worse priority. */
     int64_t stopping_until; /* After a rejected renewal, the work continues until then. Otherwise 0. */
 };
 
@@ -203,41 +207,45 @@ struct facts {
     uint64_t believed;           /* the greatest that somebody believed in */
     int64_t overridden_until;    /* an override may be under way, or somebody may not know of it */
     int64_t moved_at;            /* a handover may have gone on until then */
-    int64_t served;              /* somebody led */
-    uint64_t token;              /* The active lease, or 0. */
-    int32_t drain_ms;            /* The shortest drain of the handovers that can be in progress. */
-    int64_t paused_until;        /* A step-down can change the order of the candidates until then. */
+    int64_t renewed_at;   /* When the first renewal of this lease with a priority was confirmed, or 0. */
+    int64_t disturbed_at; /* When a series of waiting calls last began or ended, or a priority changed. */
+    int64_t served;       /* somebody led */
+    uint64_t token;       /* The active lease, or 0. */
+    int32_t drain_ms;     /* The shortest drain of the handovers that can be in progress. */
+    int64_t paused_until; /* A step-down can change the order of the candidates until then. */
     struct step_down step_down;
 };
 
 /* What the seeds have been through: a run that met nothing proves nothing. */
-#define SSIM_COUNTERS(COUNTER)  \
-    COUNTER(told_elected)       \
-    COUNTER(told_lost)          \
-    COUNTER(told_drain)         \
-    COUNTER(beliefs_checked)    \
-    COUNTER(turns_checked)      \
-    COUNTER(rivals_checked)     \
-    COUNTER(waits_won)          \
-    COUNTER(waits_over)         \
-    COUNTER(extensions)         \
-    COUNTER(resignations)       \
-    COUNTER(hangs)              \
-    COUNTER(deaths)             \
-    COUNTER(breaks)             \
-    COUNTER(moves)              \
-    COUNTER(fast_releases)      \
-    COUNTER(closes)             \
-    COUNTER(proxy_deaths)       \
-    COUNTER(successors)         \
-    COUNTER(handovers)          \
-    COUNTER(overrides)          \
-    COUNTER(slow_stops)         \
-    COUNTER(step_downs_checked) \
-    COUNTER(agent_crashes)      \
-    COUNTER(agent_pauses)       \
-    COUNTER(agent_shutdowns)    \
-    COUNTER(store_losses)       \
+#define SSIM_COUNTERS(COUNTER)   \
+    COUNTER(told_elected)        \
+    COUNTER(told_lost)           \
+    COUNTER(told_drain)          \
+    COUNTER(beliefs_checked)     \
+    COUNTER(turns_checked)       \
+    COUNTER(rivals_checked)      \
+    COUNTER(waits_won)           \
+    COUNTER(waits_over)          \
+    COUNTER(extensions)          \
+    COUNTER(resignations)        \
+    COUNTER(hangs)               \
+    COUNTER(deaths)              \
+    COUNTER(breaks)              \
+    COUNTER(moves)               \
+    COUNTER(fast_releases)       \
+    COUNTER(closes)              \
+    COUNTER(proxy_deaths)        \
+    COUNTER(successors)          \
+    COUNTER(handovers)           \
+    COUNTER(overrides)           \
+    COUNTER(quiet_calls)         \
+    COUNTER(retirements_checked) \
+    COUNTER(slow_stops)          \
+    COUNTER(step_downs_checked)  \
+    COUNTER(agent_crashes)       \
+    COUNTER(agent_pauses)        \
+    COUNTER(agent_shutdowns)     \
+    COUNTER(store_losses)        \
     COUNTER(pleas)
 
 struct counters {
@@ -255,9 +263,10 @@ struct weather {
     int64_t handover_every_us;
     bool overrides;
     bool is_rough;
-    bool step_downs; /* Most handovers are step-downs, and the clients form replicas. */
-    bool is_private; /* The agents behave as under `exec`. */
-    bool twins;      /* two clients have one name */
+    bool repeats_calls; /* Clients wait as the libraries do, and a leader's priority can become worse. */
+    bool step_downs;    /* Most handovers are step-downs, and the clients form replicas. */
+    bool is_private;    /* The agents behave as under `exec`. */
+    bool twins;         /* two clients have one name */
 };
 
 struct world {
@@ -373,6 +382,7 @@ void holder_think(struct client *client);
 void holder_hear(struct client *client, const struct talk *stream, const struct news *news);
 
 /* waiter.c */
+int32_t waiter_renewal_priority(const struct client *client);
 void waiter_think(struct client *client);
 void waiter_hear(struct client *client, const struct talk *stream, const struct news *news);
 
@@ -380,6 +390,11 @@ void waiter_hear(struct client *client, const struct talk *stream, const struct 
 void operator_think(struct world *world, void *what, uint64_t number);
 void operator_hear(const struct talk *stream, const struct news *news);
 void operator_note_event(struct world *world, const struct election_event *event);
+
+/* quiet.c */
+bool waiter_should_be_quiet(const struct client *client);
+void check_waiter_is_quiet(const struct agent *agent, struct str text);
+void check_quiet_waiter_preempts(const struct client *leader);
 
 /* checks.c */
 void check_replica_pauses(const struct agent *agent, const struct election_request *campaign);

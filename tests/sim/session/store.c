@@ -248,6 +248,7 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
     operator_note_event(world, event);
     if (event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER) {
         facts->token = event->token;
+        facts->renewed_at = 0;
         facts->granted_at = world->now;
         facts->kept = str_eq(event->leader, event->previous) && event->action == ACTION_HANDED_OVER;
     } else {
@@ -273,6 +274,7 @@ static void say(struct store *store, unsigned worker, struct str kind, struct st
     struct world *world = agent->world;
     if (!agent->dead) {
         world->counters->pleas++;
+        check_waiter_is_quiet(agent, text);
         NOTE(world, "agent %u says: %.*s", agent->index, STR_ARG(text));
         struct notice notice = {.said = arena_str(&world->arena, text)};
         tell_all(world, &notice);
@@ -318,7 +320,8 @@ void store_connect(struct agent *agent)
 {
     bool shares = agent->world->n_agents > 1;
     agent->store = (struct store){.ops = shares ? &ops : &own_ops, .clock = &agent->clock};
-    agent->watches = agent->world->weather.step_downs; /* A real agent subscribes when it starts. */
+    /* A real agent subscribes when it starts. */
+    agent->watches = agent->world->weather.step_downs || agent->world->weather.repeats_calls;
     agent->flights = NULL;
     agent->last_news = 0;
 }

@@ -3,6 +3,25 @@
 
 #include "ssim.h"
 
+#define REPEATED_WAIT_MS 600
+
+int32_t waiter_renewal_priority(const struct client *client)
+{
+    return client->priority + (client->retired_token == client->token ? SSIM_RETIRED_BY : 0);
+}
+
+/* Fills in a call of a series, in which each call follows the previous one immediately. */
+static void repeat_call(struct client *client, PB(CampaignRequest) * request)
+{
+    struct world *world = client_world(client);
+    if (client->waiting_since == 0) {
+        client->waiting_since = world->now;
+        world->facts[client->election].disturbed_at = world->now;
+    }
+    request->wait = REPEATED_WAIT_MS;
+    request->waited = (world->now - client->waiting_since) / US_PER_MS;
+}
+
 static void campaign(struct client *client)
 {
     struct world *world = client_world(client);
@@ -12,6 +31,9 @@ static void campaign(struct client *client)
     CLIENT_STANDS(client, request, GRPC__ELECTION_AGENT__V1__CAMPAIGN_REQUEST__PRIORITY_GIVEN_PRIORITY);
     request.past = client->past;
     request.wait = world_chance(world, 200) ? 0 : (int32_t)rng_range(&world->rng, 200, 15000);
+    if (world->weather.repeats_calls) {
+        repeat_call(client, &request);
+    }
     client->asked_at = world->now;
     client->stopped = false;
     client->stream = talk_open(client, client_pick_agent(client), ASK_CAMPAIGN, &request.base);
@@ -90,6 +112,7 @@ void waiter_think(struct client *client)
 {
     struct world *world = client_world(client);
     if (world->ends) {
+        client->waiting_since = 0;
         if (client->stream != NULL) {
             talk_close(client->stream);
             client->stream = NULL;
@@ -108,10 +131,14 @@ void waiter_think(struct client *client)
     if (client_believes(client)) {
         bool is_due = world->now - client->asked_at > client->term_ms * US_PER_MS / 3;
         if (client->question == NULL && is_due) {
+            if (world->weather.repeats_calls && world_chance(world, 50)) {
+                client->retired_token = client->token;
+                world->facts[client->election].disturbed_at = world->now;
+            }
             client_extend(client);
         }
         /* It also resigns unprompted, now and then. */
-        if (client->question == NULL && world_chance(world, 5)) {
+        if (client->question == NULL && world_chance(world, world->weather.repeats_calls ? 1 : 5)) {
             client_resign(client);
         }
     } else if (client->stream == NULL && client->question == NULL && world->now >= client->quiet_until) {
@@ -127,9 +154,17 @@ void waiter_hear(struct client *client, const struct talk *stream, const struct 
     struct world *world = client_world(client);
     if (news->what == TOLD_END) {
         client->stream = NULL;
-        client->quiet_until = world->now + world_range_us(world, 50, 500);
+        if (client->waiting_since != 0 && news->status == 0) {
+            campaign(client);
+        } else {
+            client->quiet_until = world->now + world_range_us(world, 50, 500);
+        }
         return;
     }
+    if (news->elected) {
+        client->waiting_since = 0;
+    }
+    world->counters->quiet_calls += waiter_should_be_quiet(client);
     world->counters->waits_won += news->elected ? 1 : 0;
     world->counters->waits_over += news->elected ? 0 : 1;
     if (news->elected && stream->wait_ms == 0) {

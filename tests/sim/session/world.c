@@ -125,9 +125,10 @@ static void pick_weather(struct world *world)
         .overrides = world_chance(world, 300),
         .twins = world_chance(world, 200),
         .is_rough = rough,
-        .is_private = world_chance(world, 300),
     };
     world->weather.step_downs = world_chance(world, rough ? 200 : 500);
+    world->weather.is_private = world->weather.step_downs && world_chance(world, 400);
+    world->weather.repeats_calls = world_chance(world, 250);
     if (world->weather.step_downs) {
         world->weather.handover_every_us = world_range_us(world, 4000, 10000);
     }
