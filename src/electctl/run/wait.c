@@ -18,8 +18,17 @@ void wait_init(struct wait *wait, struct leadership *leadership, struct run_atte
                           .healthy_at = now};
 }
 
+static void end_outage(struct wait *wait)
+{
+    if (wait->outage) {
+        run_log(wait->leadership->run, RUN_ON_TERMINAL, "store available again");
+    }
+    wait->outage = false;
+}
+
 void wait_started(struct wait *wait)
 {
+    end_outage(wait); /* The lease can be won between two checks. */
     wait->wait_end = MONO_NEVER;
     wait->contended = true;
 }
@@ -204,10 +213,7 @@ static void report_outage(struct wait *wait, const struct job_status *status, st
 {
     const struct run_state *run = wait->leadership->run;
     if (!status->failing) {
-        if (wait->outage) {
-            run_log(run, RUN_ON_TERMINAL, "store available again");
-        }
-        wait->outage = false;
+        end_outage(wait);
         wait->healthy_at = now;
     } else if (!wait->outage && !mono_before(now, mono_add_ms(wait->healthy_at, OUTAGE_MS))) {
         wait->outage = true;
