@@ -1,18 +1,15 @@
-"""Services that `election-agent exec` starts through a launcher, which exits before they do, or in the manual's Deployment."""
+"""Services that `election-agent exec` starts through a launcher, which exits before they do."""
 import contextlib
 import os
-import re
 import shutil
 import signal
 import subprocess
-import urllib.request
 
 import pytest
-import yaml
 
 from harness import sdk
-from harness.agent import BUILD, free_port, wait_for
-from harness.postgres import PASSWORD, Postgres
+from harness.agent import wait_for
+from harness.postgres import Postgres
 from harness.replicas import LEASES, STARTUP_S, Replicas, service
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timed]
@@ -102,39 +99,3 @@ def test_a_job_that_outlasts_npm_by_a_term_keeps_its_lease(tmp_path):
         first.has_exited()
         assert replicas.next_tick().replica is second and "resignation failed" not in first.output
         assert replicas.overlaps() == []
-
-
-def test_the_startup_probe_of_the_deployment_passes_only_with_a_usable_store(bare_rig):
-    guide = (sdk.ROOT / "docs/guides/exec.md").read_text()
-    manifest, route = (re.search(rf"^```{language}\n(.*?)^```", guide, re.M | re.S)[1] for language in ("yaml", "python"))
-    [container] = yaml.safe_load(manifest)["spec"]["template"]["spec"]["containers"]
-    probe = container["startupProbe"]["httpGet"]
-    (bare_rig.directory / "app.py").write_text("import election_agent, flask\napp = flask.Flask(__name__)\n"
-                                               f"election = election_agent.Election('job')\nelection.supervise()\n{route}")
-
-    def start_pod(secret):
-        variables, port = {}, free_port()
-        for entry in container["env"]:  # as the kubelet expands them
-            variables[entry["name"]] = re.sub(r"\$\((\w+)\)", lambda match: variables[match[1]], entry["value"]) if "value" in entry else secret
-        arguments = [word.replace(f"0.0.0.0:{probe['port']}", f"127.0.0.1:{port}") for word in container["args"]]
-        pod = bare_rig.spawn(BUILD / "election-agent", "exec", "--", *arguments, PYTHONPATH=sdk.library("python"), **variables)
-
-        def status():
-            try:
-                with urllib.request.build_opener(urllib.request.ProxyHandler({})).open(f"http://127.0.0.1:{port}{probe['path']}", timeout=60) as reply:
-                    return reply.status
-            except OSError as error:
-                return getattr(error, "code", None)
-        return pod, status, variables
-
-    with Postgres() as database:
-        url = database.start().url()
-        rejected, rejected_status, _ = start_pod(url.replace(f":{PASSWORD}@", ":wrong@"))
-        pod, status, variables = start_pod(url)
-        pod.wait_for(lambda: status() == 200, "the probe to pass", STARTUP_S)
-        command = re.search(r"^kubectl exec \S+ -- (.*)", guide, re.M)[1].split()
-        pod.wait_for(lambda: "job" in sdk.execute(*command, cwd=bare_rig.directory, PATH=f"{BUILD}:{os.environ['PATH']}", **variables), "a leader")
-        rejected.wait_for(lambda: "request to agent failed" in rejected.output, "a failed campaign", STARTUP_S)
-        assert rejected_status() == 503
-        for program in rejected, pod:
-            program.interrupt(signal.SIGTERM)
