@@ -37,7 +37,9 @@ func (c *candidate) run(ctx context.Context, work Work) (result error) {
 				}
 			}()
 			result = work(lease.ctx, lease)
-			if completed = lease.IsValid(); !completed {
+			if completed = lease.IsValid(); lease.timedOut() != nil {
+				completed, result = true, lease.timedOut()
+			} else if !completed {
 				c.reportCleanup(lease, result)
 			}
 		})
@@ -71,6 +73,10 @@ func (c *candidate) superviseOnce(lease *Lease, work Work, onStop func()) (succe
 	} else {
 		c.reportCleanup(lease, err)
 	}
+	if err := lease.timedOut(); err != nil { // the watchdog has logged it
+		succeeded = false
+		c.session.health.recordError(err)
+	}
 	if err := catchPanic(func() error { onStop(); return nil }); err != nil {
 		succeeded = false
 		c.report(slog.LevelError, "on_stop failed", err)
@@ -99,8 +105,7 @@ func (c *candidate) campaign(ctx context.Context, retryRejections bool) (int64, 
 // lead calls body if the lease can be confirmed, holds the lease meanwhile, and resigns.
 func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 	c.granted.Store(true)
-	lease := NewLease(ctx, token)
-	lease.grace, lease.client, lease.leader = c.opts.Grace, c.session.client, c.session.name
+	lease := c.session.newLease(ctx, token)
 	defer func() {
 		lease.revoke(ErrClosed)
 		resigning := c.opts.Clock.start()
@@ -129,32 +134,48 @@ func (c *candidate) lead(ctx context.Context, token int64, body func(*Lease)) {
 // reportCleanup logs the result of canceled work, unless it only repeats the cancellation.
 func (c *candidate) reportCleanup(lease *Lease, err error) {
 	if err != nil && !errors.Is(err, lease.ctx.Err()) && !errors.Is(err, context.Cause(lease.ctx)) &&
-		!errors.Is(err, ErrLost) {
+		!errors.Is(err, ErrLost) && !errors.Is(err, ErrWatchdog) {
 		c.report(slog.LevelWarn, "work failed after cancellation", err)
 	}
 }
 
 func (c *candidate) report(level slog.Level, message string, err error) {
 	c.session.health.recordError(err)
-	args := []any{"error", err}
+	c.opts.Logger.Log(context.Background(), level, message, errorArgs(err)...)
+}
+
+// errorArgs returns the log fields of an error.
+func errorArgs(err error) []any {
 	if p := (*panicError)(nil); errors.As(err, &p) {
-		args = append(args, "stack", string(p.stack))
+		return []any{"error", err, "stack", string(p.stack)}
 	}
-	c.opts.Logger.Log(context.Background(), level, message, args...)
+	return []any{"error", err}
 }
 
 type panicError struct {
-	value any
+	value any // nil after runtime.Goexit
 	stack []byte
 }
 
-func (p *panicError) Error() string { return fmt.Sprint("panic: ", p.value) }
+func (p *panicError) Error() string {
+	if p.value == nil {
+		return "runtime.Goexit was called"
+	}
+	return fmt.Sprint("panic: ", p.value)
+}
 
-func catchPanic(f func() error) (err error) {
-	defer func() {
-		if value := recover(); value != nil {
-			err = &panicError{value, debug.Stack()}
-		}
+// catchPanic calls f on a new goroutine, because runtime.Goexit cannot be recovered.
+func catchPanic(f func() error) error {
+	result := make(chan error, 1)
+	go func() {
+		returned := false
+		defer func() {
+			if !returned {
+				result <- &panicError{recover(), debug.Stack()}
+			}
+		}()
+		result <- f()
+		returned = true
 	}()
-	return f()
+	return <-result
 }

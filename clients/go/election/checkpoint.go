@@ -19,7 +19,7 @@ func (l *Lease) ReadCheckpoint(ctx context.Context) (string, error) {
 		defer l.mu.Unlock()
 		return l.checkpoint, nil
 	}
-	r, err := l.callCheckpoint(ctx, http.MethodGet, nil)
+	r, err := l.client.checkpoint().callDuringOutage(ctx, http.MethodGet, nil, l.untilGrace)
 	if errors.Is(err, ErrLost) {
 		return "", nil
 	}
@@ -31,7 +31,7 @@ func (l *Lease) ReadCheckpoint(ctx context.Context) (string, error) {
 // survives it.
 //
 // If the lease has ended, WriteCheckpoint cancels it and returns [ErrLost]. An empty or longer value
-// causes [ErrConfig]. After any other error, the value may have been stored.
+// causes [ErrConfig], as does the lease of a job. After any other error, the value may have been stored.
 func (l *Lease) WriteCheckpoint(ctx context.Context, value string) error {
 	if l.client == nil {
 		l.mu.Lock()
@@ -39,19 +39,33 @@ func (l *Lease) WriteCheckpoint(ctx context.Context, value string) error {
 		l.checkpoint = value
 		return nil
 	}
+	if l.forJob {
+		return fmt.Errorf("%w: checkpoint rejected: a job's checkpoint holds its record", ErrConfig)
+	}
 	if opts := l.client.opts; opts.isLocal() && !isValidText(value) && !l.warned.Swap(true) {
 		warnLocalOnly(opts.Logger, "checkpoint: must be valid Unicode without NUL")
 	}
-	_, err := l.callCheckpoint(ctx, http.MethodPut, fields{"leader": l.leader, "token": l.token, "value": value})
+	return l.putCheckpoint(ctx, value, l.untilGrace)
+}
+
+func (l *Lease) putCheckpoint(ctx context.Context, value string, left func() time.Duration) error {
+	body := fields{"leader": l.leader, "token": l.token, "value": value}
+	_, err := l.client.checkpoint().callDuringOutage(ctx, http.MethodPut, body, left)
 	if errors.Is(err, ErrLost) {
 		l.revoke(ErrLost)
 	}
 	return err
 }
 
-// callCheckpoint waits out an outage until ctx is done or the lease's grace period begins.
-func (l *Lease) callCheckpoint(ctx context.Context, method string, body fields) (reply, error) {
-	c := l.client.withPath("/elections/" + strings.TrimPrefix(l.client.path(), "/election/") + "/checkpoint")
+func (l *Lease) untilGrace() time.Duration { return l.Remaining() - l.grace }
+
+// checkpoint returns a client for the election's checkpoint.
+func (c *client) checkpoint() *client {
+	return c.withPath("/elections/" + strings.TrimPrefix(c.path(), "/election/") + "/checkpoint")
+}
+
+// callDuringOutage waits out an outage until ctx is done or no time is left.
+func (c *client) callDuringOutage(ctx context.Context, method string, body fields, left func() time.Duration) (reply, error) {
 	failures, elapsed := failureLog{opts: c.opts}, c.opts.Clock.start()
 	for {
 		r, err := tryEachEndpoint(ctx, c, method, body)
@@ -59,14 +73,14 @@ func (l *Lease) callCheckpoint(ctx context.Context, method string, body fields) 
 			failures.succeeded()
 		}
 		// No lease survives an outage of a whole term, so only this request is failing.
-		if !errors.Is(err, ErrUnavailable) || l.Remaining() <= l.grace || elapsed() >= c.opts.Term {
+		if !errors.Is(err, ErrUnavailable) || left() <= 0 || elapsed() >= c.opts.Term {
 			return r, err
 		}
 		failures.failed(err)
-		if !sleep(ctx.Done(), min(jitter(minBackoff, maxRenewalBackoff), l.Remaining()-l.grace)) {
+		if !sleep(ctx.Done(), min(jitter(minBackoff, maxRenewalBackoff), left())) {
 			return r, fmt.Errorf("%w: %w", ctx.Err(), err)
 		}
-		if l.Remaining() <= l.grace {
+		if left() <= 0 {
 			return r, err
 		}
 	}

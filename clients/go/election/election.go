@@ -12,7 +12,7 @@
 //	})
 //
 // Inside a service, use [Election.Supervise], which runs in the background and survives failures
-// of the work.
+// of the work. For work on a schedule, use [Jobs].
 package election
 
 import (
@@ -24,8 +24,9 @@ import (
 )
 
 const (
-	maxStartupWait = 5 * time.Second
-	closedMessage  = "not campaigning because close was called; create a new instance"
+	maxStartupWait      = 5 * time.Second
+	closedMessage       = "not campaigning because close was called; create a new instance"
+	closeTimeoutMessage = "close timed out; the lease is held until the work returns or the process exits"
 )
 
 // Errors that this package returns. Test for them with [errors.Is].
@@ -90,9 +91,10 @@ func newElection(name string, opts Options) (*Election, error) {
 // Supervise campaigns in a new goroutine until [Election.Close], and calls work once each time
 // this process becomes the leader. Either function may be nil.
 //
-// If the work returns nil, the lease is kept. If it returns an error or panics, the election logs
-// that, resigns, backs off and campaigns again. When leadership ends, onStop is called after the
-// work has returned and before the resignation. Rejected campaigns are logged and retried.
+// If the work returns nil, the lease is kept. If it returns an error, panics or calls
+// [runtime.Goexit], the election logs that, resigns, backs off and campaigns again. When leadership
+// ends, onStop is called after the work has returned and before the resignation. Rejected campaigns
+// are logged and retried.
 //
 // The only error is [ErrRunning].
 func (e *Election) Supervise(work Work, onStop func()) error {
@@ -225,7 +227,8 @@ func (e *Election) IsLeader() bool {
 // IfLeader calls job now if this process is the leader. It returns whether the job was called,
 // and the job's error. The job's context is canceled with ctx and when leadership ends. The
 // election does not resign before the job returns. In the first 5 seconds of the election, IfLeader
-// waits for the result of the first campaign, or until ctx is done.
+// waits for the result of the first campaign, or until ctx is done. Use [Jobs] for scheduled work
+// that must not be skipped.
 func (e *Election) IfLeader(ctx context.Context, job Work) (bool, error) {
 	if c := e.current(); c != nil {
 		select {
@@ -246,13 +249,16 @@ func (e *Election) IfLeader(ctx context.Context, job Work) (bool, error) {
 
 // Close is [Election.Shutdown] with a timeout of about one term.
 func (e *Election) Close() error {
-	resignations := time.Duration(len(e.client.endpoints)+1) * e.opts.resignTimeout()
-	ctx, cancel := context.WithTimeout(context.Background(), e.opts.Term+resignations)
+	ctx, cancel := context.WithTimeout(context.Background(), e.closeTimeout())
 	defer cancel()
 	if e.Shutdown(ctx) != nil {
 		return ErrCloseTimeout
 	}
 	return nil
+}
+
+func (e *Election) closeTimeout() time.Duration {
+	return e.opts.Term + time.Duration(len(e.client.endpoints)+1)*e.opts.resignTimeout()
 }
 
 // Shutdown cancels the work, and waits until it has returned and the election has resigned. If
@@ -272,7 +278,7 @@ func (e *Election) Shutdown(ctx context.Context) error {
 		case <-c.finished:
 			return nil
 		case <-ctx.Done():
-			e.opts.Logger.Warn("close timed out; the lease is held until the work returns or the process exits")
+			e.opts.Logger.Warn(closeTimeoutMessage)
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrCloseTimeout, ctx.Err())

@@ -11,8 +11,9 @@ const (
 	maxCauses      = 32
 )
 
-// localAddress matches the part of a network error that differs for each connection.
-var localAddress = regexp.MustCompile(`\S+->`)
+// varying matches the parts of an error that change while its cause does not: the local address of
+// a connection, and a countdown.
+var varying = regexp.MustCompile(`\S+->|retry in \d+ ms`)
 
 // A failureLog counts consecutive request failures, and logs each of their causes once a minute.
 type failureLog struct {
@@ -26,7 +27,7 @@ func (f *failureLog) failed(err error) {
 		f.logged = map[string]stopwatch{}
 	}
 	maps.DeleteFunc(f.logged, func(_ string, age stopwatch) bool { return age() >= repeatInterval })
-	cause := localAddress.ReplaceAllString(err.Error(), "")
+	cause := varying.ReplaceAllString(err.Error(), "")
 	if f.logged[cause] == nil && len(f.logged) < maxCauses {
 		f.logged[cause] = f.opts.Clock.start()
 		f.opts.Logger.Warn("request to agent failed; retrying", "error", err)

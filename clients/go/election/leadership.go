@@ -29,7 +29,7 @@ func beginLeadership(s *session, lease *Lease) *leadership {
 	}()
 	go func() {
 		defer l.goroutines.Done()
-		l.watch(ctx, s.opts)
+		l.watch(ctx, s)
 	}()
 	return l
 }
@@ -74,11 +74,13 @@ func (l *leadership) keepRenewing(ctx context.Context, s *session) {
 	}
 }
 
-func (l *leadership) watch(ctx context.Context, opts *Options) {
-	cause, level := l.lease.wait(), slog.LevelInfo
+func (l *leadership) watch(ctx context.Context, s *session) {
+	opts, cause, level := s.opts, l.lease.wait(), slog.LevelInfo
 	stopping := opts.Clock.start()
 	if errors.Is(cause, ErrExpiring) || errors.Is(cause, ErrLost) {
 		level = slog.LevelWarn
+	} else if s.forJob {
+		level = slog.LevelDebug
 	}
 	opts.Logger.Log(ctx, level, "stepping down", "reason", cause)
 	for stopping() < opts.Term {

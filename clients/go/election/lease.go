@@ -11,7 +11,7 @@ import (
 
 // Reasons why the work is canceled, as reported by [context.Cause].
 var (
-	// ErrClosed means that the application called [Election.Close].
+	// ErrClosed means that the application called [Election.Close], or that a watchdog fired.
 	ErrClosed = errors.New("election: closed")
 	// ErrPreempted means that a preferred candidate is waiting.
 	ErrPreempted = errors.New("election: preempted")
@@ -32,16 +32,18 @@ type Lease struct {
 	cancel context.CancelCauseFunc
 	client *client // nil in a lease from NewLease
 	leader string
+	forJob bool        // the checkpoint holds a job's record
 	warned atomic.Bool // about the text of a checkpoint
 
 	mu         sync.Mutex
 	sent       stopwatch // started before the last successful renewal was sent
 	validity   time.Duration
 	checkpoint string // only without a client
+	timeout    error  // set when a watchdog fires
 }
 
-// NewLease returns a lease that is valid until ctx is done, for unit tests of a [Work] function.
-// It keeps its checkpoint in memory.
+// NewLease returns a lease that is valid until ctx is done, for unit tests of a [Work] function or
+// a [JobFunc]. It keeps its checkpoint in memory.
 func NewLease(ctx context.Context, fencingToken int64) *Lease {
 	l := &Lease{token: fencingToken, sent: systemClock().start(), validity: math.MaxInt64}
 	l.ctx, l.cancel = context.WithCancelCause(ctx)

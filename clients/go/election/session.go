@@ -29,6 +29,7 @@ type session struct {
 	client     *client
 	health     *health
 	failures   failureLog
+	forJob     bool // the lease is held for one run, which a successor would have to repeat
 	name       string
 	past       int64
 	campaignID int64
@@ -81,6 +82,35 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 	return 0, nil
 }
 
+// campaignOnce returns the fencing token if the election is vacant, and otherwise 0. It does not wait.
+func (s *session) campaignOnce(ctx context.Context) (int64, error) {
+	if s.name == "" { // otherwise the same name recovers a lease that a lost response granted
+		if err := s.rename(); err != nil {
+			return 0, err
+		}
+	}
+	s.campaignID = 1 + rand.Int63n(1<<52)
+	wait, index := time.Duration(0), s.client.current.Load()
+	if s.opts.ExactName {
+		wait = time.Millisecond // "exclusive" requires a wait
+	}
+	r, err := s.sendCampaign(ctx, wait, maxWaitMargin, 0)
+	if err != nil {
+		if !isRejection(err) {
+			s.withdraw() // it may have won
+		}
+		return 0, err
+	}
+	s.succeeded()
+	if r.elected() {
+		return r.Token, nil
+	}
+	if r.Leader == "" { // the agent may be in standby
+		s.client.skip(index)
+	}
+	return 0, nil
+}
+
 func (s *session) markDecided() {
 	if s.decide != nil {
 		s.decide()
@@ -129,12 +159,21 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 	} else if s.opts.ExactName {
 		wait = time.Second
 	}
+	sent, index := time.Now(), s.client.current.Load()
+	r, err := s.sendCampaign(ctx, wait, margin, waited)
+	if err == nil && !r.elected() && time.Since(sent) < wait/2 {
+		s.client.skip(index)
+		return r, fmt.Errorf("%w: campaign returned early; the agent may be in standby", ErrUnavailable)
+	}
+	return r, err
+}
+
+func (s *session) sendCampaign(ctx context.Context, wait, margin, waited time.Duration) (reply, error) {
 	priority := *s.opts.Priority
 	if s.health.work.yields() {
 		priority = worstPriority
 	}
-	sent, index := time.Now(), s.client.current.Load()
-	r, err := s.client.call(ctx, http.MethodPost, fields{
+	return s.client.call(ctx, http.MethodPost, fields{
 		"candidate":       s.name,
 		"term":            s.opts.Term.Milliseconds(),
 		"campaign_id":     s.campaignID,
@@ -148,11 +187,6 @@ func (s *session) poll(ctx context.Context, waited time.Duration) (reply, error)
 		"wait":            wait.Milliseconds(),
 		"waited":          min(waited, time.Hour).Milliseconds(),
 	}, wait+margin)
-	if err == nil && !r.elected() && time.Since(sent) < wait/2 {
-		s.client.skip(index)
-		return r, fmt.Errorf("%w: campaign returned early; the agent may be in standby", ErrUnavailable)
-	}
-	return r, err
 }
 
 // withdraw ends the campaign, which a proxy may keep open, and releases a lease that it has won.
@@ -162,6 +196,13 @@ func (s *session) withdraw() {
 		body["token"] = int64(noLease)
 	}
 	_ = s.release(body)
+}
+
+// newLease returns a lease that must be renewed before it is used.
+func (s *session) newLease(ctx context.Context, token int64) *Lease {
+	lease := NewLease(ctx, token)
+	lease.grace, lease.client, lease.leader, lease.forJob = s.opts.Grace, s.client, s.name, s.forJob
+	return lease
 }
 
 func (s *session) renew(ctx context.Context, lease *Lease) error {
@@ -179,7 +220,7 @@ func (s *session) renew(ctx context.Context, lease *Lease) error {
 		return err
 	}
 	lease.extend(sent, time.Duration(r.ExpiresIn)*time.Millisecond)
-	if r.Successor != "" {
+	if r.Successor != "" && !s.forJob {
 		lease.cancel(ErrPreempted)
 	}
 	s.succeeded()

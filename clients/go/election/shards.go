@@ -125,7 +125,7 @@ func (s *Shards) Run(ctx context.Context, work ShardWork) error {
 		})
 	}
 	err = s.finish(runCtx, m, false)
-	if p := (*panicError)(nil); errors.As(err, &p) {
+	if p := (*panicError)(nil); errors.As(err, &p) && p.value != nil {
 		panic(fmt.Sprintf("%v\n\n%s", p.value, p.stack))
 	}
 	if err != nil {
@@ -238,7 +238,7 @@ func (s *Shards) Shutdown(ctx context.Context) error {
 		case <-m.finished:
 			return nil
 		case <-ctx.Done():
-			s.group.opts.Logger.Warn("close timed out; the lease is held until the work returns or the process exits")
+			s.group.opts.Logger.Warn(closeTimeoutMessage)
 		}
 	}
 	return fmt.Errorf("%w: %w", ErrCloseTimeout, ctx.Err())

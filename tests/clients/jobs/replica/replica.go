@@ -1,0 +1,223 @@
+// A service with jobs, in Go. job_programs.py has the protocol.
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"os/signal"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"election-agent.example/clients/go/election"
+)
+
+type fields map[string]any
+
+var (
+	options      = map[string]string{}
+	skew         atomic.Int64
+	opened, open = context.WithCancel(context.Background())
+	steps        = make(chan []string, 16)
+	logOutput    lockedWriter
+	jobs         *election.Jobs
+	leader       *election.Election
+)
+
+type lockedWriter struct{ sync.Mutex }
+
+func (w *lockedWriter) Write(data []byte) (int, error) {
+	w.Lock()
+	defer w.Unlock()
+	return os.Stderr.Write(data)
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func emit(event string, values fields) {
+	values["event"] = event
+	fmt.Println(string(must(json.Marshal(values))))
+}
+
+func duration(milliseconds string) time.Duration {
+	if milliseconds == "" {
+		return 0
+	}
+	return must(time.ParseDuration(milliseconds + "ms"))
+}
+
+func perform(ctx context.Context, action string, lease *election.Lease) error {
+	switch action {
+	case "fail":
+		return errors.New("out of paper")
+	case "panic":
+		panic("out of paper")
+	case "close":
+		return jobs.Shutdown(ctx)
+	case "gate":
+		select {
+		case <-opened.Done():
+		case <-ctx.Done():
+		}
+	case "deaf":
+		defer context.AfterFunc(ctx, func() { emit("canceled", fields{}) })()
+		<-opened.Done()
+	case "block_log":
+		logOutput.Lock()
+		fallthrough
+	case "read":
+		reader, writer, err := os.Pipe()
+		check(err)
+		defer writer.Close()
+		must(reader.Read(make([]byte, 1)))
+	case "checkpoint":
+		if !errors.Is(lease.WriteCheckpoint(ctx, "mine"), election.ErrConfig) {
+			return errors.New("the checkpoint was accepted")
+		}
+	}
+	return nil
+}
+
+func add(job, action, attempts, timeout string, schedule []string) {
+	function := func(ctx context.Context, lease *election.Lease, at time.Time) error {
+		emit("started", fields{"job": job, "at": at.Unix(), "token": lease.FencingToken()})
+		err := perform(ctx, action, lease)
+		if err == nil && lease.IsValid() {
+			emit("completed", fields{"job": job, "at": at.Unix()})
+		}
+		return err
+	}
+	opts := election.JobOptions{Attempts: must(strconv.Atoi(attempts)), Timeout: duration(timeout)}
+	if err := jobs.Add(job, strings.Join(schedule, " "), function, opts); err != nil {
+		emit("error", fields{"message": err.Error()})
+	} else {
+		emit("added", fields{})
+	}
+}
+
+func afterRun(context.Context) error {
+	emit("after_run", fields{})
+	if options["after_run"] == "fail" {
+		return errors.New("cannot clean up")
+	}
+	return nil
+}
+
+// step hides ErrWatchdog, because the library must count that failure itself.
+func step(ctx context.Context, lease *election.Lease, limit, action string) error {
+	emit("stepping", fields{})
+	err := lease.Watchdog(ctx, duration(limit), func(ctx context.Context) error { return perform(ctx, action, lease) })
+	if err != nil && !errors.Is(err, election.ErrWatchdog) {
+		return err
+	}
+	emit("stepped", fields{"valid": lease.IsValid()})
+	return nil
+}
+
+func work(ctx context.Context, lease *election.Lease) (err error) {
+	emit("leading", fields{"token": lease.FencingToken()})
+	for err == nil && lease.IsValid() {
+		select {
+		case words := <-steps:
+			err = step(ctx, lease, words[0], words[1])
+		case <-ctx.Done():
+		}
+	}
+	return err
+}
+
+func status() {
+	s, each := jobs.Status(), fields{}
+	for name, job := range s.Jobs {
+		var message any
+		if job.LastError != nil {
+			message = job.LastError.Error()
+		}
+		each[name] = fields{"next_time": job.NextTime.Unix(), "last_error": message}
+	}
+	emit("status", fields{"running": s.Running, "store_reached": s.StoreReached, "jobs": each})
+}
+
+func closeJobs(timeout []string) {
+	if len(timeout) == 0 {
+		_ = jobs.Close()
+	} else {
+		ctx, cancel := context.WithTimeout(context.Background(), duration(timeout[0]))
+		defer cancel()
+		_ = jobs.Shutdown(ctx)
+	}
+	emit("closed", fields{})
+}
+
+func execute(command string, words []string) {
+	switch command {
+	case "add":
+		add(words[0], words[1], words[2], words[3], words[4:])
+	case "supervise":
+		check(jobs.Supervise())
+		emit("supervising", fields{})
+	case "status":
+		status()
+	case "close":
+		go closeJobs(words)
+	case "lead":
+		check(leader.Supervise(work, nil))
+	case "step":
+		steps <- words
+	case "failures":
+		emit("failures", fields{"count": leader.Status().ConsecutiveFailures})
+	case "constructed":
+		go func() {
+			ctx := context.Background()
+			check(step(ctx, election.NewLease(ctx, 1), words[0], words[1]))
+		}()
+	case "open":
+		open()
+	case "skew":
+		skew.Store(int64(duration(words[0])))
+	default:
+		panic("unknown command " + command)
+	}
+}
+
+func main() {
+	terminated, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	for _, argument := range os.Args[1:] {
+		key, value, _ := strings.Cut(argument, "=")
+		options[key] = value
+	}
+	skew.Store(int64(duration(options["skew"])))
+	slog.SetDefault(slog.New(slog.NewTextHandler(&logOutput, nil)))
+	opts := election.Options{Name: options["name"], Term: duration(options["term"]), ExactName: options["exact_name"] != ""}
+	now := func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
+	jobs = must(election.NewJobs(election.JobsOptions{Options: opts, AfterRun: afterRun, Now: now}))
+	opts.Grace = duration(options["grace"])
+	leader = must(election.New("work", opts))
+	go func() {
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			words := strings.Fields(lines.Text())
+			execute(words[0], words[1:])
+		}
+	}()
+	emit("ready", fields{})
+	<-terminated.Done()
+	check(errors.Join(jobs.Close(), leader.Close()))
+}
