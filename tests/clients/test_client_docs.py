@@ -5,12 +5,14 @@ import os
 import re
 import shutil
 import signal
+import zipfile
 
 import pytest
 
 from harness import sdk
 from harness.agent import free_port, wait_for
 from harness.postgres import PASSWORD, Postgres
+from job_programs import last_attempt, store_checkpoint
 
 pytestmark = pytest.mark.thorough
 
@@ -52,6 +54,14 @@ class Fence {
 }
 """),
 }
+RUN_GO_JOBS = """
+package main
+import ("context"; "os/signal"; "syscall")
+func main() {
+    ctx, _ := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+    if err := runJobs(ctx); err != context.Canceled { panic(err) }
+}
+"""
 JARS = ["postgresql", "junit-jupiter-api", "junit-jupiter-engine", "junit-platform-commons", "junit-platform-console", "junit-platform-engine",
         "junit-platform-launcher", "junit-platform-reporting", "opentest4j", "opentest4j-reporting-events", "opentest4j-reporting-schema",
         "picocli", "apiguardian-api"]
@@ -93,21 +103,20 @@ class Project:
         return rig.spawn("bash", "-c", f"exec {command}", cwd=self.home, ELECTION_ENDPOINTS=rig.agent.url, **self.env, **variables)
 
     def build(self):
-        """Returns the commands of the schedulers, the web service, the fencing program and the unit test."""
+        """Returns the commands of the schedulers, the web service, the fencing program and the unit test. tests/frameworks runs Python's web service."""
         name, source = FENCE[self.language]
         (self.home / name).write_text(source)
         class_path = self.run(self.installations[0] + 'echo "$CLASSPATH"').splitlines()[-1]
         if self.language == "python":
-            return (["python scheduler.py", "python async_scheduler.py"], 'python -m gunicorn --workers 2 --bind "$ADDRESS" web:app',
-                    "python fence.py", "python -m pytest test_scheduler.py")
+            return ["python scheduler.py", "python async_scheduler.py"], None, "python fence.py", "python -m pytest test_scheduler.py"
         if self.language == "typescript":
             self.run("../node_modules/.bin/tsc --strict --skipLibCheck --module node16 --target es2022 --lib es2022 --types node *.ts")
             assert self.run("""node --input-type=commonjs -p 'require("election-agent-client").Election.name'""") == "Election\n"
             return ["node main.js"], "node web.js", "node fence.js", "node scheduler.test.js"
         if self.language == "go":
             self.run("go mod edit -require github.com/lib/pq@v1.0.0 -replace github.com/lib/pq=/usr/share/gocode/src/github.com/lib/pq")
-            self.run("go build main.go scheduler.go; go build web.go scheduler.go jobs.go; go build fence.go store.go")
-            return ["./main"], "./web", "./fence", "go test -vet=off scheduler.go scheduler_test.go"
+            self.run("go build main.go scheduler.go; go build web.go scheduler.go; go build fence.go store.go")
+            return ["./main"], "./web", "./fence", "go test -vet=off jobs.go jobs_test.go"
         self.env["CLASSPATH"] = ":".join([class_path, *(f"/usr/share/java/{jar}.jar" for jar in JARS)])
         self.run(" ".join([*sdk.JAVAC, "*.java"]))
         java = " ".join(sdk.JAVA)
@@ -143,6 +152,19 @@ def is_healthy(address):
         return connection.getresponse().status == 200
 
 
+def check_web_service(rig, project, command):
+    first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
+    leader = project.spawn(rig, command, ADDRESS=first)
+    wait_for(lambda: is_scheduling(leader) and reported_leader(first) in ("this worker", first), "the first instance to lead")
+    follower = project.spawn(rig, command, ADDRESS=second)
+    wait_for(lambda: reported_leader(second) == first, "the follower to report the leader's address")
+    assert not is_scheduling(follower) and len(set(re.findall(r"token (\d+)", leader.output))) == 1
+    if project.language == "go":
+        wait_for(lambda: is_healthy(first) and is_healthy(second), "the health checks to pass")
+    terminate(leader)
+    check_scheduler(rig, follower)
+
+
 def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
     project = Project(language, tmp_path)
     schedulers, web, fence, unit_test = project.build()
@@ -154,25 +176,8 @@ def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
     for command in schedulers:
         check_scheduler(bare_rig, project.spawn(bare_rig, command))
 
-    first, second = (f"127.0.0.1:{free_port()}" for _ in range(2))
-    leader = project.spawn(bare_rig, web, ADDRESS=first)
-    wait_for(lambda: is_scheduling(leader) and reported_leader(first) in ("this worker", first), "the first instance to lead")
-    follower = project.spawn(bare_rig, web, ADDRESS=second)
-    wait_for(lambda: reported_leader(second) == first, "the follower to report the leader's address")
-    assert not is_scheduling(follower) and len(set(re.findall(r"token (\d+)", leader.output))) == 1
-    if language in ("python", "go"):
-        wait_for(lambda: is_healthy(first) and is_healthy(second), "the health checks to pass")
-    if language == "python":
-        observer = project.spawn(bare_rig, "python follow.py")
-        observer.wait_for(lambda: f"leader: {first}" in observer.output, "the observer to report the leader")
-        checkpoint = "/elections/default/poller/checkpoint"
-        assert bare_rig.agent.json("POST", "/election/default/poller", {"candidate": "old", "term": 60000})[1]["elected"]
-        assert bare_rig.agent.json("PUT", checkpoint, {"leader": "old", "value": "41"})[0] == 200
-        assert bare_rig.agent.json("DELETE", "/election/default/poller", {"leader": "old"})[0] == 200
-        poller = project.spawn(bare_rig, "python poller.py")
-        poller.wait_for(lambda: int(bare_rig.agent.json("GET", checkpoint)[1]["value"]) > 41, "the poller to resume")
-    terminate(leader)
-    check_scheduler(bare_rig, follower)
+    if web:
+        check_web_service(bare_rig, project, web)
 
     with Postgres() as database:
         database.start().sql(dict(blocks("libraries"))["sql"], user="app")
@@ -181,13 +186,35 @@ def test_the_code_on_the_page_works(bare_rig, language, tmp_path):
         assert database.sql("SELECT state FROM jobs") == "by 7"
 
 
-@pytest.mark.parametrize("language", ["python", "go"])
-def test_the_package_installs_from_git(bare_rig, language, tmp_path):
-    project = Project(language, tmp_path)
+def test_the_go_jobs_make_up_for_a_missed_run(bare_rig, tmp_path):
+    project, agent = Project("go", tmp_path), bare_rig.agent
+    (project.home / "run.go").write_text(RUN_GO_JOBS)
+    project.run(project.installations[0] + "go build run.go jobs.go")
+    store_checkpoint(agent, "report", '{"job": {"schedule": "CRON_TZ=Europe/Berlin 0 2 * * *", "due_at": "2020-01-01T00:00:00.000Z"}}')
+    program = project.spawn(bare_rig, "./run")
+    program.wait_for(lambda: "report for" in program.output, "the run")
+    wait_for(lambda: last_attempt(agent)[0] == "succeeded", "the result")
+    terminate(program)
+
+
+def test_go_get_keeps_the_proxy_of_other_dependencies(tmp_path):
+    """A directory stands for the user's module proxy, and the module cache is empty."""
+    project, module = Project("go", tmp_path), "other.example/dependency"
+    versions = tmp_path / "proxy" / module / "@v"
+    versions.mkdir(parents=True)
+    (versions / "v1.0.0.mod").write_text(f"module {module}\n")
+    (versions / "v1.0.0.info").write_text('{"Version": "v1.0.0"}')
+    with zipfile.ZipFile(versions / "v1.0.0.zip", "w") as archive:
+        archive.writestr(f"{module}@v1.0.0/dependency.go", "package dependency\n")
+    (project.home / "other.go").write_text(f'package main\nimport _ "{module}"\n')
+    project.run(f"go mod edit -require {module}@v1.0.0\n{project.installations[0]}go list -mod=mod -deps main.go scheduler.go other.go",
+                GOPROXY=(tmp_path / "proxy").as_uri())
+
+
+def test_the_go_package_installs_from_git(bare_rig, tmp_path):
+    project = Project("go", tmp_path)
     shutil.rmtree(project.checkout / "build")
-    shutil.copytree(sdk.ROOT / "clients" / language, project.checkout / "clients" / language)
+    shutil.copytree(sdk.ROOT / "clients/go", project.checkout / "clients/go")
     project.run('cd "$CHECKOUT"; git init; git add .; git -c user.name=test -c user.email=test@example.com commit -m test')
-    project.run(project.installations[1])
-    if language == "go":
-        project.run("go build main.go scheduler.go")
-    check_scheduler(bare_rig, project.spawn(bare_rig, "./main" if language == "go" else "python scheduler.py"))
+    project.run(project.installations[1] + "go build main.go scheduler.go")
+    check_scheduler(bare_rig, project.spawn(bare_rig, "./main"))
