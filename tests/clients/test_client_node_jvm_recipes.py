@@ -1,87 +1,112 @@
-"""The recipes on the TypeScript page, on three replicas with a real database."""
+"""The recipes on the TypeScript page."""
 import contextlib
 import http.client
 import os
 import re
 import signal
 import tempfile
+import time
 
 import pytest
 
 import recipes
 from harness import sdk
-from harness.program import wait_for
+from harness.agent import free_port, wait_for
+from job_programs import last_attempt
 
 pytestmark = pytest.mark.thorough
 
-# node-cron runs a job at most once a second, so each run writes several ticks.
+PAGE = sdk.ROOT / "docs/clients/typescript.md"
+# A run waits while the file "hold" exists.
 REPORT_MJS = """
+import { appendFileSync, existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import pg from 'pg'
-const pool = new pg.Pool({ connectionString: process.env.DATABASE }).on('error', console.error)
-export async function report({ fencingToken }) {
-  for (let tick = 0; tick < 5; tick++, await sleep(100)) {
-    await pool.query('INSERT INTO ticks (pid, token) VALUES ($1, $2)', [process.pid, fencingToken])
-  }
+export async function report({ signal }, scheduledAt) {
+  const held = existsSync('hold')
+  appendFileSync('runs', `${held ? 'held' : 'started'} ${scheduledAt.getTime()}\\n`)
+  while (held && existsSync('hold')) await sleep(20, null, { signal })
+  appendFileSync('runs', `completed ${scheduledAt.getTime()}\\n`)
 }
 """
 
 
-def replace_text(file, replacements):
-    text = file.read_text()
-    for old, new in replacements.items():
-        assert old in text
-        text = text.replace(old, new)
-    file.write_text(text)
+def replace_text(file, old, new):
+    assert old in file.read_text()
+    file.write_text(file.read_text().replace(old, new))
 
 
-def write_node_project(directory, *tools):
+def write_project(directory, recipe, *tools):
+    recipes.write_files("typescript", directory, "jobs.mjs", recipe)
+    replace_text(directory / "jobs.mjs", "'0 2 * * *', report, { zone: 'Europe/Berlin' }", "'@every 1s', report")
     (directory / "report.mjs").write_text(REPORT_MJS)
+    (directory / "runs").touch()
     (directory / "node_modules").mkdir()
-    for name, modules in {"election-agent-client": sdk.project("typescript") / "node_modules", "pg": sdk.ROOT / "clients/typescript/node_modules",
-                          **dict.fromkeys(tools, sdk.node_tools())}.items():
+    for name, modules in {"election-agent-client": sdk.project("typescript") / "node_modules", **dict.fromkeys(tools, sdk.node_tools())}.items():
         (directory / "node_modules" / name).symlink_to(modules / name)
 
 
-def test_node_cron_under_pm2(bare_rig, clock, tmp_path):
-    recipes.write_files("typescript", tmp_path, "cron.mjs", "ecosystem.config.cjs")
-    replace_text(tmp_path / "cron.mjs", {"'*/5 * * * *'": "'* * * * * *'"})
-    replace_text(tmp_path / "ecosystem.config.cjs", {"instances: 2": "instances: 1, exec_mode: 'cluster'"})
-    write_node_project(tmp_path, "node-cron")
+def runs(directory, event):
+    return re.findall(rf"(?:{event}) (\d+)\n", (directory / "runs").read_text())
+
+
+def check_runs_and_shutdown(rig, directory, server):
+    server.wait_for(lambda: len(runs(directory, "completed")) >= 3, "three runs", recipes.STARTUP)
+    (directory / "hold").touch()
+    server.wait_for(lambda: runs(directory, "held"), "a run to wait")
+    server.signal(signal.SIGTERM)
+    time.sleep(2)  # longer than PM2's default kill_timeout
+    (directory / "hold").unlink()
+    server.ended(60)
+    completed = runs(directory, "completed")
+    assert runs(directory, "started|held") == completed == sorted(set(completed)), server.output
+    assert last_attempt(rig.agent)[0] == "succeeded" and rig.agent.json("GET", "/election/report")[0] == 404
+
+
+def test_pm2(bare_rig, tmp_path):
+    write_project(tmp_path, "ecosystem.config.cjs")
     offline = {"PM2_DISCRETE_MODE": "true", "PM2_DISABLE_VERSION_CHECK": "true", "PM2_NO_INTERACTION": "true"}
-
-    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as homes:  # short, because it holds Unix sockets
-        def start(env):
-            return bare_rig.spawn(sdk.node_tools() / ".bin/pm2-runtime", "ecosystem.config.cjs", PM2_HOME=f"{homes}/{env['REPLICA']}", **offline, **env)
-
-        recipes.survives_faults(bare_rig, clock, start, stop=signal.SIGTERM)  # PM2 passes it on as SIGINT
+    with tempfile.TemporaryDirectory(ignore_cleanup_errors=True) as home:  # short, because it holds Unix sockets
+        server = bare_rig.spawn(sdk.node_tools() / ".bin/pm2-runtime", "ecosystem.config.cjs", PM2_HOME=home, ELECTION_ENDPOINTS=bare_rig.agent.url,
+                                **offline)
+        check_runs_and_shutdown(bare_rig, tmp_path, server)  # PM2 passes the signal on as SIGINT
 
 
-def test_next_js(bare_rig, clock, tmp_path):
+def test_next_js(bare_rig, tmp_path):
     if sdk.execute("node", "-p", "parseInt(process.versions.node) < 20", cwd=tmp_path).strip() == "true":
         pytest.skip("Next.js needs Node.js 20")
-    recipes.write_files("typescript", tmp_path, "instrumentation.js", "leader.mjs")
-    replace_text(tmp_path / "leader.mjs", {"60_000": "100"})
-    write_node_project(tmp_path, "next", "react", "react-dom")
+    write_project(tmp_path, "instrumentation.js", "next", "react", "react-dom")
     (tmp_path / "app").mkdir()
-    (tmp_path / "app/route.js").write_text("export const GET = () => Response.json(globalThis.election.isLeader())\n")
+    (tmp_path / "app/route.js").write_text("export const GET = () => Response.json(globalThis.jobs.status().storeReached)\n")
     (tmp_path / "next.config.js").write_text("module.exports = { turbopack: { root: '/' } } // the modules are linked from elsewhere\n")
     variables = {"NEXT_TELEMETRY_DISABLED": "1", "PATH": f"{sdk.node_tools()}/.bin:{os.environ['PATH']}"}
     relay = bare_rig.relay(bare_rig.agent.http_port)
     sdk.execute("next", "build", cwd=tmp_path, ELECTION_ENDPOINTS=f"127.0.0.1:{relay.port}", **variables)
-    assert not relay.accepted, "the build campaigned"
+    assert not relay.accepted, "the build started the jobs"
 
-    [command] = re.findall(r"^.* next start$", (sdk.ROOT / "docs/clients/typescript.md").read_text(), re.M)
-    ports = []
+    [command] = re.findall(r"^.* next start$", PAGE.read_text(), re.M)
+    port = free_port()
+    server = bare_rig.spawn("env", *command.split(), "--hostname", "127.0.0.1", PORT=port, ELECTION_ENDPOINTS=bare_rig.agent.url, **variables)
 
-    def start(env):
-        ports.append(env["PORT"])
-        return bare_rig.spawn("env", *command.split(), "--hostname", "127.0.0.1", **variables, **env)
-
-    def leads(port):
+    def reaches_store():
         with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection("127.0.0.1", port, timeout=60)) as connection:
             connection.request("GET", "/")
             return connection.getresponse().read() == b"true"
 
-    recipes.survives_faults(bare_rig, clock, start,
-                            check=lambda: wait_for(lambda: any(map(leads, ports)), "a route to see the server's election", recipes.STARTUP))
+    wait_for(reaches_store, "a route to see the server's jobs", recipes.STARTUP)
+    check_runs_and_shutdown(bare_rig, tmp_path, server)
+
+
+def test_the_inline_examples_and_the_unchanged_schedule(tmp_path):
+    write_project(tmp_path, "jobs.mjs")
+    recipes.write_files("typescript", tmp_path, "jobs.mjs")
+    watchdog, unit_test = re.findall(r"`(await .*?)`", PAGE.read_text())
+    sdk.execute("node", "--input-type=module", "-e", f"""
+        import {{ Lease }} from 'election-agent-client'
+        import {{ jobs }} from './jobs.mjs'
+        import {{ report }} from './report.mjs'
+        const lease = new Lease(1), relayBatch = (lease) => report(lease, new Date())
+        {watchdog}
+        {unit_test}
+        await jobs.close()
+    """, cwd=tmp_path, ELECTION_ENDPOINTS="local://")
+    assert len(runs(tmp_path, "completed")) >= 2

@@ -38,9 +38,12 @@ export class Candidate {
   /** Settles like the first work that is not canceled. Resolves to undefined once stopped. */
   async run<T>(work: Work<T>): Promise<{ value: T } | undefined> {
     for (let lease; (lease = await this.session.acquire(false)); ) {
-      const { result } = await this.#lead(lease, async (held) => ({
-        result: await this.#perform(held, work),
-      }))
+      const { result } = await this.#lead(lease, async (held) => {
+        const result = await this.#perform(held, work)
+        const timeout = held.timedOut()
+        if (timeout) throw timeout
+        return { result }
+      })
       if (result) return result
     }
     return undefined
@@ -84,7 +87,7 @@ export class Candidate {
     this.session.decided.abort()
     const done = new AbortController()
     const renewals = this.session.keepRenewing(lease, done.signal)
-    const report = this.#report(lease, done.signal)
+    const report = reportEnd(this.config, lease, done.signal)
     let outcome: Outcome<T> | undefined // stays undefined if the body throws
     try {
       outcome = lease.isValid() ? await body(lease) : {}
@@ -122,6 +125,10 @@ export class Candidate {
       lease.cancel()
       this.#failed('error', 'work failed; resigning and campaigning again', error)
     }
+    if (lease.timedOut()) {
+      failed = true
+      this.monitor.record(lease.timedOut()) // the watchdog has logged it
+    }
     try {
       await onStop?.()
     } catch (error) {
@@ -131,22 +138,31 @@ export class Candidate {
     return failed
   }
 
-  /** Enforces the lease deadline, and logs the end of the leadership. */
-  async #report(lease: Lease, done: AbortSignal): Promise<void> {
-    const reason = await lease.canceled()
-    const planned = reason === 'closed' || reason === 'preempted'
-    this.config.log(planned ? 'info' : 'warn', 'stepping down', { reason })
-    if (await sleep(this.config.termMs, done)) {
-      const consequence =
-        lease.remaining() > 0
-          ? 'no other candidate can lead until it returns'
-          : 'it may overlap with the next leader'
-      this.config.log('error', `work did not stop within one term; ${consequence}`)
-    }
-  }
-
   #failed(level: 'warn' | 'error', message: string, error: unknown): void {
     this.monitor.record(error)
     this.config.log(level, message, { error: messageOf(error) }, error)
+  }
+}
+
+/**
+ * Enforces the lease deadline, and logs the end of the leadership.
+ *
+ * @param quiet Omits the message about a planned end.
+ */
+export async function reportEnd(
+  { log, termMs }: Config,
+  lease: Lease,
+  done: AbortSignal,
+  { quiet = false } = {},
+): Promise<void> {
+  const reason = await lease.canceled()
+  const planned = reason === 'closed' || reason === 'preempted'
+  if (!planned || !quiet) log(planned ? 'info' : 'warn', 'stepping down', { reason })
+  if (await sleep(termMs, done)) {
+    const consequence =
+      lease.remaining() > 0
+        ? 'no other candidate can lead until it returns'
+        : 'it may overlap with the next leader'
+    log('error', `work did not stop within one term; ${consequence}`)
   }
 }

@@ -11,6 +11,8 @@ const TIMEOUT_MS = 5000
 
 type Method = 'GET' | 'PUT'
 
+export type Holder = Pick<Lease, 'fencingToken' | 'remaining'>
+
 /**
  * Returns the election's checkpoint, as seen by the holder of one lease.
  *
@@ -20,7 +22,7 @@ export function checkpointOf(
   config: Config,
   from: Client,
   leader: string,
-  lease: Lease,
+  lease: Holder,
 ): CheckpointStore {
   const path = `${config.path.replace('/election/', '/elections/')}/checkpoint`
   const untilGraceMs = () => lease.remaining() - config.graceMs

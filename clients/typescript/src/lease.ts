@@ -1,5 +1,7 @@
 import { ElectionError } from './errors.js'
+import type { Config } from './options.js'
 import { sleepAcrossSuspend, startStopwatch, type Stopwatch } from './timing.js'
+import { guard } from './watchdog.js'
 
 /** The function that only the leader runs. It must settle once `lease.signal` is aborted. */
 export type Work<T> = (lease: Lease) => T | PromiseLike<T>
@@ -53,6 +55,8 @@ export class Lease {
   #validityMs = Infinity
   #graceMs = 0
   #checkpoint = inMemory()
+  #config?: Config
+  #timeout?: Error
 
   /** Aborted with a {@link LeaseCanceledError} when the work must stop. */
   readonly signal: AbortSignal = this.#controller.signal
@@ -95,6 +99,31 @@ export class Lease {
     if (await this.#checkpoint.write(value)) return
     this.revoke('lost')
     throw new LeaseCanceledError('lost')
+  }
+
+  /**
+   * Can end the process. Calls `step`, and settles the same way. If the step outlasts `limitMs`,
+   * the lease is canceled, and the call counts as a failure of the work. If the step then does not
+   * settle within the grace period, the process kills itself with SIGKILL. It never does so on
+   * local://, or with a lease that you construct.
+   *
+   * @throws ConfigError if the limit is not a positive number.
+   */
+  readonly watchdog = <T>(limitMs: number, step: () => T | PromiseLike<T>): Promise<T> =>
+    guard(limitMs, step, this.#config, (error) => {
+      this.#timeout = error
+      this.cancel()
+    })
+
+  /** @internal Returns the error of a watchdog that has fired. */
+  timedOut(): Error | undefined {
+    return this.#timeout
+  }
+
+  /** @internal */
+  withConfig(config: Config): this {
+    this.#config = config
+    return this
   }
 
   /** @internal */

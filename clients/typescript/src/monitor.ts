@@ -43,10 +43,11 @@ export class Monitor {
   requestFailed(error: unknown): void {
     this.record(error)
     for (const [cause, age] of this.#logged) if (age() >= REPEAT_MS) this.#logged.delete(cause)
-    const cause = messageOf(error)
+    const message = messageOf(error)
+    const cause = message.replace(/retry in \d+ ms/, '') // a countdown is not a new cause
     if (this.#logged.has(cause) || this.#logged.size === MAX_CAUSES) return
     this.#logged.set(cause, startStopwatch())
-    this.config.log('warn', 'request to agent failed; retrying', { error: cause })
+    this.config.log('warn', 'request to agent failed; retrying', { error: message })
   }
 
   /** Ends a series of request failures. */

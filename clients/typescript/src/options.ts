@@ -82,7 +82,7 @@ export function resolveOptions(election: string, options: ElectionOptions) {
   const local = texts.includes(LOCAL)
   const tls = local ? undefined : loadTls(tlsOptions, caFile)
   return {
-    path: `/election/${pathSegment('kind', kind)}/${pathSegment('election', election)}`,
+    path: pathOf(kind, election),
     endpoints: texts.map((text) => parseEndpoint(text, tls ? 'https' : 'http')),
     local,
     /** Appended to an error that does not come from an agent. */
@@ -128,6 +128,11 @@ export function createLog(election: string, logger?: Logger) {
 function duration(option: string, ms: number, min = 0, max = MAX_MS): number {
   if (Number.isFinite(ms) && ms >= min && ms <= max) return Math.round(ms)
   throw new ConfigError(`${option}: must be between ${min} and ${max} ms, got ${inspect(ms)}`)
+}
+
+/** @param option The name of the argument `election`, for errors. */
+export function pathOf(kind: string, election: string, option = 'election'): string {
+  return `/election/${pathSegment('kind', kind)}/${pathSegment(option, election)}`
 }
 
 function pathSegment(option: string, value: string): string {

@@ -22,7 +22,7 @@ const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MAX_MARGIN_MS = 5000
 const MAX_WAITED_MS = 3_600_000
 const MIN_STARTUP_ATTEMPTS = 3
-const WORST_PRIORITY = 1_000_000 // takes a vacant election, but preempts nobody
+export const WORST_PRIORITY = 1_000_000 // takes a vacant election, but preempts nobody
 const NO_LEASE = Number.MAX_SAFE_INTEGER // a fencing token that no lease has
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
@@ -33,6 +33,8 @@ export class Session {
   granted = false
   /** Renew with a worse priority, and do not campaign again. */
   retiring = false
+  /** Whether a successor in a renewal cancels the lease. */
+  preemptible = true
   /** Aborted once it is known whether this process leads. */
   readonly decided = new AbortController()
   #name = ''
@@ -48,24 +50,43 @@ export class Session {
     private readonly stop: AbortSignal,
   ) {}
 
+  /** The candidate name, from a campaign until the resignation. */
+  get name(): string {
+    return this.#name
+  }
+
   /**
    * Resolves to a confirmed lease, or to undefined once stopped.
    *
    * @param persistent Whether to retry even if the first campaigns are rejected.
    */
   async acquire(persistent: boolean): Promise<Lease | undefined> {
-    const { name, exactName, maxBackoffMs } = this.config
     for (;;) {
       this.granted = false
       if (this.retiring || !(await sleep(this.#pauseMs, this.stop))) return undefined
       this.#pauseMs = 0
-      // The agent treats requests with the same name as one candidate.
-      this.#name = exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
-      this.#campaignId = randomInt(1, 2 ** 48)
+      this.#beginCampaign()
       const lease = await this.#campaign(persistent)
       this.granted = Boolean(lease)
-      if (!lease || (await this.#confirm(lease))) return lease
-      await this.resign(lease, between(MIN_BACKOFF_MS, maxBackoffMs))
+      if (!lease || (await this.confirm(lease))) return lease
+      await this.resign(lease, between(MIN_BACKOFF_MS, this.config.maxBackoffMs))
+    }
+  }
+
+  /** Resolves to an unconfirmed lease if the election is vacant. Does not wait for a vacancy. */
+  async campaignOnce(): Promise<Lease | undefined> {
+    if (this.stop.aborted) return undefined
+    this.#beginCampaign()
+    const wait = this.config.exactName ? 1 : 0 // "exclusive" requires a wait
+    try {
+      const reply = await this.#sendCampaign(wait, MAX_MARGIN_MS, 0)
+      this.#succeeded()
+      if (reply.elected) return this.#newLease(reply.token)
+      if (!reply.leader) this.client.skip(this.client.index) // the agent may be in standby
+      return undefined
+    } catch (error) {
+      if (error instanceof UnavailableError) await this.#withdraw() // it may have won
+      throw error
     }
   }
 
@@ -98,9 +119,11 @@ export class Session {
   async resign(lease: Lease, pauseMs: number, last = false): Promise<void> {
     lease.revoke('closed')
     this.#past = lease.fencingToken
+    const leader = this.#name
+    this.#name = ''
     const elapsed = startStopwatch()
     await resign(this.config, this.client, this.monitor, {
-      leader: this.#name,
+      leader,
       token: lease.fencingToken,
       isEnding: () => last || this.stop.aborted,
     })
@@ -138,8 +161,16 @@ export class Session {
     return undefined
   }
 
+  #beginCampaign(): void {
+    const { name, exactName } = this.config
+    // The agent treats requests with the same name as one candidate. The name lasts until a
+    // resignation, so a campaign recovers a grant whose response was lost.
+    this.#name ||= exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
+    this.#campaignId = randomInt(1, 2 ** 48)
+  }
+
   #newLease(token: number): Lease {
-    const lease = new Lease(token)
+    const lease = new Lease(token).withConfig(this.config)
     return lease.withCheckpoint(checkpointOf(this.config, this.client, this.#name, lease))
   }
 
@@ -157,7 +188,7 @@ export class Session {
   }
 
   async #poll(waitedMs: number): Promise<Reply> {
-    const { campaignFields, exactName, termMs, priority } = this.config
+    const { exactName, termMs } = this.config
     // The first request is short, to confirm the configuration. "exclusive" requires a wait.
     // Later ones end well within a term, so that a frozen agent is left soon.
     const firstWait = exactName ? 1000 : 0
@@ -165,7 +196,15 @@ export class Session {
     const marginMs = this.accepted ? clamp(termMs / 6, 2000, MAX_MARGIN_MS) : MAX_MARGIN_MS
     const { index } = this.client
     const elapsed = startStopwatch()
-    const reply = await this.client.call({
+    const reply = await this.#sendCampaign(wait, marginMs, waitedMs)
+    if (reply.elected || elapsed() >= wait / 2) return reply
+    this.client.skip(index)
+    throw new UnavailableError('campaign returned early; the agent may be in standby')
+  }
+
+  #sendCampaign(wait: number, marginMs: number, waitedMs: number): Promise<Reply> {
+    const { campaignFields, exactName, termMs, priority } = this.config
+    return this.client.call({
       method: 'POST',
       body: {
         ...campaignFields,
@@ -181,9 +220,6 @@ export class Session {
       timeoutMs: wait + marginMs,
       signal: this.stop,
     })
-    if (reply.elected || elapsed() >= wait / 2) return reply
-    this.client.skip(index)
-    throw new UnavailableError('campaign returned early; the agent may be in standby')
   }
 
   /** Ends the campaign, which a proxy may keep open, and releases a lease that it has won. */
@@ -196,7 +232,7 @@ export class Session {
   }
 
   /** Renews once: a grant has no usable deadline, because it may have been delayed. */
-  async #confirm(lease: Lease): Promise<boolean> {
+  async confirm(lease: Lease): Promise<boolean> {
     try {
       await this.#renew(lease, this.stop)
       return lease.isValid() && !this.stop.aborted
@@ -213,7 +249,7 @@ export class Session {
     const sent = startStopwatch()
     const reply = await this.client.call({ method: 'PATCH', body, timeoutMs: termMs / 6, signal })
     lease.extend(sent, reply.expiresInMs, graceMs)
-    if (reply.successor) lease.cancel('preempted')
+    if (reply.successor && this.preemptible) lease.cancel('preempted')
     this.#succeeded()
   }
 

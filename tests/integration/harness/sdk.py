@@ -119,7 +119,7 @@ def has_jdk():
 
 
 def node_tools():
-    """Returns the node_modules directory with esbuild, Next.js, node-cron and PM2."""
+    """Returns the node_modules directory with esbuild, Next.js and PM2."""
     modules = ROOT / "tests/clients/js/node_modules"
     if not modules.exists():
         pytest.skip("the npm packages in tests/clients/js are not installed; run tools/deps.sh all")

@@ -1,0 +1,145 @@
+// The record of a scheduled job, in the format that `electctl run` stores in the checkpoint.
+//
+// Times are Unix times in milliseconds, and 0 if they are unknown.
+import { ElectionError } from './errors.js'
+
+const CANDIDATE_BYTES = 240
+const RECORD_BYTES = 1024
+const MAX_NUMBER = 2 ** 40
+const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{3})\d*)?Z$/
+
+/** The checkpoint is not a job record, or is damaged. */
+export class RecordError extends ElectionError {}
+
+export interface Attempt {
+  result: string
+  status: number
+  /** 1 for the first attempt at this scheduled time. */
+  number: number
+  host: string
+  /** The scheduled time. */
+  period: number
+  invokedAt: number
+  startedAt: number
+  durationMs: number
+}
+
+/** Lacks the member `forgotten`, so every write clears it. */
+export interface JobRecord {
+  schedule: string
+  /** The job is overdue after this time. */
+  dueAt: number
+  success?: { invokedAt: number; finishedAt: number; host: string; candidate: string }
+  attempt?: Attempt
+}
+
+type Members = Record<string, unknown>
+
+const isObject = (value: unknown): value is Members =>
+  typeof value === 'object' && value !== null && !Array.isArray(value)
+
+export const formatTime = (time: number) => new Date(time).toISOString()
+
+/** Returns at most `size` bytes of the text, without splitting a character. */
+export function cut(text: string, size: number): string {
+  const buffer = Buffer.alloc(size)
+  return buffer.toString('utf8', 0, buffer.write(text))
+}
+
+/** Ignores unknown members, as electctl does. Errors do not quote the text of a checkpoint. */
+export function parseRecord(text: string): JobRecord {
+  const root = parseObject(text)
+  const job = objectOf(root, 'job') ?? {}
+  const success = {
+    invokedAt: timeOf(root, 'invoked_at'),
+    finishedAt: timeOf(root, 'finished_at'),
+    host: stringOf(root, 'host'),
+    candidate: stringOf(root, 'candidate'),
+  }
+  if (success.invokedAt && !success.finishedAt) invalid('finished_at')
+  if (success.finishedAt && !success.invokedAt) invalid('invoked_at')
+  const dueAt = timeOf(job, 'due_at')
+  if (!dueAt && !success.invokedAt) invalid('due_at') // an older electctl stores only the success
+  const attempt = objectOf(job, 'attempt')
+  return {
+    schedule: stringOf(job, 'schedule'),
+    dueAt,
+    success: success.invokedAt ? success : undefined,
+    attempt: attempt && {
+      result: stringOf(attempt, 'result') || invalid('result'),
+      period: 'period' in attempt ? timeOf(attempt, 'period') : invalid('period'),
+      status: numberOf(attempt, 'status'),
+      number: numberOf(attempt, 'number'),
+      host: stringOf(attempt, 'host'),
+      invokedAt: timeOf(attempt, 'invoked_at'),
+      startedAt: timeOf(attempt, 'started_at'),
+      durationMs: numberOf(attempt, 'duration_ms'),
+    },
+  }
+}
+
+export function formatRecord({ schedule, dueAt, success, attempt }: JobRecord): string {
+  const root = {
+    ...(success && {
+      invoked_at: formatTime(success.invokedAt),
+      finished_at: formatTime(success.finishedAt),
+      host: success.host,
+      candidate: cut(success.candidate, CANDIDATE_BYTES),
+    }),
+    job: {
+      schedule,
+      due_at: formatTime(dueAt),
+      attempt: attempt && {
+        result: attempt.result,
+        status: attempt.status,
+        number: attempt.number,
+        host: attempt.host,
+        period: formatTime(attempt.period),
+        invoked_at: formatTime(attempt.invokedAt),
+        started_at: formatTime(attempt.startedAt),
+        duration_ms: attempt.durationMs,
+      },
+    },
+  }
+  const text = JSON.stringify(root)
+  // Only long names with many escapes exceed the limit.
+  return Buffer.byteLength(text) > RECORD_BYTES ? JSON.stringify({ ...root, candidate: '' }) : text
+}
+
+function parseObject(text: string): Members {
+  try {
+    const root: unknown = JSON.parse(text)
+    if (isObject(root)) return root
+  } catch {
+    // The parser's message would quote the text.
+  }
+  throw new RecordError('the checkpoint is not a job record: it is not a JSON object')
+}
+
+function objectOf(members: Members, name: string): Members | undefined {
+  const value = members[name]
+  return value === undefined || isObject(value) ? value : invalid(name)
+}
+
+function stringOf(members: Members, name: string): string {
+  const value = name in members ? members[name] : ''
+  return typeof value === 'string' ? value : invalid(name)
+}
+
+function numberOf(members: Members, name: string): number {
+  const value = name in members ? members[name] : 0
+  const isValid = typeof value === 'number' && Number.isInteger(value)
+  return isValid && value >= 0 && value <= MAX_NUMBER ? value : invalid(name)
+}
+
+function timeOf(members: Members, name: string): number {
+  if (!(name in members)) return 0
+  const [, seconds, fraction = '000'] = TIME.exec(stringOf(members, name)) ?? invalid(name)
+  const text = `${seconds}.${fraction}Z`
+  const date = new Date(text) // accepts February 30 and 24:00
+  return date.toJSON() === text ? date.getTime() : invalid(name)
+}
+
+function invalid(name: string): never {
+  throw new RecordError(`the checkpoint is not a job record: "${name}" is missing or invalid`)
+}

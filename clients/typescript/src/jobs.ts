@@ -1,0 +1,219 @@
+import { setMaxListeners } from 'node:events'
+import { inspect } from 'node:util'
+
+import { Client } from './client.js'
+import { ConfigError, ElectionError, messageOf } from './errors.js'
+import { Job, type JobWork } from './job.js'
+import { Plan } from './job-plan.js'
+import { warnAboutLimits } from './limits.js'
+import { CLOSED_MESSAGE } from './monitor.js'
+import { type Config, createLog, type ElectionOptions, pathOf, resolveOptions } from './options.js'
+import { Schedule } from './schedule.js'
+import { WORST_PRIORITY } from './session.js'
+import { onAbort, sleep } from './timing.js'
+import { checkLimit } from './watchdog.js'
+
+const CLOSE_TIMEOUT_MS = 30 * 60_000
+const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
+const ELECTION_ONLY = [
+  'graceMs',
+  'priority',
+  'metadata',
+  'failBackDelayMs',
+  'minTenureMs',
+  'lockDelayMs',
+] as const
+
+export interface JobsOptions extends Omit<ElectionOptions, (typeof ELECTION_ONLY)[number]> {
+  /** The host in the jobs' records, and the candidate name. Default: the host name. */
+  name?: string
+  /** Called and awaited after each call of a job. Its errors are only logged. */
+  afterRun?: () => unknown
+}
+
+export interface JobOptions {
+  /** The time zone of the schedule, such as `Europe/Berlin`. Default: UTC. */
+  zone?: string
+  /** The maximum number of starts for one scheduled time. Default: 7. */
+  attempts?: number
+  /** Can end the process. Runs the function under `lease.watchdog` with this limit. */
+  timeoutMs?: number
+}
+
+/** The state of one job in this process. */
+export interface JobStatus {
+  /** The next scheduled time. */
+  nextTime: Date
+  /** The most recent failure of a request or a run. It is never cleared. */
+  lastError?: Error
+  lastErrorTime?: Date
+}
+
+export interface JobsStatus {
+  /** Whether `run` or `supervise` is active. */
+  running: boolean
+  /** Whether the store has responded at least once, for a startup probe. */
+  storeReached: boolean
+  jobs: Record<string, JobStatus>
+}
+
+/** Runs scheduled jobs on one of several processes. Each job has an election of its own. */
+export class Jobs {
+  readonly #options: JobsOptions
+  readonly #config: Config
+  readonly #client: Client // supplies the bearer token to the jobs' clients
+  readonly #jobs = new Map<string, Job>()
+  readonly #closed = new AbortController()
+  readonly #canceled = new AbortController()
+  readonly #finished = new AbortController()
+  #started = false
+
+  /**
+   * Validates the options without contacting an agent.
+   *
+   * @throws ConfigError if an option is invalid.
+   */
+  constructor(options: JobsOptions = {}) {
+    const { afterRun, ...rest } = (this.#options = { ...options })
+    const other = ELECTION_ONLY.find((option) => option in options)
+    if (other) throw new ConfigError(`${other}: does not apply to jobs`)
+    if (afterRun !== undefined) checkFunction('afterRun', afterRun)
+    this.#config = resolveOptions('jobs', { ...rest, priority: WORST_PRIORITY })
+    this.#client = new Client(this.#config, 'lease')
+    setMaxListeners(0, this.#closed.signal, this.#canceled.signal, this.#finished.signal)
+  }
+
+  /**
+   * Adds a job, which completes once per scheduled time across all processes.
+   *
+   * @param name The name of the job, and of its election.
+   * @param schedule A cron expression with five fields, a name such as `@daily`, or `@every 30s`.
+   * @param work Must not block the event loop, because its lease could then expire.
+   * @throws ConfigError if an argument is invalid, or the name is in use.
+   * @throws ElectionError if the jobs are already running.
+   */
+  add(name: string, schedule: string, work: JobWork, options: JobOptions = {}): void {
+    if (this.#started) {
+      throw new ElectionError('the jobs are already running; add every job before that')
+    }
+    const { zone, attempts = 7, timeoutMs, ...unknown } = options
+    const [misspelled] = Object.keys(unknown)
+    if (misspelled) throw new ConfigError(`unknown option "${misspelled}"`)
+    const { kind } = this.#config
+    const { logger, afterRun } = this.#options
+    const path = pathOf(kind, name, 'name')
+    const config = { ...this.#config, path, log: createLog(`${kind}/${name}`, logger) }
+    if (this.#jobs.has(name)) throw new ConfigError(`name: job "${name}" has already been added`)
+    checkFunction('work', work)
+    if (!Number.isInteger(attempts) || attempts < 1) {
+      throw new ConfigError(`attempts: must be an integer of at least 1, got ${inspect(attempts)}`)
+    }
+    if (timeoutMs !== undefined) checkLimit('timeoutMs', timeoutMs)
+    let plan
+    try {
+      plan = new Plan(new Schedule(schedule, zone), config.name, attempts, Date.now())
+      plan.decide(undefined, Date.now()) // throws if no time matches in this zone
+    } catch (error) {
+      throw new ConfigError(`invalid schedule for job "${name}": ${messageOf(error)}`)
+    }
+    warnAboutLimits(config, name)
+    const signals = { closed: this.#closed.signal, canceled: this.#canceled.signal }
+    const client = new Client(config, 'lease', this.#client)
+    this.#jobs.set(name, new Job(config, client, plan, { work, timeoutMs, afterRun, ...signals }))
+  }
+
+  /**
+   * Runs the jobs in the background until {@link close}. Failures are logged and retried.
+   *
+   * @throws ElectionError if the jobs are already running.
+   */
+  supervise(): void {
+    if (this.#isRunning()) throw new ElectionError('the jobs are already running')
+    this.#started = true
+    if (this.#closed.signal.aborted) this.#config.log('warn', CLOSED_MESSAGE)
+    void this.#serve().finally(() => this.#finished.abort())
+  }
+
+  /** Like {@link supervise}, but resolves once the jobs have closed. `signal` closes them. */
+  async run({ signal }: { signal?: AbortSignal } = {}): Promise<void> {
+    this.supervise()
+    const unsubscribe = onAbort(signal, () => void this.close())
+    await new Promise<void>((resolve) => onAbort(this.#finished.signal, () => resolve()))
+    unsubscribe()
+  }
+
+  /** Returns the state of the jobs in this process. Sends no request. */
+  status(): JobsStatus {
+    const statusOf = ({ plan, monitor: { lastError, lastErrorTime } }: Job): JobStatus => ({
+      nextTime: new Date(plan.next(Date.now())),
+      lastError,
+      lastErrorTime,
+    })
+    return {
+      running: this.#isRunning(),
+      storeReached: [...this.#jobs.values()].some((job) => job.monitor.lastContact),
+      jobs: Object.fromEntries([...this.#jobs].map(([name, job]) => [name, statusOf(job)])),
+    }
+  }
+
+  /**
+   * Starts no new run, and waits for the current runs without canceling them. After `timeoutMs`,
+   * by default 30 minutes, it cancels them and waits about one more term. Called from a run, it
+   * does not wait.
+   */
+  async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { timeoutMs?: number } = {}): Promise<void> {
+    if (!(timeoutMs >= 0)) {
+      throw new ConfigError(`timeoutMs: must be 0 or more, got ${inspect(timeoutMs)}`)
+    }
+    this.#closed.abort()
+    if (!this.#isRunning()) return
+    const stopped = this.#waitForRuns(timeoutMs)
+    if (![...this.#jobs.values()].some((job) => job.isCaller())) await stopped
+  }
+
+  #isRunning(): boolean {
+    return this.#started && !this.#finished.signal.aborted
+  }
+
+  /** Checks each job when it is due. Resolves once closed, and after the last check. */
+  async #serve(): Promise<void> {
+    const checks = new Map<Job, Promise<void>>()
+    let changed = new AbortController()
+    onAbort(this.#closed.signal, () => changed.abort())
+    while (!this.#closed.signal.aborted) {
+      changed = new AbortController()
+      let sleepMs = MAX_SLEEP_MS
+      for (const job of this.#jobs.values()) {
+        if (checks.has(job)) continue
+        const waitMs = job.msUntilCheck(Date.now())
+        if (waitMs > 0) {
+          sleepMs = Math.min(sleepMs, waitMs)
+          continue
+        }
+        const check = job.check().finally(() => {
+          checks.delete(job)
+          changed.abort()
+        })
+        checks.set(job, check)
+      }
+      await sleep(sleepMs, changed.signal)
+    }
+    await Promise.all(checks.values())
+    for (const job of this.#jobs.values()) job.client.close()
+  }
+
+  async #waitForRuns(timeoutMs: number): Promise<void> {
+    const { termMs, endpoints, resignTimeoutMs, log } = this.#config
+    const { signal } = this.#finished
+    if (!(await sleep(timeoutMs, signal))) return
+    this.#canceled.abort()
+    if (!(await sleep(termMs + (endpoints.length + 1) * resignTimeoutMs, signal))) return
+    log('warn', 'close timed out; the lease is held until the work returns or the process exits')
+    this.#finished.abort()
+  }
+}
+
+function checkFunction(option: string, value: unknown): void {
+  if (typeof value === 'function') return
+  throw new ConfigError(`${option}: must be a function, got ${typeof value}`)
+}
