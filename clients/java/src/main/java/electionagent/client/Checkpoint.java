@@ -3,8 +3,12 @@ package electionagent.client;
 import electionagent.client.Clocks.Stopwatch;
 import java.util.Map;
 import java.util.Optional;
+import java.util.function.LongSupplier;
 
-/** An election's checkpoint, as seen by the holder of one lease. This is thread-safe. */
+/**
+ * An election's checkpoint, as seen by the holder of one lease. A call waits out an outage while
+ * {@code millisLeft} is positive. This is thread-safe.
+ */
 final class Checkpoint {
   private static final long TIMEOUT_MILLIS = 5_000;
 
@@ -20,27 +24,27 @@ final class Checkpoint {
     checksText = election.local;
   }
 
-  Optional<String> read(Lease lease) throws InterruptedException {
+  Optional<String> read(LongSupplier millisLeft) throws InterruptedException {
     try {
-      return Optional.of(call(lease, "GET", Map.of()).string("value"));
+      return Optional.of(call(millisLeft, "GET", Map.of()).string("value"));
     } catch (NotLeaderException e) {
       return Optional.empty();
     }
   }
 
-  void write(Lease lease, String value) throws InterruptedException {
+  void write(long token, String value, LongSupplier millisLeft) throws InterruptedException {
     if (checksText && !new Limits(election).checkText("checkpoint", value)) {
       checksText = false;
     }
     try {
-      call(lease, "PUT", Map.of("leader", leader, "token", lease.fencingToken(), "value", value));
+      call(millisLeft, "PUT", Map.of("leader", leader, "token", token, "value", value));
     } catch (NotLeaderException e) {
       throw new LeaseLostException(e.getMessage());
     }
   }
 
-  /** Waits out an outage until the lease's grace period begins. */
-  private Reply call(Lease lease, String method, Map<String, ?> body) throws InterruptedException {
+  private Reply call(LongSupplier millisLeft, String method, Map<String, ?> body)
+      throws InterruptedException {
     var client = new Client(election.forCheckpoint(), renewals);
     var failures = new Monitor(election, false);
     Stopwatch began = election.clocks.start();
@@ -51,21 +55,17 @@ final class Checkpoint {
         return reply;
       } catch (UnavailableException e) {
         // No lease survives an outage of a whole term, so only this request is failing.
-        if (millisUntilGrace(lease) == 0 || began.elapsedMillis() >= election.termMillis) {
+        if (millisLeft.getAsLong() == 0 || began.elapsedMillis() >= election.termMillis) {
           throw e;
         }
         failures.requestFailed(e);
         long delayMillis = Session.jitter(Session.MAX_RENEWAL_BACKOFF_MILLIS);
-        Thread.sleep(Math.min(delayMillis, millisUntilGrace(lease)));
-        if (millisUntilGrace(lease) == 0) {
+        Thread.sleep(Math.min(delayMillis, millisLeft.getAsLong()));
+        if (millisLeft.getAsLong() == 0) {
           throw e;
         }
       }
     }
-  }
-
-  private long millisUntilGrace(Lease lease) {
-    return Math.max(0, lease.remaining().toMillis() - election.graceMillis);
   }
 
   /** If all endpoints fail, throws a rejection in preference to an outage. */

@@ -22,6 +22,7 @@ import java.util.function.UnaryOperator;
 
 /** The validated options, with their defaults filled in. */
 final class Config {
+  static final String LOGGER_NAME = "electionagent.client";
   private static final long MAX_MILLIS = Integer.MAX_VALUE;
   private static final String UNSET_HINT =
       "; ELECTION_ENDPOINTS is not set, so set it or start the program with election-agent exec";
@@ -95,7 +96,7 @@ final class Config {
     urls = endpoints.stream().map(text -> parseEndpoint(text, scheme, path)).toList();
     clocks = options.clocks;
     defaultLogger = options.logger == null;
-    logger = defaultLogger ? System.getLogger("electionagent.client") : options.logger;
+    logger = defaultLogger ? System.getLogger(LOGGER_NAME) : options.logger;
     label = Json.quote(options.kind + "/" + options.election);
   }
 
@@ -150,6 +151,11 @@ final class Config {
     return partOfTerm(6, 0, 2000);
   }
 
+  /** Returns one term for the work, plus the time for a round of resignations. */
+  long closeMillis() {
+    return termMillis + (urls.size() + 1) * resignTimeoutMillis;
+  }
+
   /** Returns the TLS configuration, or null for the runtime's defaults. */
   Trust trust(boolean reload) {
     try {
@@ -172,7 +178,13 @@ final class Config {
 
   /** Includes the stack trace. */
   void log(Logger.Level level, String message, Throwable error) {
-    write(level, () -> message + ": election=" + label + " error=" + error, error);
+    logFields(level, message, "", error);
+  }
+
+  /** Each field starts with a space. The error can be null. */
+  void logFields(Logger.Level level, String message, String fields, Throwable error) {
+    String line = message + ": election=" + label + fields;
+    write(level, () -> error == null ? line : line + " error=" + error, error);
   }
 
   private void write(Logger.Level level, Supplier<String> line, Throwable error) {
@@ -275,7 +287,7 @@ final class Config {
     return Optional.ofNullable(System.getenv(variable)).filter(value -> !value.isEmpty());
   }
 
-  private static void require(boolean condition, String message) {
+  static void require(boolean condition, String message) {
     if (!condition) {
       throw new ConfigException(message);
     }

@@ -33,6 +33,9 @@ import javax.net.ssl.SSLContext;
  * }</pre>
  */
 public final class Election implements AutoCloseable {
+  static final String CLOSE_TIMED_OUT =
+      "close timed out; the lease is held until the work returns or the process exits";
+
   private final Config config;
   private final Client client;
   private final Client lookups; // separate, so renewals never wait on a pool of dead connections
@@ -98,7 +101,7 @@ public final class Election implements AutoCloseable {
       running.result.get();
     } catch (InterruptedException e) {
       running.stop();
-      running.awaitStop(defaultCloseMillis());
+      running.awaitStop(config.closeMillis());
       throw e;
     } catch (ExecutionException e) {
       if (e.getCause() instanceof ElectionException rejection) {
@@ -142,6 +145,8 @@ public final class Election implements AutoCloseable {
    * Runs the job on this thread if this process is the leader, and holds the lease until the job
    * returns. The job is not interrupted, so a long one should check {@link Lease#isValid}. In the
    * first 5 seconds of the election, this method waits for the result of the first campaign.
+   *
+   * <p>The job is skipped while no process leads. Use {@link Jobs} if every run must complete.
    *
    * @return whether the job ran
    * @throws E if the job throws it, which does not affect the election
@@ -199,7 +204,7 @@ public final class Election implements AutoCloseable {
    */
   @Override
   public void close() {
-    closeWithin(Duration.ofMillis(defaultCloseMillis()));
+    closeWithin(Duration.ofMillis(config.closeMillis()));
   }
 
   // An overload of close() would make executor.submit(election::close) ambiguous.
@@ -235,9 +240,7 @@ public final class Election implements AutoCloseable {
     boolean interrupted = Thread.interrupted();
     try {
       if (!candidate.awaitStop(timeoutMillis)) {
-        config.log(
-            Logger.Level.WARNING,
-            "close timed out; the lease is held until the work returns or the process exits");
+        config.log(Logger.Level.WARNING, CLOSE_TIMED_OUT);
       }
     } catch (InterruptedException e) {
       interrupted = true;
@@ -245,11 +248,6 @@ public final class Election implements AutoCloseable {
     if (interrupted) {
       Thread.currentThread().interrupt();
     }
-  }
-
-  /** Returns one term for the work, plus the time for a round of resignations. */
-  private long defaultCloseMillis() {
-    return config.termMillis + (config.urls.size() + 1) * config.resignTimeoutMillis;
   }
 
   private synchronized Candidate begin(Work work, OnStop onStop, boolean supervised) {

@@ -22,11 +22,18 @@ final class Json {
     this.text = text;
   }
 
-  /** Writes an object whose values are strings, numbers or booleans. */
-  static String write(Map<String, ?> fields) {
+  /** Writes an object whose values are strings, numbers, booleans or such objects. */
+  static String write(Map<?, ?> fields) {
     var out = new StringJoiner(",", "{", "}");
-    fields.forEach((k, v) -> out.add(quote(k) + ":" + (v instanceof String s ? quote(s) : v)));
+    fields.forEach((k, v) -> out.add(format(k) + ":" + format(v)));
     return out.toString();
+  }
+
+  private static String format(Object value) {
+    if (value instanceof Map<?, ?> fields) {
+      return write(fields);
+    }
+    return value instanceof String text ? quote(text) : String.valueOf(value);
   }
 
   static String quote(String value) {

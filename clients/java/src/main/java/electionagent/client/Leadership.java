@@ -1,5 +1,6 @@
 package electionagent.client;
 
+import static java.lang.System.Logger.Level.DEBUG;
 import static java.lang.System.Logger.Level.ERROR;
 import static java.lang.System.Logger.Level.INFO;
 import static java.lang.System.Logger.Level.WARNING;
@@ -33,7 +34,7 @@ final class Leadership {
   /** Whether the work returned while the lease was valid. */
   volatile boolean returned;
 
-  /** What the work threw while the lease was valid, or what onStop threw. */
+  /** What the work threw while the lease was valid, a watchdog's error, or what onStop threw. */
   volatile Throwable failure;
 
   /** The time to wait before the next campaign, after supervised work has failed. */
@@ -101,7 +102,8 @@ final class Leadership {
   private void awaitStop(Session session) {
     CancelReason reason = lease.awaitCancellation();
     boolean planned = reason == CancelReason.CLOSED || reason == CancelReason.PREEMPTED;
-    config.log(planned ? INFO : WARNING, "stepping down", "reason", reason);
+    var plannedLevel = session.forJob ? DEBUG : INFO;
+    config.log(planned ? plannedLevel : WARNING, "stepping down", "reason", reason);
     Stopwatch stopping = config.clocks.start();
     boolean reported = false;
     while (isBusy()) {
@@ -208,6 +210,10 @@ final class Leadership {
       }
     } catch (Throwable e) {
       workFailed(e);
+    }
+    if (failure == null && lease.timeout() != null) { // the watchdog has logged it
+      failure = lease.timeout();
+      monitor.remember(failure);
     }
     lease.cancel();
     Thread.interrupted(); // a lease interrupts only once, so onStop runs undisturbed

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeoutException;
 
 /** One period of leadership. This class is thread-safe. */
 public final class Lease {
@@ -17,7 +18,10 @@ public final class Lease {
   private Stopwatch sent = Clocks.SYSTEM.start();
   private long validityMillis = Long.MAX_VALUE;
   private Thread worker;
-  private final Checkpoint checkpoint; // null in a lease that the application has constructed
+  private final Config config; // null in a lease that the application has constructed
+  private final Checkpoint checkpoint; // likewise
+  private final boolean forJob;
+  private volatile TimeoutException timeout;
   private volatile String value; // only without a checkpoint
 
   /**
@@ -25,13 +29,15 @@ public final class Lease {
    * its checkpoint in memory.
    */
   public Lease(long fencingToken) {
-    this(fencingToken, 0, null);
+    this(fencingToken, null, null, false);
   }
 
-  Lease(long fencingToken, long graceMillis, Checkpoint checkpoint) {
+  Lease(long fencingToken, Config config, Checkpoint checkpoint, boolean forJob) {
+    this.config = config;
     this.checkpoint = checkpoint;
     this.fencingToken = fencingToken;
-    this.graceMillis = graceMillis;
+    this.forJob = forJob;
+    graceMillis = config == null ? 0 : config.graceMillis;
   }
 
   /** Returns a number that is greater than the token of every earlier leader. */
@@ -64,7 +70,7 @@ public final class Lease {
    * @throws UnavailableException if every endpoint fails
    */
   public Optional<String> readCheckpoint() throws InterruptedException {
-    return checkpoint == null ? Optional.ofNullable(value) : checkpoint.read(this);
+    return checkpoint == null ? Optional.ofNullable(value) : checkpoint.read(this::untilGrace);
   }
 
   /**
@@ -73,21 +79,36 @@ public final class Lease {
    * lease survives it.
    *
    * @throws LeaseLostException if the lease has ended, which also cancels it
-   * @throws ConfigException if the value is empty or too long
+   * @throws ConfigException if the value is empty or too long, or the lease is that of a job
    * @throws UnavailableException if every endpoint fails; the value may have been stored
    */
   public void writeCheckpoint(String value) throws InterruptedException {
     Objects.requireNonNull(value, "value");
+    Config.require(!forJob, "checkpoint rejected: a job's checkpoint holds its record");
     if (checkpoint == null) {
       this.value = value;
       return;
     }
     try {
-      checkpoint.write(this, value);
+      checkpoint.write(fencingToken, value, this::untilGrace);
     } catch (LeaseLostException e) {
       revoke(CancelReason.LOST);
       throw e;
     }
+  }
+
+  /**
+   * Can end the process: guards a try-with-resources block against a hang.
+   *
+   * <p>If the block outlasts the limit, the lease is canceled, this thread is interrupted, and the
+   * call counts as a failure of the work. If the block then does not end within the grace period,
+   * the JVM halts with status 70, without shutdown hooks. It never halts on local://, or with a
+   * lease that the application has constructed.
+   *
+   * @throws ConfigException unless the limit is positive
+   */
+  public Watchdog watchdog(Duration limit) {
+    return new WatchdogTimer(this, config, limit);
   }
 
   /** Signals the work to stop. A running election then resigns and campaigns again. */
@@ -100,6 +121,21 @@ public final class Lease {
     if (canceled.complete(reason) && worker != null) {
       worker.interrupt();
     }
+  }
+
+  /** Cancels the lease for a watchdog, and interrupts the thread of its block exactly once. */
+  synchronized void timeOut(TimeoutException error, Thread opener) {
+    timeout = error;
+    boolean interruptsOpener = opener == worker && !canceled.isDone();
+    cancel();
+    if (!interruptsOpener) {
+      opener.interrupt();
+    }
+  }
+
+  /** Returns null unless a watchdog has fired. */
+  TimeoutException timeout() {
+    return timeout;
   }
 
   synchronized void interruptOnCancel(Thread worker) {
@@ -130,5 +166,18 @@ public final class Lease {
   synchronized void revoke(CancelReason reason) {
     validityMillis = 0;
     cancel(reason);
+  }
+
+  private long untilGrace() {
+    return Math.max(0, remaining().toMillis() - graceMillis);
+  }
+
+  /**
+   * An armed {@link #watchdog}.
+   */
+  public interface Watchdog extends AutoCloseable {
+    /** Ends the guarded block. */
+    @Override
+    void close();
   }
 }

@@ -6,6 +6,7 @@ import electionagent.client.Clocks.Stopwatch;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ThreadLocalRandom;
@@ -23,7 +24,7 @@ final class Session {
   // A lease must not expire in a backoff after the store has recovered.
   static final long MAX_RENEWAL_BACKOFF_MILLIS = 800;
   private static final int MIN_STARTUP_ATTEMPTS = 3;
-  private static final int WORST_PRIORITY = 1_000_000; // takes a vacant election, preempts nobody
+  static final int WORST_PRIORITY = 1_000_000; // takes a vacant election, preempts nobody
   private static final long NO_LEASE = (1L << 53) - 1; // a fencing token that no lease has
   private static final List<String> OPTIONS =
       List.of("fail_back_delay", "min_tenure", "lock_delay");
@@ -34,11 +35,12 @@ final class Session {
   private final Config config;
   private final Client client;
   private final Monitor monitor;
-  private String name;
+  private String name = "";
   private long campaignId;
   private long past;
   boolean accepted; // an agent has accepted the options and credentials
   volatile boolean retiring; // renew with a worse priority; any thread may set it
+  boolean forJob; // ignore a successor, which would have to repeat the run
   private int failures;
   private long pauseMillis; // before the next campaign
 
@@ -56,16 +58,39 @@ final class Session {
   Lease campaign(boolean persistent) throws InterruptedException {
     Thread.sleep(pauseMillis);
     pauseMillis = 0;
-    // The agent treats requests with the same name as one candidate.
-    name = config.name + (config.exactName ? "" : "." + UUID.randomUUID().toString().substring(24));
-    campaignId = 1 + (UUID.randomUUID().getLeastSignificantBits() & ((1L << 52) - 1));
+    beginCampaign();
     try {
-      long token = pollUntilElected(persistent);
-      return new Lease(token, config.graceMillis, new Checkpoint(config, client, name));
+      return newLease(pollUntilElected(persistent));
     } catch (InterruptedException e) {
       withdraw();
       throw e;
     }
+  }
+
+  /** Returns an unconfirmed lease if the election is vacant. Does not wait for it. */
+  Optional<Lease> campaignOnce() throws InterruptedException {
+    beginCampaign();
+    Reply reply;
+    try {
+      reply = send(config.exactName ? 1 : 0, MAX_MARGIN_MILLIS, 0); // "exclusive" requires a wait
+    } catch (InterruptedException | UnavailableException e) {
+      withdraw(); // it may have won
+      throw e;
+    }
+    succeeded();
+    if (!reply.elected() && reply.string("leader").isEmpty()) { // the agent may be in standby
+      client.skip(client.index(), Call.Suspicion.FAILURE);
+    }
+    return reply.elected() ? Optional.of(newLease(reply.number("token"))) : Optional.empty();
+  }
+
+  /** Returns the candidate name of the latest campaign. */
+  String name() {
+    return name;
+  }
+
+  Checkpoint checkpoint() {
+    return new Checkpoint(config, client, name);
   }
 
   /** Renews once: a grant has no usable deadline, because it may have been delayed. */
@@ -107,6 +132,16 @@ final class Session {
     Stopwatch began = config.clocks.start();
     new Resignation(config, client, monitor, name, past).send(ending, () -> {});
     pauseMillis = Math.max(0, Math.max(pauseMillis, minPauseMillis) - began.elapsedMillis());
+  }
+
+  private void beginCampaign() {
+    // The agent treats requests with the same name as one candidate.
+    name = config.name + (config.exactName ? "" : "." + UUID.randomUUID().toString().substring(24));
+    campaignId = 1 + (UUID.randomUUID().getLeastSignificantBits() & ((1L << 52) - 1));
+  }
+
+  private Lease newLease(long token) {
+    return new Lease(token, config, checkpoint(), forJob);
   }
 
   private long pollUntilElected(boolean persistent) throws InterruptedException {
@@ -161,6 +196,18 @@ final class Session {
     // Later ones end well within a term, so that a frozen agent is left soon.
     long firstWait = config.exactName ? 1000 : 0;
     long wait = accepted ? config.partOfTerm(3, 1000, MAX_WAIT_MILLIS) : firstWait;
+    long margin = accepted ? config.partOfTerm(6, 2000, MAX_MARGIN_MILLIS) : MAX_MARGIN_MILLIS;
+    int index = client.index();
+    Stopwatch sent = config.clocks.start();
+    Reply reply = send(wait, margin, waitedMillis);
+    if (!reply.elected() && sent.elapsedMillis() < wait / 2) {
+      client.skip(index, Call.Suspicion.FAILURE);
+      throw new UnavailableException("campaign returned early; the agent may be in standby");
+    }
+    return reply;
+  }
+
+  private Reply send(long wait, long margin, long waitedMillis) throws InterruptedException {
     var body = new HashMap<>(config.campaignFields);
     body.put("candidate", name);
     body.put("campaign_id", campaignId);
@@ -169,15 +216,7 @@ final class Session {
     body.put("past", past);
     body.put("wait", wait);
     body.put("waited", Math.min(waitedMillis, MAX_WAITED_MILLIS));
-    long margin = accepted ? config.partOfTerm(6, 2000, MAX_MARGIN_MILLIS) : MAX_MARGIN_MILLIS;
-    int index = client.index();
-    Stopwatch sent = config.clocks.start();
-    Reply reply = client.call("POST", body, wait + margin);
-    if (!reply.elected() && sent.elapsedMillis() < wait / 2) {
-      client.skip(index, Call.Suspicion.FAILURE);
-      throw new UnavailableException("campaign returned early; the agent may be in standby");
-    }
-    return reply;
+    return client.call("POST", body, wait + margin);
   }
 
   /** Ends the campaign, which a proxy may keep open, and releases a lease that it has won. */
@@ -203,7 +242,7 @@ final class Session {
     Stopwatch sent = config.clocks.start();
     Reply reply = client.call("PATCH", body, config.termMillis / 6);
     lease.extend(sent, reply.number("expires_in"));
-    if (!reply.string("successor").isEmpty()) {
+    if (!forJob && !reply.string("successor").isEmpty()) {
       lease.cancel(CancelReason.PREEMPTED);
     }
     succeeded();
@@ -219,7 +258,7 @@ final class Session {
     return jitter(Math.min(MIN_BACKOFF_MILLIS << rounds, config.maxBackoffMillis()));
   }
 
-  private void succeeded() {
+  void succeeded() {
     monitor.requestSucceeded();
     accepted = true;
     failures = 0;

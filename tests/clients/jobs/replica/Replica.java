@@ -1,0 +1,253 @@
+import static java.lang.Long.parseLong;
+
+import electionagent.client.ConfigException;
+import electionagent.client.Election;
+import electionagent.client.Jobs;
+import electionagent.client.Lease;
+import java.io.BufferedOutputStream;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.net.InetAddress;
+import java.net.ServerSocket;
+import java.net.Socket;
+import java.nio.ByteBuffer;
+import java.nio.channels.Channels;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.Arrays;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.ResourceBundle;
+import java.util.StringJoiner;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.Callable;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.locks.LockSupport;
+
+/**
+ * A service with jobs, in Java. job_programs.py has the protocol. There are two more actions:
+ * "exit" calls System.exit, and "write" hangs in a way that also blocks Thread.interrupt.
+ */
+final class Replica {
+  private static final Map<String, String> options = new HashMap<>();
+  private static final BlockingQueue<String[]> steps = new LinkedBlockingQueue<>();
+  private static final Log log = new Log();
+  private static volatile boolean opened;
+  private static volatile long skew;
+  private static Jobs jobs;
+  private static Election election;
+
+  public static void main(String[] args) throws Exception {
+    for (String argument : args) {
+      options.put(argument.split("=", 2)[0], argument.split("=", 2)[1]);
+    }
+    skew = parseLong(options.getOrDefault("skew", "0"));
+    String name = options.get("name");
+    Duration term = millis(options.get("term"));
+    boolean exact = options.containsKey("exact_name");
+    jobs =
+        Jobs.builder()
+            .name(name)
+            .exactName(exact)
+            .term(term)
+            .logger(log)
+            .clock(() -> Instant.now().plusMillis(skew))
+            .afterRun(Replica::afterRun)
+            .build();
+    var builder = Election.builder("work").name(name).exactName(exact).term(term).logger(log);
+    if (options.containsKey("grace")) {
+      builder.grace(millis(options.get("grace")));
+    }
+    election = builder.build();
+    Runtime.getRuntime().addShutdownHook(new Thread(jobs::close));
+    Runtime.getRuntime().addShutdownHook(new Thread(election::close));
+    emit("ready", "");
+    var in = new BufferedReader(new InputStreamReader(System.in));
+    in.lines().forEach(line -> obey(line.split(" ")));
+    Thread.currentThread().join();
+  }
+
+  private static void obey(String[] words) {
+    switch (words[0]) {
+      case "add" -> add(words);
+      case "supervise" -> {
+        jobs.supervise();
+        emit("supervising", "");
+      }
+      case "status" -> status();
+      case "close" -> inBackground(() -> close(words));
+      case "lead" -> election.supervise(Replica::work);
+      case "step" -> steps.add(words);
+      case "failures" -> emit("failures", ",\"count\":" + election.status().consecutiveFailures());
+      case "constructed" -> inBackground(() -> step(new Lease(1), words));
+      case "open" -> opened = true;
+      case "skew" -> skew = parseLong(words[1]);
+      default -> throw new IllegalArgumentException(words[0]);
+    }
+  }
+
+  private static void add(String[] words) {
+    Jobs.Task task =
+        (lease, at) -> {
+          String fields = ",\"job\":" + quote(words[1]) + ",\"at\":" + at.toEpochSecond();
+          emit("started", fields + ",\"token\":" + lease.fencingToken());
+          perform(words[2], lease);
+          if (lease.isValid()) {
+            emit("completed", fields);
+          }
+        };
+    try {
+      Jobs.Options job = Jobs.options();
+      job = words[3].equals("0") ? job : job.attempts(Integer.parseInt(words[3]));
+      job = words[4].equals("0") ? job : job.timeout(millis(words[4]));
+      jobs.add(words[1], String.join(" ", Arrays.copyOfRange(words, 5, words.length)), task, job);
+      emit("added", "");
+    } catch (ConfigException | IllegalStateException e) {
+      emit("error", ",\"message\":" + quote(e.getMessage()));
+    }
+  }
+
+  private static void status() {
+    Jobs.Status status = jobs.status();
+    var each = new StringJoiner(",", ",\"jobs\":{", "}");
+    for (var job : status.jobs().entrySet()) {
+      long next = job.getValue().nextTime().getEpochSecond();
+      String error = job.getValue().lastError().map(e -> quote(e.toString())).orElse("null");
+      each.add(quote(job.getKey()) + ":{\"next_time\":" + next + ",\"last_error\":" + error + "}");
+    }
+    String flags = ",\"running\":" + status.running() + ",\"store_reached\":";
+    emit("status", flags + status.storeReached() + each);
+  }
+
+  private static Void close(String[] words) {
+    if (words.length > 1) {
+      jobs.closeWithin(millis(words[1]));
+    } else {
+      jobs.close();
+    }
+    emit("closed", "");
+    return null;
+  }
+
+  private static void afterRun() throws IOException {
+    emit("after_run", "");
+    if ("fail".equals(options.get("after_run"))) {
+      throw new IOException("cannot clean up");
+    }
+  }
+
+  private static void work(Lease lease) throws Exception {
+    emit("leading", ",\"token\":" + lease.fencingToken());
+    while (lease.isValid()) {
+      step(lease, steps.take());
+    }
+  }
+
+  @SuppressWarnings("try")
+  private static Void step(Lease lease, String[] words) throws Exception {
+    try (var watchdog = lease.watchdog(millis(words[1]))) {
+      emit("stepping", "");
+      perform(words[2], lease);
+    }
+    emit("stepped", ",\"valid\":" + lease.isValid());
+    return null;
+  }
+
+  private static void perform(String action, Lease lease) throws Exception {
+    switch (action) {
+      case "return" -> { }
+      case "fail" -> throw new IOException("out of paper");
+      case "panic" -> throw new StackOverflowError("out of paper");
+      case "close" -> jobs.close();
+      case "exit" -> System.exit(3);
+      case "gate" -> {
+        // Only the interrupt reports the cancellation here, and it stays set.
+        while (!opened && !Thread.currentThread().isInterrupted()) {
+          LockSupport.parkNanos(20_000_000);
+        }
+      }
+      case "deaf" -> {
+        for (boolean reported = false; !opened; LockSupport.parkNanos(20_000_000)) {
+          if (!reported && !lease.isValid()) {
+            reported = true;
+            emit("canceled", "");
+          }
+          Thread.interrupted();
+        }
+      }
+      case "block_log" -> {
+        synchronized (log) {
+          perform("read", lease);
+        }
+      }
+      case "read", "write" -> hang(action);
+      case "checkpoint" -> {
+        try {
+          lease.writeCheckpoint("mine");
+        } catch (ConfigException expected) {
+          return;
+        }
+        throw new AssertionError("the checkpoint was accepted");
+      }
+      default -> throw new IllegalArgumentException(action);
+    }
+  }
+
+  private static void hang(String action) throws IOException {
+    try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
+        var socket = new Socket(server.getInetAddress(), server.getLocalPort())) {
+      var channel = Channels.newChannel(new BufferedOutputStream(socket.getOutputStream()));
+      while (action.equals("write")) {
+        var data = ByteBuffer.allocate(1 << 26);
+        emit("writing", "");
+        channel.write(data);
+      }
+      Runtime.getRuntime().addShutdownHook(new Thread(() -> Runtime.getRuntime().halt(1)));
+      socket.getInputStream().read();
+    }
+  }
+
+  private static void inBackground(Callable<?> task) {
+    new Thread(new FutureTask<>(task)).start();
+  }
+
+  private static Duration millis(String text) {
+    return Duration.ofMillis(parseLong(text));
+  }
+
+  private static String quote(String text) {
+    return '"' + text.replaceAll("[\"\\\\]", "\\\\$0").replaceAll("\\p{Cntrl}", " ") + '"';
+  }
+
+  private static void emit(String event, String fields) {
+    print("{\"event\":\"" + event + "\"" + fields + "}");
+  }
+
+  private static void print(String line) {
+    System.out.print(line + "\n");
+  }
+
+  private static final class Log implements System.Logger {
+    @Override
+    public String getName() {
+      return "replica";
+    }
+
+    @Override
+    public boolean isLoggable(Level level) {
+      return level.compareTo(Level.DEBUG) > 0;
+    }
+
+    @Override
+    public synchronized void log(Level level, ResourceBundle bundle, String text, Throwable error) {
+      print(level + " " + text);
+    }
+
+    @Override
+    public void log(Level level, ResourceBundle bundle, String text, Object... arguments) {
+      log(level, bundle, text, (Throwable) null);
+    }
+  }
+}
