@@ -12,6 +12,7 @@ from contextlib import ExitStack, suppress
 from functools import partial
 from typing import Any, Generic, TypeVar
 
+from . import _forks
 from ._candidate import Candidate
 from ._config import Config
 from ._election import BaseElection, run_in_thread, warn_about_start
@@ -222,6 +223,7 @@ class _Call(Generic[T]):
             self._stop.set_result(None)
 
     async def _run(self, function: Callable[[Lease], Awaitable[T]], lease: Lease) -> T | None:
+        _forks.in_async_work.set(True)
         self.started = lease.is_valid()  # the loop may have been blocked
         return await function(lease) if self.started else None
 

@@ -15,7 +15,7 @@ from dataclasses import dataclass
 from types import FrameType
 from typing import TypeVar
 
-from . import _limits
+from . import _limits, _signals
 from ._candidate import Candidate
 from ._config import (
     Bearer,
@@ -163,6 +163,15 @@ class BaseElection:
     def status(self) -> Status:
         """Return the state of the election, for health checks. Sends no request."""
         return status_of(self._health, running=bool(self._running()), leading=self.is_leader())
+
+    def close_on(self, signal: int, *more: int) -> None:
+        """Begin to close when one of these signals arrives. Call this on the main thread.
+
+        run() then returns once it has resigned. After supervise(), close() waits for that. A
+        handler that was installed earlier is still called. In a forked child, the signals have
+        their default action again, so that a process pool can terminate its workers.
+        """
+        _signals.install((signal, *more), self._stop)
 
     def _running(self) -> Candidate | None:
         candidate = self._candidate

@@ -7,8 +7,12 @@ import os
 import sys
 import threading
 from collections.abc import Callable
+from contextvars import ContextVar
 
 from ._log import Log
+
+# Set in asyncio work, which has no thread of its own. asyncio.to_thread() passes it on.
+in_async_work: ContextVar[bool] = ContextVar("in_async_work", default=False)
 
 _not_yet_forked: dict[object, tuple[Callable[[object], bool], Log]] = {}
 
@@ -32,6 +36,8 @@ def forget(owner: object) -> None:
 def _warn_about_fork() -> None:
     owners = _not_yet_forked.copy()
     # Work that starts child processes is normal.
+    if in_async_work.get():
+        return
     if not any(is_busy_on(threading.current_thread()) for is_busy_on, _ in owners.values()):
         for owner, (_, log) in owners.items():
             forget(owner)

@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from dataclasses import dataclass, replace
 from datetime import datetime
 
-from . import _connections, _forks, _limits
+from . import _connections, _forks, _limits, _signals
 from ._config import milliseconds, path_segment
 from ._election import BaseElection, report_closed
 from ._errors import ConfigError
@@ -157,6 +157,10 @@ class BaseJobs:
                 for name, job in jobs.items()
             },
         )
+
+    def close_on(self, signal: int, *more: int) -> None:
+        """Begin to close when one of these signals arrives, as Election.close_on() does."""
+        _signals.install((signal, *more), lambda: self._stop(None))
 
     def _is_busy_on(self, owner: object) -> bool:
         """Return whether a run cannot end before this thread continues."""

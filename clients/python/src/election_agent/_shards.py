@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import Future
 from typing import Any, TypeVar
 
-from . import _limits
+from . import _limits, _signals
 from ._candidate import Candidate
 from ._config import path_segment
 from ._connections import Pool
@@ -117,6 +117,10 @@ class BaseShards:
     def status(self) -> Status:
         """Return the state for health checks. `leading` is whether any shard is held."""
         return status_of(self._health, running=bool(self._running()), leading=bool(self.held()))
+
+    def close_on(self, signal: int, *more: int) -> None:
+        """Begin to close when one of these signals arrives, as Election.close_on() does."""
+        _signals.install((signal, *more), self._stop)
 
     def _owner(self, shard: int) -> Leader | None:
         _check_range("shard", shard, 0, self._group.count - 1)
