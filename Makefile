@@ -109,6 +109,7 @@ bench: build
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/shards.py)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/replicas.py)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/postgres_traffic.py)
+	@$(if $(BENCH_ARGS),,$(PYTHON) bench/jobs.py)
 	@$(if $(BENCH_ARGS),,$(PYTHON) bench/scaling.py)
 
 fuzz:

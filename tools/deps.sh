@@ -32,8 +32,8 @@ all=(
     systemd # for systemd-analyze
     debootstrap
     # To run the code in docs/clients.
-    python3-croniter python3-celery python3-fastapi python3-uvicorn uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
-    python3-flask python3-django gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
+    python3-croniter uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
+    python3-flask gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
 )
 frameworks=("${clients[@]}" maven)
 release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)

@@ -41,8 +41,9 @@ def main():
             print(f"leader: {leader}", flush=True)
 
 
-signal.signal(signal.SIGTERM, signal.default_int_handler)
-try:
-    main()
-except KeyboardInterrupt:
-    pass
+if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        main()
+    except KeyboardInterrupt:
+        pass

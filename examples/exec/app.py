@@ -1,5 +1,4 @@
 """Works in one container at a time. `election-agent exec` provides the agent's address and bearer token."""
-import contextlib
 import signal
 
 from election_agent import Election, Lease
@@ -11,6 +10,7 @@ def work(lease: Lease) -> None:
         lease.wait(1)
 
 
-signal.signal(signal.SIGTERM, signal.default_int_handler)
-with contextlib.suppress(KeyboardInterrupt):  # run() resigns before it raises
-    Election("scheduler").run(work)
+if __name__ == "__main__":
+    election = Election("scheduler")
+    election.close_on(signal.SIGTERM, signal.SIGINT)
+    election.run(work)

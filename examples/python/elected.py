@@ -3,10 +3,11 @@
 import ctypes as c
 import signal
 import sys
+import time
 
 lib = c.CDLL("libelection.so.0")
 START = c.CFUNCTYPE(c.c_int, c.c_void_p, c.c_void_p)
-TIMEOUT = 4  # ELECTION_TIMEOUT
+lib.election_context_token.restype = c.c_uint64
 
 
 class Config(c.Structure):  # struct election_config of election.h
@@ -24,20 +25,23 @@ class Config(c.Structure):  # struct election_config of election.h
 @START
 def lead(_, context):
     context = c.c_void_p(context)
-    print("leading with token", token(context), flush=True)
-    while lib.election_context_wait(context, c.c_int64(1000)) == TIMEOUT:
+    signal.pthread_sigmask(signal.SIG_SETMASK, [])  # the library blocks all signals, and child processes would inherit that
+    print("leading with token", lib.election_context_token(context), flush=True)
+    while lib.election_context_wait(context, c.c_int64(1000)) == 4:  # ELECTION_TIMEOUT
         pass  # Do the work here, in steps much shorter than the lease. Catch exceptions and return 1.
     print("stopped leading", flush=True)
     return 0
 
 
-token = lib.election_context_token
-token.restype = c.c_uint64
-signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGINT, signal.SIGTERM})
-config = Config(size=c.sizeof(Config), project=b"python", node_id=sys.argv[1].encode(), on_start=lead,
-                redis_urls=(sys.argv[2] if len(sys.argv) > 2 else "redis://127.0.0.1:6379").encode())
-election, message = c.c_void_p(), c.create_string_buffer(256)
-if lib.election_run(c.byref(election), c.byref(config), message, c.c_size_t(len(message))) != 0:
-    sys.exit(message.value.decode())
-signal.sigwait({signal.SIGINT, signal.SIGTERM})
-sys.exit(lib.election_free(election))
+if __name__ == "__main__":
+    config = Config(size=c.sizeof(Config), project=b"python", node_id=sys.argv[1].encode(), on_start=lead,
+                    redis_urls=(sys.argv[2] if len(sys.argv) > 2 else "redis://127.0.0.1:6379").encode())
+    election, message = c.c_void_p(), c.create_string_buffer(256)
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    try:
+        if lib.election_run(c.byref(election), c.byref(config), message, c.c_size_t(len(message))) != 0:
+            sys.exit(message.value.decode())
+        while True:
+            time.sleep(1)
+    except KeyboardInterrupt:
+        sys.exit(lib.election_free(election))

@@ -25,11 +25,10 @@ def main() -> None:
         sys.exit(__doc__)
     name, election, *endpoints = sys.argv[1:]
     logging.basicConfig(level=logging.INFO, format="%(message)s")
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        Election(election, name=name, endpoints=endpoints).run(work)
-    except KeyboardInterrupt:
-        pass  # run() has resigned
+        candidate = Election(election, name=name, endpoints=endpoints)
+        candidate.close_on(signal.SIGTERM, signal.SIGINT)
+        candidate.run(work)
     except ElectionError as error:
         sys.exit(str(error))
 

@@ -7,8 +7,6 @@ import time
 
 import pytest
 
-import recipes
-from harness import sdk
 from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
 from harness.postgres import Postgres
@@ -20,29 +18,6 @@ pytestmark = [pytest.mark.thorough, pytest.mark.timed]
 SHORT_TERM_S = 2  # for leases that must expire; a busy machine may also lose them at other times
 LONG_TERM_S = 600  # for leases that must not; waiting for one to expire fails the test
 OUTAGE = re.compile("store is unavailable|node is excluded from the quorum")
-
-GUNICORN_APP = f"""
-import os, time
-from election_agent import Election
-from flask import Flask
-
-def work(lease):
-    while not lease.wait(0.1):
-        at = time.monotonic_ns()
-        if lease.is_valid():
-            os.write(1, b"work scheduler %d %d %d\\n" % (lease.fencing_token, os.getpid(), at))
-
-app = Flask(__name__)
-election = Election("scheduler", term={LONG_TERM_S})
-app.on_exit = election.close
-"""
-GUNICORN_HOOK = """
-def post_worker_init(worker):
-    import os
-    from wsgi import election, work
-    {}
-    os.write(1, b"worker ready\\n")
-"""
 
 
 class OnPostgres:
@@ -174,42 +149,3 @@ def test_starting_on_healthy_redis_servers_reports_no_outage(tmp_path):
         for _ in range(10):
             assert [replica.has_exited() for replica in [replicas.add() for _ in range(3)]] == [0, 0, 0]
         assert [replica.agent_log for replica in replicas.all if "store is unavailable" in replica.agent_log] == []
-
-
-@pytest.mark.parametrize("preload", [False, True], ids=["default", "preload"])
-def test_gunicorn_reloads_and_stops(tmp_path, preload):
-    recipes.write_files("python", tmp_path, "gunicorn.conf.py")
-    # With --preload, the manual moves this call to the hook, because threads do not survive a fork.
-    supervise = "election.supervise(work)"
-    (tmp_path / "wsgi.py").write_text(GUNICORN_APP + ("" if preload else supervise))
-    with open(tmp_path / "gunicorn.conf.py", "a") as settings:
-        settings.write(GUNICORN_HOOK.format(supervise if preload else ""))
-    command = ["sh", "-c", f'exec gunicorn --workers 2 --bind "127.0.0.1:$PORT" {"--preload" if preload else ""} wsgi:app']
-
-    def workers(replica):
-        return set(recipes.descendants(replica.pid)[1:])
-
-    def wait_for_workers(replica, started=2):
-        """Gunicorn can lose a signal to a worker that is still starting."""
-        replica.wait_for(lambda: replica.output.count("worker ready") == started and len(workers(replica)) == 2, "two new workers", STARTUP_S)
-        replica.serves()
-
-    with Postgres() as database, Replicas(tmp_path, command, database.start().url(), PYTHONPATH=sdk.library("python")) as replicas:
-        first = replicas.add()
-        wait_for_workers(first)
-        assert replicas.next_tick().pid in workers(first)
-        agent = first.agent_pid()
-        for started in 4, 6:
-            first.signal(signal.SIGHUP)
-            wait_for_workers(first, started)
-            assert replicas.next_tick().pid in workers(first)
-        assert first.agent_pid() == agent
-
-        second = replicas.add()
-        wait_for_workers(second)
-        first.interrupt(signal.SIGTERM)
-        first.has_exited()
-        assert replicas.next_tick().pid in workers(second)
-        second.shut_down()
-        assert replicas.overlaps() == []
-        assert first.agent_log + second.agent_log == ""

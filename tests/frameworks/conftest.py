@@ -1,4 +1,4 @@
-"""`make test-frameworks`: the manual's recipes on pinned versions from PyPI and Maven Central, which are installed in .deps."""
+"""`make test-frameworks`: the manual's recipes on pinned versions from PyPI and Maven Central, which are installed inside the checkout."""
 import pathlib
 import sys
 

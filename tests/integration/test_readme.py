@@ -66,7 +66,7 @@ def test_every_snippet_is_covered():
     """A new snippet needs a test. tools/readme_commands.sh runs the first two, and test_container.py the Compose file."""
     readme = (ROOT / "README.md").read_text()
     assert [code.split()[0] for _, code in CODE_BLOCK.findall(readme)] == [
-        "make", "curl", "make", "import", "ELECTION_ENDPOINTS=local://", "election-agent", "ELECTION_ENDPOINTS=localhost:8080", "from",
+        "make", "curl", "make", "import", "ELECTION_ENDPOINTS=local://", "election-agent", "ELECTION_ENDPOINTS=localhost:8080", "import",
         "PATH=/usr/local/bin:/usr/bin:/bin", "electctl", "flowchart"]
     assert re.search(r"`(docker compose .*?)`", readme)[1] + "\n" in (ROOT / "deploy/compose.yaml").read_text()
 
@@ -113,6 +113,8 @@ def test_the_example_leads_at_a_shared_agent(terminal, agent):
 def test_the_shards_example_works_on_every_shard(terminal, agent):
     program = terminal("python shards.py", ELECTION_ENDPOINTS=f"127.0.0.1:{agent.http_port}")
     program.wait_for(lambda: len(set(re.findall(r"relaying shard (\d+) with", program.output))) == 64, "all shards", 60)
+    program.interrupt(signal.SIGTERM)
+    assert agent.json("GET", "/election/default/orders.0-of-64")[0] == 404
 
 
 @pytest.mark.thorough
