@@ -46,7 +46,6 @@ def reported_outage(writers):
     logs.wait_for_each("store is available")
     writers.all_work_runs(2 * STARTUP_S)
     assert "store is unavailable" in logs.all() and "work failed" in logs.all()
-    assert "resignation failed" not in logs.all()  # the work would have waited for its own lease to expire
 
 
 def test_the_work_resumes_and_never_overlaps(tmp_path, language):
@@ -72,6 +71,7 @@ def test_the_work_resumes_and_never_overlaps(tmp_path, language):
                 database.shut_down()
                 logs.wait_for_each("request to agent failed")
                 database.start()
+            assert "resignation failed" not in logs.all()  # the work would have waited for its own lease to expire
 
         with silence(writers):
             while len(writers.running) > 1:
