@@ -33,7 +33,7 @@ all=(
     debootstrap
     # To run the code in docs/clients.
     python3-croniter uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
-    python3-flask gunicorn libpostgresql-jdbc-java golang-github-lib-pq-dev libspring-context-java libspring-expression-java
+    libpostgresql-jdbc-java golang-github-lib-pq-dev
 )
 frameworks=("${clients[@]}" maven)
 release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
