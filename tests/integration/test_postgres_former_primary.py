@@ -69,6 +69,23 @@ def test_a_single_address_that_leads_to_a_lower_timeline(primary, standby, on, p
 
 
 @pytest.mark.thorough
+def test_a_backup_that_starts_while_a_query_waits_is_accepted(primary, standby, on, proxy, clock):  # noqa: F811
+    """A paused pooler holds the query, so the agent notices the outage only after the backup has started."""
+    host = proxy(primary)
+    agent = on(url_of(host)).start()
+    promote(primary, standby)
+    host.target = standby
+    clock.wait_for(lambda: connections(agent, host) == 2, "the new primary")
+    host.flowing.clear()
+    clock.advance(1.5, step=0.1)
+    host.target = primary.start()
+    clock.advance(0.2, step=0.1)
+    standby.shut_down()
+    host.flowing.set()
+    clock.wait_for(lambda: connections(agent, host) == 3, "the restored backup")
+
+
+@pytest.mark.thorough
 @pytest.mark.parametrize("change", [
     "REVOKE EXECUTE ON FUNCTION pg_control_system, pg_walfile_name FROM PUBLIC",
     "CREATE OR REPLACE FUNCTION pg_catalog.pg_walfile_name(lsn pg_lsn) RETURNS text LANGUAGE plpgsql AS 'BEGIN RAISE feature_not_supported; END'; "

@@ -97,6 +97,35 @@ def test_a_typo_or_another_schema_creates_no_second_store(postgres, database):  
     assert schemas(postgres, database) == ["election"]
 
 
+@pytest.mark.parametrize("schema, other, advice", [
+    ("election", [], "add the key prefix election.ela"), ("election", ["public.ela"], "add the key prefix election.ela"),
+    ("public", ["election.ela"], "move them")], ids=["no prefix", "public", "election"])
+def test_the_script_creates_no_second_store(postgres, database, schema, other, advice):  # noqa: F811
+    """psql continues after an error, unless ON_ERROR_STOP is set."""
+    def psql(*key_prefix):
+        return subprocess.run([program("psql"), "-Xq", postgres.url(database)], input=electctl("store", "schema", "app", *key_prefix).stdout,
+                              capture_output=True, text=True, timeout=120).stderr
+
+    postgres.sql("CREATE SCHEMA election", database, "app")
+    assert "ERROR" not in psql(f"{schema}.ela") + psql(f"{schema}.ela")
+    assert advice in psql(*other)
+    assert postgres.sql("SELECT DISTINCT schemaname FROM pg_tables WHERE tablename LIKE 'ela%'", database) == schema
+
+
+@pytest.mark.thorough
+def test_two_stores_of_release_4864f631_stay_separate(postgres, database):  # noqa: F811
+    """One of them happens to be in a schema that is named election."""
+    url = postgres.url(database)
+    postgres.sql("CREATE SCHEMA election", database, "app")
+    for schema in "election", "public":
+        subprocess.run([released("electctl", "4864f631"), "run", "--store", f"{url}?schema={schema}", *ONCE, schema, "--", "true"], check=True, timeout=120)
+    for key_prefix in [], ["election.ela"]:
+        postgres.sql(electctl("store", "schema", "app", *key_prefix).stdout, database, "app")
+    for query, schema in ("", "public"), ("?schema=public", "public"), ("?schema=election", "election"):
+        assert electctl("run", "--store", url + query, *ONCE, schema, "--", "echo", "ran").stdout == ""
+    assert job_runs(url, *ONCE) and job_runs(url, *OWN, *ONCE)
+
+
 def test_a_role_that_may_not_create_the_schema(postgres, database):  # noqa: F811
     postgres.sql(f"CREATE ROLE {database} LOGIN PASSWORD '{PASSWORD}'")
     url = postgres.url(database, database)

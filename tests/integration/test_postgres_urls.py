@@ -51,7 +51,8 @@ def test_connection_strings_of_other_drivers(postgres, on, prefix, form):  # noq
     ("sslmode=require&sslrootcert=/missing.crt", 'sslrootcert "/missing.crt"'), ("sslidentity=client.p12", '"sslidentity"'),
     ("target_session_attrs=standby", "target_session_attrs"), ("service=missing", "service"), (f"password={PASSWORD}&shema=red", '"shema"'),
     ("ssl-mode=require", '"ssl-mode"'), ("socketFactory=x", '"socketFactory"'), ("sslfactory=my.Factory", '"sslfactory"'),
-    ("TimeZone=UTC?sslmode=require", '"TimeZone"')])
+    ("TimeZone=UTC?sslmode=require", '"TimeZone"'), ("unix_sock=/cloudsql/shop/.s.PGSQL.5432", '"unix_sock"'),
+    ("connectionInitSql=SET%20search_path%20TO%20shop", '"connectionInitSql"')])
 def test_invalid_parameter_is_named_without_connecting(parameter, named):
     store = f"postgres://app:{PASSWORD}@127.0.0.1:1/app?{parameter}"
     done = agent_command("--check-config", store)

@@ -9,7 +9,7 @@
 static const char *const critical_parts[] = {
     "ssl", "tls", "cert", "crl", "cipher", "crypt", "secur", "trust", "verif", "keyfile", "keystore", "cafile", "capath",
     "auth", "binding", "gss", "kerberos", "krb", "passw", "role", "sasl", "scram", "secret", "token", "user",
-    "addr", "database", "dbname", "endpoint", "host", "instance", "portnumber", "proxy", "servername", "service", "socket",
+    "addr", "database", "dbname", "endpoint", "host", "instance", "portnumber", "proxy", "servername", "service", "sock",
     "target", "namespace", "schema", "searchpath",
 };
 

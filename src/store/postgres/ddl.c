@@ -8,7 +8,7 @@
  * last two locks, which they name after their key prefix ($1).
  */
 #define LOCK(name) "pg_advisory_xact_lock(hashtext(" name "))"
-static const char lock_sql[] = "SELECT " LOCK("'election-agent DDL'") ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
+static const char lock_sql[] = "SELECT " LOCK(PG_DDL_LOCK) ", " LOCK("'$P_changes'") ", " LOCK("$1 || '_changes'") ";";
 
 /*
  * Repeats the inspection's check under the lock. The invalid cast aborts the transaction without procedural code,

@@ -27,19 +27,31 @@ const char pg_sql_schema[] =
 const char pg_sql_upgrade[] = "CREATE INDEX IF NOT EXISTS \"$P_version\" ON $R (version);\n"
                               "ALTER TABLE $R RESET (vacuum_truncate);\n";
 
+/* clang-format off */
 /*
- * The start of the script for PG_OWN_SCHEMA. CREATE SCHEMA IF NOT EXISTS would need a privilege on the database
- * even if the schema exists. After the exception, the rest of the script fails for lack of the schema.
+ * The script creates the tables in one block, because psql continues after an error. The block applies the rule
+ * of PG_CONFLICTING_TABLES. The arguments are an expression for the schema, and the prefix twice.
  */
+#define SCRIPT_BEGIN \
+    "DO $$DECLARE\n" \
+    "  target name := %s;\n" \
+    "  used name[];\n" \
+    "BEGIN\n" \
+    "PERFORM pg_advisory_xact_lock(hashtext(" PG_DDL_LOCK "));\n" \
+    "used := ARRAY(SELECT nspname FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace\n" \
+    "  WHERE relname = '%s_records' AND relpersistence <> 't');\n" \
+    "IF target <> ALL (used) AND '" PG_OWN_SCHEMA "' = ANY (used) THEN\n" \
+    "  RAISE 'the tables exist in schema " PG_OWN_SCHEMA "; add the key prefix " PG_OWN_SCHEMA ".%s after the role';\n" \
+    "ELSIF target <> ALL (used) AND target = '" PG_OWN_SCHEMA "' AND used <> '{}' THEN\n" \
+    "  RAISE 'the tables exist in another schema; move them with ALTER TABLE ... SET SCHEMA';\n" \
+    "END IF;\n"
+
+/* CREATE SCHEMA IF NOT EXISTS would need a privilege on the database even if the schema exists. */
 static const char own_schema_script[] =
-    "DO $$BEGIN\n"
-    "  IF to_regnamespace('" PG_OWN_SCHEMA "') IS NULL THEN\n"
-    "    IF EXISTS (SELECT FROM pg_class WHERE relname = '%s_records' AND relpersistence <> 't') THEN\n"
-    "      RAISE 'the tables exist in another schema; move them with ALTER TABLE ... SET SCHEMA';\n"
-    "    END IF;\n"
-    "    CREATE SCHEMA " PG_OWN_SCHEMA ";\n"
-    "  END IF;\n"
-    "END$$;\n";
+    "IF to_regnamespace('" PG_OWN_SCHEMA "') IS NULL THEN\n"
+    "  CREATE SCHEMA " PG_OWN_SCHEMA ";\n"
+    "END IF;\n";
+/* clang-format on */
 
 enum err pg_sql_init(struct pg_sql *sql, const char *prefix, struct error *error)
 {
@@ -178,10 +190,14 @@ enum err postgres_schema(const char *prefix, const char *role, struct buf *out, 
     }
     struct buf quoted = BUF_EMPTY;
     add_identifier(&quoted, role);
-    if (strcmp(sql.schema, PG_OWN_SCHEMA) == 0) {
-        buf_format(out, own_schema_script, pg_sql_base(&sql));
+    char target[sizeof sql.schema + 2] = "current_schema()";
+    if (sql.schema[0] != '\0') {
+        (void)snprintf(target, sizeof target, "'%s'", sql.schema); /* a key prefix contains no quotes */
     }
+    buf_format(out, SCRIPT_BEGIN "%s", target, pg_sql_base(&sql), pg_sql_base(&sql),
+               strcmp(sql.schema, PG_OWN_SCHEMA) == 0 ? own_schema_script : "");
     pg_sql_add(&sql, NULL, pg_sql_schema, STR(""));
+    buf_add_str(&sql.text, STR("END$$;\n"));
     pg_sql_add(&sql, NULL, pg_sql_upgrade, STR(""));
     pg_sql_add(&sql, NULL, "GRANT SELECT, INSERT, UPDATE, DELETE ON $R, $E", STR(""));
     buf_format(out, "%s TO %.*s;\n", sql.text.p, STR_ARG(quoted));

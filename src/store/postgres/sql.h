@@ -17,6 +17,8 @@
 #define PG_PREPARED_MAX     16
 /* The only schema that is created on demand. Any other must exist, so that a typo creates no second store. */
 #define PG_OWN_SCHEMA "election"
+/* The name of the advisory lock under which tables are created, as an SQL literal. */
+#define PG_DDL_LOCK "'election-agent DDL'"
 
 struct pg_sql {
     char prefix[PG_PREFIX_BYTES_MAX + 1];

@@ -14,8 +14,8 @@
 static struct pg_cluster {
     uint64_t id;
     uint32_t timeline;
-    uint64_t endpoint; /* where that timeline's primary was reached */
-    struct mono used_at;
+    uint64_t endpoint;   /* where that timeline's primary was reached */
+    struct mono used_at; /* when the last message was sent; its failure can be noticed much later */
 } clusters[32];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -58,7 +58,7 @@ void pg_timeline_record(const struct postgres *pg)
         *cluster = (struct pg_cluster){.id = id,
                                        .timeline = pg->server.timeline,
                                        .endpoint = endpoint_of(&pg->connection),
-                                       .used_at = loop_now(pg->cas.loop)};
+                                       .used_at = pg->sent_at};
     }
     (void)pthread_mutex_unlock(&lock);
 }

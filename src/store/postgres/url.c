@@ -134,7 +134,8 @@ static struct str swallowed_name(struct str *value)
 /* Returns true if a parameter that libpq does not know can be ignored with a warning. */
 static bool can_ignore(struct str name, struct str value, bool after_password)
 {
-    bool critical = pg_parameter_is_critical(name) || (after_password && !is_plausible_name(name));
+    bool critical = pg_parameter_is_critical(name) || (after_password && !is_plausible_name(name)) ||
+                    memmem(value.p, value.n, "search_path", strlen("search_path")) != NULL;
     for (struct str inner; !critical && (inner = swallowed_name(&value)).n > 0;) {
         critical = pg_parameter_is_critical(inner);
     }
