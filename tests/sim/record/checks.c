@@ -16,7 +16,8 @@ struct lease {
     struct tenure_facts facts;
     struct mono confirmed_until[PROCESSES]; /* the latest deadline that each process has written */
     bool replaced_another;                  /* by a handover */
-    bool never_granted; /* its commit was lost before the acknowledgment, so its token is free again */
+    bool never_granted;     /* its commit was lost before the acknowledgment, so its token is free again */
+    bool may_lack_renewals; /* it was written back after a failover (H4), and has not been renewed since */
 };
 
 /* What a read could return between two commits. */
@@ -156,9 +157,9 @@ static void check_end(const struct commit *c, struct lease *lease, enum election
           "a handover was rolled back while its former leader may still be acting");
     if (action == ACTION_RESIGNED || action == ACTION_HANDED_OVER) {
         const struct lease_version *version = c->cause != NULL ? &c->cause->request.version : NULL;
-        /* A lease that was written back (H4) can be older than the version, because its last renewals were lost. */
-        check(version == NULL || version->by == 0 || c->inherited ||
-                  version->at >= (uint64_t)c->before.renewed.us,
+        uint64_t stored = (uint64_t)c->before.renewed.us;
+        check(version == NULL || version->by == 0 || c->inherited || version->at == stored ||
+                  (lease->may_lack_renewals && version->at > stored),
               "E5", "a request ended a lease that was renewed after the version it specified");
         if (c->cause != NULL && c->cause->client == NULL) {
             lease->facts.uncovered = true;
@@ -234,6 +235,7 @@ static void check_continuation(const struct commit *c, struct lease *lease)
     check(!c->inherited || mono_before(c->decided, lease->confirmed_until[c->process]), "H2",
           "a lease was restored by a process that had no running confirmation of it");
     bool renews = (is_op(c, OP_CAMPAIGN) || is_op(c, OP_RENEW)) && matches(c, lease);
+    lease->may_lack_renewals = !renews && (lease->may_lack_renewals || c->inherited);
     if (renews) {
         struct mono expires = mono_add_ms(c->decided, c->question->term_ms);
         check(!is_op(c, OP_CAMPAIGN) || lease->facts.token > c->question->past, "T4",
