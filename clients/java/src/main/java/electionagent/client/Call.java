@@ -34,6 +34,7 @@ final class Call implements AutoCloseable {
   private final BlockingQueue<Attempt> completed = new LinkedBlockingQueue<>();
   private ElectionException failure; // of the first attempt that failed
   private boolean timedOut;
+  private boolean repeated;
 
   /** The reason, if any, why an attempt avoids the idle connections. */
   enum Suspicion {
@@ -146,9 +147,25 @@ final class Call implements AutoCloseable {
       client.succeeded(endpoint, attempt.route());
       throw e;
     } catch (ElectionException e) {
-      failed(e);
+      if (!repeated && wasClosedByPool(e.getCause())) {
+        repeated = true;
+        send(endpoint, attempt.route(), Suspicion.NONE);
+      } else {
+        failed(e);
+      }
       return null;
     }
+  }
+
+  /** The JDK can close a connection that it has just taken from its pool (JDK-8338569). */
+  private static boolean wasClosedByPool(Throwable failure) {
+    for (Throwable cause = failure; cause != null; cause = cause.getCause()) {
+      String message = String.valueOf(cause.getMessage());
+      if (message.contains("while in pool") || message.contains("connection closed locally")) {
+        return true;
+      }
+    }
+    return false;
   }
 
   private void failed(ElectionException e) {
