@@ -125,7 +125,8 @@ do
     if [ "$now" -ge $valid ] || [ "$status" = 404 ] || [ "$status" = 409 ]; then
         echo "leadership of $election is lost" >&2
         echo $((now + grace < valid ? now + grace : valid)) >&3
-        read -r -u 5 code || true
+        # A handover rejects renewals, and waits for the resignation.
+        read -r -u 5 code && [ "$status" = 409 ] && break
         exit "${code:-1}"
     elif [ "$status" = 200 ]; then
         valid=$until due=$((sent + (until - sent) / 3))

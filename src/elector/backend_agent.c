@@ -74,6 +74,7 @@ static enum candidacy_outcome outcome_of(const struct agent_call *call)
     case EA_OK:
         return request->op == OP_CAMPAIGN && !request->elected ? CANDIDACY_LOST : CANDIDACY_DONE;
     case EA_HELD:
+        return request->op == OP_RENEW ? CANDIDACY_REJECTED : CANDIDACY_LOST;
     case EA_NOT_FOUND:
         return CANDIDACY_LOST;
     default:

@@ -21,7 +21,11 @@
 const struct sm_state candidacy_states[CANDIDACY_STATES] = {
     [CANDIDACY_CAMPAIGNING] =
         {"standing", SM_TO(CANDIDACY_HOLDING) | SM_TO(CANDIDACY_RESIGNING) | SM_TO(CANDIDACY_STOPPED), false},
-    [CANDIDACY_HOLDING] = {"holding", SM_TO(CANDIDACY_CAMPAIGNING) | SM_TO(CANDIDACY_RESIGNING), false},
+    [CANDIDACY_HOLDING] = {"holding",
+                           SM_TO(CANDIDACY_CAMPAIGNING) | SM_TO(CANDIDACY_DRAINING) |
+                               SM_TO(CANDIDACY_RESIGNING),
+                           false},
+    [CANDIDACY_DRAINING] = {"draining", SM_TO(CANDIDACY_RESIGNING), false},
     [CANDIDACY_RESIGNING] = {"leaving", SM_TO(CANDIDACY_CAMPAIGNING), false},
     [CANDIDACY_STOPPED] = {"over", 0, true},
 };
@@ -268,8 +272,17 @@ bool candidacy_should_cancel(const struct candidacy *c)
 
 /* --- requests --- */
 
+static bool is_drained(const struct candidacy *c, struct mono now)
+{
+    bool has_ended = c->observed_token > c->token || c->ended_token >= c->token;
+    return has_ended || c->stopped || !c->has_led || !mono_before(now, c->valid_until);
+}
+
 static enum candidacy_action choose_action(struct candidacy *c, struct mono now)
 {
+    if (sm_now(&c->state) == CANDIDACY_DRAINING && is_drained(c, now)) {
+        begin_resign(c, now);
+    }
     if (sm_now(&c->state) == CANDIDACY_RESIGNING && !mono_before(now, c->resign_deadline)) {
         end_lease(c, now);
     }
@@ -283,6 +296,7 @@ static enum candidacy_action choose_action(struct candidacy *c, struct mono now)
         return mono_before(now, c->renew_at) ? CANDIDACY_NOTHING : CANDIDACY_RENEW;
     case CANDIDACY_RESIGNING:
         return CANDIDACY_RESIGN;
+    case CANDIDACY_DRAINING:
     case CANDIDACY_STOPPED:
     case CANDIDACY_STATES:
         break;
@@ -339,6 +353,7 @@ static void complete_campaign(struct candidacy *c, const struct candidacy_result
          */
         c->retry_at = mono_add_us(c->sent, 1000000);
         break;
+    case CANDIDACY_REJECTED:
     case CANDIDACY_FAILED:
         schedule_retry(c, now);
         break;
@@ -361,6 +376,8 @@ void candidacy_complete(struct candidacy *c, const struct candidacy_result *resu
         /* The renewal was canceled, and a resignation follows. */
     } else if (action == CANDIDACY_RENEW && result->outcome == CANDIDACY_DONE) {
         record_grant(c, result);
+    } else if (result->outcome == CANDIDACY_REJECTED) {
+        sm_move(&c->state, CANDIDACY_DRAINING);
     } else if (lease_ended) {
         end_lease(c, now);
     } else {
@@ -375,7 +392,9 @@ struct mono candidacy_next_wakeup(const struct candidacy *c, struct mono now)
     enum candidacy_state state = (enum candidacy_state)sm_now(&c->state);
     struct mono at = MONO_NEVER;
     if (c->pending == CANDIDACY_NOTHING && state != CANDIDACY_STOPPED) {
-        struct mono next = state == CANDIDACY_HOLDING ? c->renew_at : now;
+        struct mono next = state == CANDIDACY_HOLDING    ? c->renew_at
+                           : state == CANDIDACY_DRAINING ? c->valid_until
+                                                         : now;
         at = state == CANDIDACY_CAMPAIGNING && c->unhealthy ? MONO_NEVER : mono_max(next, c->retry_at);
     }
     if (c->leads) {

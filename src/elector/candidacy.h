@@ -9,12 +9,17 @@
  *   CAMPAIGNING -> RESIGNING    A campaign was abandoned. It is withdrawn, with any lease that it has won.
  *   CAMPAIGNING -> STOPPED      candidacy_stop() was called.
  *   HOLDING     -> CAMPAIGNING  The lease was lost.
+ *   HOLDING     -> DRAINING     A renewal was rejected, as during a handover. The pod no longer leads.
+ *   DRAINING    -> RESIGNING    The lease deadline has passed, the lease has ended, or the sidecar stops.
  *   HOLDING     -> RESIGNING    The application is unhealthy, or candidacy_stop() was called.
  *   RESIGNING   -> CAMPAIGNING  The lease was released, or a full term has passed.
  *
  * Each lease uses a new candidate name: the pod's name, a dot and 16 random hex digits. An earlier lease
  * therefore cannot be confused with a later one, even after a lost response or a restart. The HTTP API omits
  * the suffix, so that an application can compare the leader's name with its pod's name.
+ *
+ * A handover waits for the leader's resignation. The sidecar cannot observe when the application has finished
+ * its current unit of work, so it resigns only at the lease deadline.
  *
  * The lease deadline is counted from when the request was sent. If a campaign waited for a long time, the
  * deadline can already be past when the response arrives. The candidate then renews the lease before the pod
@@ -38,6 +43,7 @@
 enum candidacy_state {
     CANDIDACY_CAMPAIGNING,
     CANDIDACY_HOLDING,
+    CANDIDACY_DRAINING,
     CANDIDACY_RESIGNING,
     CANDIDACY_STOPPED,
     CANDIDACY_STATES
@@ -47,10 +53,11 @@ extern const struct sm_state candidacy_states[CANDIDACY_STATES];
 enum candidacy_action { CANDIDACY_NOTHING, CANDIDACY_CAMPAIGN, CANDIDACY_RENEW, CANDIDACY_RESIGN };
 
 enum candidacy_outcome {
-    CANDIDACY_DONE,    /* The campaign, renewal or resignation succeeded. */
-    CANDIDACY_LOST,    /* Another candidate leads, or the lease no longer exists. */
-    CANDIDACY_FAILED,  /* The request was not applied. */
-    CANDIDACY_UNKNOWN, /* The request may have been applied. */
+    CANDIDACY_DONE,     /* The campaign, renewal or resignation succeeded. */
+    CANDIDACY_LOST,     /* Another candidate leads, or the lease no longer exists. */
+    CANDIDACY_REJECTED, /* A renewal failed because of a handover, or because another candidate leads. */
+    CANDIDACY_FAILED,   /* The request was not applied. */
+    CANDIDACY_UNKNOWN,  /* The request may have been applied. */
 };
 
 struct candidacy_result {

@@ -138,6 +138,13 @@ def test_the_shell_example_ends_all_of_its_command_when_somebody_else_leads(agen
     assert agent.json("GET", "/election/job")[1]["leader"] == "two"
 
 
+def test_the_shell_example_resigns_during_a_handover(agent, only_leader, tmp_path):
+    job = only_leader(agent, "job", 4000, *ticks(tmp_path / "out"))
+    wait_for(lambda: times(tmp_path / "out"), "the command to run")
+    assert agent.json("PUT", "/election/job", {"leader": "two", "term": 60000, "drain": 300000})[0] == 200
+    assert "leadership of job is lost" in job.communicate(timeout=20 * SLOW)[1]
+
+
 def test_under_the_shell_example_no_command_outlives_its_lease(agents, redis, only_leader, tmp_path):
     """The script of one election is killed, and the agent of another hangs. Both commands ignore SIGTERM."""
     healthy, hung = (agents(name, REDIS_URLS=redis.url, DRIVER="redis").start() for name in ("healthy", "hung"))

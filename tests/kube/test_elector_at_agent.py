@@ -6,6 +6,7 @@ import pytest
 
 from elector import SLOW, Elector, Subscriber, leading, one_leads, wait_for
 from harness.agent import Agent
+from harness.electctl import Electctl
 from harness.faulty_proxy import FaultyProxy, LingeringProxy
 from harness.redis import Server
 from harness.rest_calls import campaign
@@ -66,6 +67,15 @@ def test_the_next_one_leads_when_the_leader_stops(agent, stand):
     subscriber.close()
     second.stop()
     assert agent.json("GET", "/election/Nightly%20backup")[0] == 404  # nothing is left to run out
+
+
+def test_a_step_down_moves_the_lease_before_the_drain_timeout(agent, stand):
+    first = stand("a", agent, lease_duration="6s")
+    wait_for(first.leads, "the first to lead")
+    second = stand("b", agent)
+    wait_for(lambda: len(agent.json("GET", "/elections/default/Nightly%20backup")[1]["candidates"]) == 2, "the second to wait")
+    assert Electctl(agent).run("elect", "step-down", "Nightly backup", "--drain", "5m")[0] == 0
+    assert one_leads([first, second]) is second
 
 
 def test_a_stopped_follower_is_not_elected_behind_a_proxy(agent, stand, programs):

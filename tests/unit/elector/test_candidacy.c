@@ -133,6 +133,45 @@ static void a_tenure_that_is_over_is_believed_at_once(void **state)
     wants(CANDIDACY_CAMPAIGN);
 }
 
+static void reject_renewal(void)
+{
+    lead();
+    pass(1000);
+    wants(CANDIDACY_RENEW);
+    answer(CANDIDACY_REJECTED, "", 0, 0);
+    shows("");
+    wants(CANDIDACY_NOTHING);
+}
+
+static void a_rejected_renewal_is_followed_by_a_resignation_at_the_lease_deadline(void **state)
+{
+    reject_renewal();
+    candidacy_observe_state(&c, STR("previous"), 4, now); /* A stale event does not shorten the drain. */
+    pass(1967);
+    wants(CANDIDACY_NOTHING);
+    assert_int_equal(mono_sub(candidacy_next_wakeup(&c, now), now), MS);
+    pass(1);
+    wants(CANDIDACY_RESIGN);
+    assert_int_equal(c.token, 5);
+    answer(CANDIDACY_DONE, "", 0, 0);
+    wants(CANDIDACY_CAMPAIGN);
+}
+
+static void a_drain_ends_early_if_the_lease_ends_or_the_sidecar_stops(void **state)
+{
+    reject_renewal();
+    candidacy_observe_elected(&c, STR("other"), 6, now);
+    wants(CANDIDACY_RESIGN);
+    reject_renewal();
+    candidacy_observe_ended(&c, 5, now);
+    wants(CANDIDACY_RESIGN);
+    reject_renewal();
+    candidacy_stop(&c, now);
+    wants(CANDIDACY_RESIGN);
+    answer(CANDIDACY_DONE, "", 0, 0);
+    assert_true(candidacy_is_finished(&c));
+}
+
 static void what_was_perhaps_granted_is_resigned_and_its_name_never_used_again(void **state)
 {
     char name[CANDIDACY_NAME_BYTES];
@@ -488,6 +527,8 @@ int main(int argc, char **argv)
         cmocka_unit_test(a_grant_after_a_long_wait_is_extended_first),
         cmocka_unit_test(a_tenure_that_is_over_is_believed_at_once),
         cmocka_unit_test(what_was_perhaps_granted_is_resigned_and_its_name_never_used_again),
+        cmocka_unit_test(a_rejected_renewal_is_followed_by_a_resignation_at_the_lease_deadline),
+        cmocka_unit_test(a_drain_ends_early_if_the_lease_ends_or_the_sidecar_stops),
         cmocka_unit_test(who_stops_resigns_and_names_itself_no_more),
         cmocka_unit_test(who_has_resigned_is_no_other_leader),
         cmocka_unit_test(a_sick_application_does_not_lead),
