@@ -166,8 +166,11 @@ static bool prepare_announcement(struct waiter *waiter, bool leader_is_local, st
     if (!wait_queue_is_first(&waiter->entry)) {
         return false;
     }
-    const struct quiet_lease *known =
+    struct quiet_lease *known =
         quiet_find(&scheduler_of(waiter)->quiet, message->kind, message->election, message->token);
+    if (quiet_take_refresh(known, now)) {
+        known = NULL;
+    }
     if (waiter->work->earlier_wait_ms >= ROUTINE_AFTER_MS && !waiter->work->must_announce &&
         quiet_covers(known, message->priority)) {
         return false;

@@ -3,6 +3,7 @@
 #include "base/mem.h"
 
 #define ENTRIES_MAX 16384
+#define REFRESH_MS  600000 /* Every agent reads each announcement, so this must be long. */
 
 static void remove_entry(struct quiet_table *table, struct quiet_lease *lease)
 {
@@ -55,6 +56,7 @@ struct quiet_lease *quiet_put(struct quiet_table *table, const struct peer_messa
         }
         lease = election_map_add(&table->map, sizeof *lease, message->kind, message->election);
         lease->token = message->token;
+        lease->refresh_at = mono_add_ms(now, REFRESH_MS);
         list_init(&lease->by_time);
         table->n++;
     } else if (lease->token != message->token) {
@@ -73,6 +75,16 @@ void quiet_remove(struct quiet_table *table, struct str kind, struct str electio
     if (lease != NULL && lease->token < token) {
         remove_entry(table, lease);
     }
+}
+
+bool quiet_take_refresh(struct quiet_lease *lease, struct mono now)
+{
+    if (lease == NULL || mono_before(now, lease->refresh_at)) {
+        return false;
+    }
+    lease->refresh_at = mono_add_ms(now, REFRESH_MS);
+    lease->announced_hash = 0;
+    return true;
 }
 
 bool quiet_covers(const struct quiet_lease *lease, int32_t priority)

@@ -20,6 +20,7 @@ struct quiet_lease {
     uint64_t token;
     int32_t priority; /* The leader's. */
     struct mono reported_at;
+    struct mono refresh_at;
     /* False after a poll. The agent of an older release polls, but does not report later changes. */
     bool is_settled;
     unsigned repetitions; /* How many more renewals must repeat a changed priority. */
@@ -50,6 +51,11 @@ struct quiet_lease *quiet_put(struct quiet_table *table, const struct peer_messa
 /* Removes the election's entry if its token is less than `token`. */
 void quiet_remove(struct quiet_table *table, struct str kind, struct str election, uint64_t token);
 
+/*
+ * Returns true once per period. The first waiter must then challenge the leader again, in case a report of a
+ * worse priority was lost or never sent. `lease` may be NULL.
+ */
+bool quiet_take_refresh(struct quiet_lease *lease, struct mono now);
 /* Returns whether a waiter with this priority needs no announcement. `lease` may be NULL. */
 bool quiet_covers(const struct quiet_lease *lease, int32_t priority);
 /* Returns whether a renewal with this priority may let a quiet waiter preempt. `lease` may be NULL. */

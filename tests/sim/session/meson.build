@@ -37,13 +37,6 @@ ssim_exe = executable(
   dependencies: [api_dep, model_dep, base_dep],
 )
 test('sim-session', ssim_exe, args: ['--seeds', sanitized ? '20' : '100'], suite: 'sim', timeout: 300)
-foreach name, seed : {
-  'remote-namesake-preempts': '4021',
-  'returned-lease-is-not-replaced': '39707',
-  'handed-over-lease-is-not-returned': '85061',
-}
-  test('sim-session-' + name, ssim_exe, args: ['--from', seed, '--seeds', '1'], suite: 'sim')
-endforeach
 if not sanitized
   test('sim-session-mutations', ssim_exe, args: ['--mutations', '--seeds', '500'], suite: 'long', timeout: 300)
   test('sim-session-long', ssim_exe, args: ['--from', '10000', '--seeds', '2500'], suite: 'long', timeout: 900)

@@ -11,6 +11,7 @@
 #include "base/mem.h"
 #include "invariants.h"
 #include "model_store.h"
+#include "scheduler/peers.h"
 #include "scheduler/succession.h"
 #include "store/driver.h"
 
@@ -189,17 +190,23 @@ static void on_failed(struct waiter *waiter)
 
 static void ignore(struct waiter *waiter) {}
 
-static struct candidate *begin(unsigned agent, const char *name, int32_t priority, int32_t drain_ms)
+static void init(struct candidate *candidate, unsigned agent, const char *name, int32_t priority)
 {
     static const struct waiter_callbacks callbacks = {
         .elected = on_elected, .lost = ignore, .failed = on_failed, .left = ignore};
-    struct candidate *candidate = &world.candidates[world.n_candidates++];
     struct waiter *waiter = &candidate->waiter;
     candidate->request = request_of(name, priority);
     struct waiter_candidacy bid = waiter_candidacy_of(&candidate->request);
     waiter_init(waiter, scheduler_worker(world.agents[agent].scheduler, 0), &callbacks, &bid);
     waiter->request = &candidate->request;
     waiter->work = &candidate->work;
+}
+
+static struct candidate *begin(unsigned agent, const char *name, int32_t priority, int32_t drain_ms)
+{
+    struct candidate *candidate = &world.candidates[world.n_candidates++];
+    struct waiter *waiter = &candidate->waiter;
+    init(candidate, agent, name, priority);
     waiter->is_exclusive = waiter->is_handover = drain_ms > 0;
     waiter->drain_ms = drain_ms;
     waiter_begin(waiter, 0);
@@ -342,6 +349,66 @@ static void waiters_fail_after_three_seconds_without_the_store(void **state)
     assert_true(sm_table_is_sound(first->waiter.state.table, WAITER_STATES, WAITER_IDLE));
 }
 
+/* Makes one waiting call at agent 1, as a library does. */
+static void call_again(struct candidate *candidate, const char *name, int32_t priority)
+{
+    init(candidate, 1, name, priority);
+    waiter_begin(&candidate->waiter, 60000);
+    run_ms(TERM_MS / 3);
+}
+
+static void a_quiet_waiter_preempts_although_every_report_of_the_priority_was_lost(void **state)
+{
+    struct candidate *candidate = &world.candidates[world.n_candidates++];
+    const struct scheduler_worker *worker = scheduler_worker(world.agents[0].scheduler, 0);
+    /* The last report that arrives has priority 1. The leader then renews with priority 5. */
+    peers_send_routine(worker, (struct peer_message){.type = PEER_LEADER_PRIORITY,
+                                                     .kind = STR("k"),
+                                                     .election = STR("e"),
+                                                     .token = leader_sends(OP_CAMPAIGN, 0).lease.token,
+                                                     .priority = 1});
+    world.agents[0].paused = true;
+    call_again(candidate, "quiet", 1);
+    buf_clear(&world.agents[0].inbox); /* As if the leader's agent had restarted. */
+    world.agents[0].paused = false;
+    unsigned messages = world.messages;
+    for (int call = 0; !successor_is("quiet", (struct election_options){0}); call++) {
+        assert_in_range(call, 0, 10 * 60000 / (TERM_MS / 3));
+        waiter_time_out(&candidate->waiter);
+        call_again(candidate, "quiet", 1);
+    }
+    assert_int_equal(world.messages, messages + 1);
+}
+
+static void a_remote_namesake_with_a_better_priority_preempts(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    wait_at(0, "twin", 9);
+    wait_at(1, "twin", 1);
+    assert_true(successor_is("twin", (struct election_options){0}));
+}
+
+static void an_abandoned_call_keeps_a_lease_that_was_handed_over(void **state)
+{
+    uint64_t token = leader_sends(OP_CAMPAIGN, 0).lease.token;
+    struct candidate *target = wait_at(0, "target", 5);
+    struct peer_message offer = peers_message_of(&target->waiter.candidacy, PEER_TAKE_OVER, token);
+    offer.by_handover = true;
+    peers_receive(target->waiter.worker, &offer);
+    for (int i = 0; !waiter_is(&target->waiter, WAITER_SETTLING); i++) {
+        assert_in_range(i, 0, 10);
+        (void)loop_step(world.agents[0].loop);
+    }
+    waiter_leave(&target->waiter);
+    run_ms(100);
+    struct election_request read = request_of("", 0);
+    read.op = OP_GET;
+    store_submit(world.store, 0, &read);
+    assert_false(target->elected);
+    assert_int_equal(read.err, EA_OK);
+    assert_true(read.lease.token > token);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -356,6 +423,9 @@ int main(void)
         TEST(a_waiter_at_a_dead_or_standby_agent_is_no_successor),
         TEST(the_target_completes_a_handover_whose_agent_is_paused),
         TEST(a_handover_survives_a_pause_of_all_agents),
+        TEST(a_quiet_waiter_preempts_although_every_report_of_the_priority_was_lost),
+        TEST(a_remote_namesake_with_a_better_priority_preempts),
+        TEST(an_abandoned_call_keeps_a_lease_that_was_handed_over),
         TEST(waiters_fail_after_three_seconds_without_the_store),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
