@@ -11,7 +11,7 @@ import pytest
 from harness import certificates
 from harness.clock import environment
 from harness.postgres import PASSWORD, Postgres
-from harness.program import BUILD, Program, wait_for
+from harness.program import BUILD, VARIANT, Program, wait_for
 from harness.replicated import Endpoint
 from harness.rest_calls import says
 from test_postgres import on, postgres, prefix  # noqa: F401
@@ -148,7 +148,8 @@ def test_the_limit_covers_all_elections_of_a_process(primary, clock, tmp_path): 
         return primary.sql("SELECT count(*) FROM pg_stat_activity WHERE usename = 'app'") == "12"
 
     library, include = BUILD / "src/client", os.path.dirname(__file__) + "/../../include"
-    subprocess.run(["cc", "-xc", "-", "-o", tmp_path / "many", f"-I{include}", f"-L{library}", f"-Wl,-rpath,{library}", "-lelection"],
+    compiler = ["clang", "-fsanitize=address,undefined"] if VARIANT == "asan" else ["cc"]
+    subprocess.run([*compiler, "-xc", "-", "-o", tmp_path / "many", f"-I{include}", f"-L{library}", f"-Wl,-rpath,{library}", "-lelection"],
                    input=MANY_ELECTIONS, text=True, check=True, timeout=120)
     process = Program().run(tmp_path / "many", primary.url(), stdin=subprocess.PIPE, env={**os.environ, **environment()})
     try:
