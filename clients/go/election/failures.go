@@ -13,7 +13,7 @@ const (
 
 // varying matches the parts of an error that change while its cause does not: the local address of
 // a connection, and a countdown.
-var varying = regexp.MustCompile(`\S+->|retry in \d+ ms`)
+var varying = regexp.MustCompile(`\S+->|retry in \d+ m?s`)
 
 // A failureLog counts consecutive request failures, and logs each of their causes once a minute.
 type failureLog struct {

@@ -3,6 +3,8 @@ package election
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"runtime"
 	"strings"
 	"testing"
@@ -103,5 +105,18 @@ func TestRunFailsAfterAWatchdogEvenIfTheWorkReturnsNil(t *testing.T) {
 func TestAScheduleRejectsTheZoneOfTheProcess(t *testing.T) {
 	if _, err := parseSchedule("@daily", "Local", 0); err == nil {
 		t.Error("the zone Local was accepted, although it can differ between replicas")
+	}
+}
+
+func TestTheCountdownOfAHoldOffIsLoggedOnce(t *testing.T) {
+	for _, unit := range []string{"ms", "s"} { // PostgreSQL and Redis
+		var output strings.Builder
+		failures := failureLog{opts: &Options{Clock: systemClock(), Logger: slog.New(slog.NewTextHandler(&output, nil))}}
+		for _, left := range []int{10, 9} {
+			failures.failed(fmt.Errorf("hold-off; retry in %d %s", left, unit))
+		}
+		if text := output.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "retry in 10 "+unit) {
+			t.Errorf("got the log %q, want only the first failure", text)
+		}
 	}
 }
