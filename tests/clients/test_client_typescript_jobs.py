@@ -30,6 +30,36 @@ def test_invalid_arguments_name_their_cause():
     """)
 
 
+def test_zones_that_only_icu_knows_are_rejected():
+    """For ICU, BST is Bangladesh and AST is Alaska. electctl and the other libraries reject these names."""
+    run("""
+        const add = (zone) => new Jobs().add('a', '@daily', log, { zone })
+        for (const zone of ['BST', 'bst', 'AST', 'IST', 'PST', '+02:00']) assert.throws(() => add(zone), /unknown time zone/, zone)
+        for (const zone of ['CET', 'EST', 'GB', 'Japan', 'Etc/GMT+2', 'EST5EDT']) add(zone)
+    """)
+
+
+def test_the_countdown_of_a_hold_off_is_logged_once():
+    run("""
+        const { Monitor } = await import('./node_modules/election-agent-client/dist/monitor.js')
+        for (const unit of ['ms', 's']) {  // PostgreSQL and Redis
+            const monitor = new Monitor({ log: (level, message, { error }) => log(error) })
+            for (const left of [10, 9]) monitor.requestFailed(new Error(`hold-off; retry in ${left} ${unit}`))
+        }
+        assert.deepEqual(lines, ['hold-off; retry in 10 ms', 'hold-off; retry in 10 s'])
+    """)
+
+
+def test_a_logger_that_rejects_does_not_end_the_process():
+    run("""
+        const reject = async (line) => { log(line); throw new Error('the log server is down') }
+        const jobs = new Jobs({ logger: { info: reject, warn: reject, error: reject }, afterRun: () => jobs.close() })
+        jobs.add('report', '@every 1s', () => assert.fail('out of paper'))
+        await jobs.run()
+        assert.ok(lines.some((line) => line.startsWith('job failed')))
+    """)
+
+
 def test_run_fails_if_its_watchdog_fires_although_the_work_returns():
     run("""
         let calls = 0

@@ -44,7 +44,7 @@ export class Monitor {
     this.record(error)
     for (const [cause, age] of this.#logged) if (age() >= REPEAT_MS) this.#logged.delete(cause)
     const message = messageOf(error)
-    const cause = message.replace(/retry in \d+ ms/, '') // a countdown is not a new cause
+    const cause = message.replace(/retry in \d+ m?s/, '') // a countdown is not a new cause
     if (this.#logged.has(cause) || this.#logged.size === MAX_CAUSES) return
     this.#logged.set(cause, startStopwatch())
     this.config.log('warn', 'request to agent failed; retrying', { error: message })

@@ -118,7 +118,8 @@ export function createLog(election: string, logger?: Logger) {
     try {
       const pairs = Object.entries({ election, ...fields })
       const line = `${message}: ${pairs.map(([k, v]) => `${k}=${JSON.stringify(v)}`).join(' ')}`
-      target[level](thrown instanceof Error ? `${line}\n${traceOf(thrown)}` : line)
+      const text = thrown instanceof Error ? `${line}\n${traceOf(thrown)}` : line
+      Promise.resolve(target[level](text)).catch(() => undefined) // it may be an async function
     } catch {
       // A failing logger must not stop renewals or cause an unhandled rejection.
     }

@@ -8,6 +8,8 @@ const DAY = 86_400
 const HORIZON = 41 * 366 * DAY // February 29 can take 40 years to fall on a given day of the week
 const UNITS: Record<string, number> = { s: 1, m: 60, h: 3600 }
 const UTC_NAMES = ['UTC', 'GMT', 'Etc/UTC', 'Etc/GMT']
+// ICU also accepts names that electctl does not know. Its BST is Bangladesh, and its AST is Alaska.
+const NONSTANDARD_ZONE = /^(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[A-Z]{3}$|^[+-]/i
 const MONTHS =
   'january february march april may june july august september october november december'
 const WEEKDAYS = 'sunday monday tuesday wednesday thursday friday saturday'
@@ -237,6 +239,8 @@ function expandMacro(words: string[]): string[] {
 function loadZone(text: string): Zone {
   const timeZone = text.replace(/^(["'])(.*)\1$/, '$2')
   if (UTC_NAMES.includes(timeZone)) return () => 0 // needs no zone data
+  const unknown = `unknown time zone "${timeZone}"; use a name such as Europe/Berlin`
+  if (NONSTANDARD_ZONE.test(timeZone)) throw new ConfigError(unknown)
   try {
     const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' })
     return (time) => {
@@ -246,7 +250,6 @@ function loadZone(text: string): Zone {
       return sign === '+' ? offset : -offset
     }
   } catch {
-    const advice = 'use a name such as Europe/Berlin, and install a Node.js build that has ICU'
-    throw new ConfigError(`unknown time zone "${timeZone}"; ${advice}`)
+    throw new ConfigError(`${unknown}, and install a Node.js build that has ICU`)
   }
 }
