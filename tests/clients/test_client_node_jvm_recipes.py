@@ -110,3 +110,18 @@ def test_the_inline_examples_and_the_unchanged_schedule(tmp_path):
         await jobs.close()
     """, cwd=tmp_path, ELECTION_ENDPOINTS="local://")
     assert len(runs(tmp_path, "completed")) >= 2
+
+
+def test_a_repeated_signal_does_not_end_a_run(bare_rig, tmp_path):
+    """Ctrl-C and systemd signal every process, and a launcher such as npm also forwards its signal."""
+    write_project(tmp_path, "jobs.mjs")
+    with (tmp_path / "jobs.mjs").open("a") as script:
+        script.write("process.once('SIGTERM', () => setImmediate(console.log, 'signaled'))\n")
+    (tmp_path / "hold").touch()
+    server = bare_rig.spawn("node", "jobs.mjs", cwd=tmp_path, ELECTION_ENDPOINTS=bare_rig.agent.url)
+    server.wait_for(lambda: runs(tmp_path, "held"), "a run to wait", recipes.STARTUP)
+    server.signal(signal.SIGTERM)
+    server.wait_for(lambda: "signaled" in server.output, "the first signal")
+    server.signal(signal.SIGTERM)
+    (tmp_path / "hold").unlink()
+    assert server.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "succeeded", server.output
