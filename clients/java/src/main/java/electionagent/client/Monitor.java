@@ -85,7 +85,7 @@ final class Monitor {
     remember(error);
     logged.values().removeIf(age -> age.elapsedMillis() >= REPEAT_MILLIS);
     String cause = error.getMessage();
-    String key = String.valueOf(cause).replaceAll("retry in \\d+ ms", ""); // not a new cause
+    String key = String.valueOf(cause).replaceAll("retry in \\d+ m?s", ""); // not a new cause
     if (logged.size() < MAX_CAUSES && logged.putIfAbsent(key, config.clocks.start()) == null) {
       config.log(WARNING, "request to agent failed; retrying", "error", cause);
     }
