@@ -1,4 +1,6 @@
 """The uWSGI recipe in docs/clients/python.md, with its command. tests/frameworks covers the other recipes."""
+import os
+
 import pytest
 
 import job_recipes
@@ -10,12 +12,13 @@ pytestmark = pytest.mark.thorough
 
 
 def spawn(rig, command, **variables):
-    return rig.spawn("bash", "-c", f"exec {command}", TZ="UTC", PYTHONPATH=sdk.library("python"), PORT=free_port(), **variables)
+    path = f"/usr/bin:{os.environ['PATH']}"  # python3 must be the version of uWSGI's plugin
+    return rig.spawn("bash", "-c", f"exec {command}", PATH=path, TZ="UTC", PYTHONPATH=sdk.library("python"), PORT=free_port(), **variables)
 
 
 def test_uwsgi_runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pki):
     job_recipes.write(bare_rig.directory, "background.py", "uwsgi_jobs.py")
-    (bare_rig.directory / "reports.py").write_text(job_recipes.REPORTS)
+    (bare_rig.directory / "reports.py").write_text(python_programs.with_children(bare_rig.directory, job_recipes.REPORTS))
     (bare_rig.directory / "wsgi.py").write_text("from wsgiref.simple_server import demo_app as app\n")
     url = bare_rig.secure_agent(pki)
     bare_rig.agent = bare_rig.servers[-1]
