@@ -2,6 +2,7 @@
 """Prints the current leader and every change until Ctrl-C or SIGTERM. Uses only the standard library.
 
 ELECTOR_SSE_URL is the sidecar (default: http://localhost:6060/sse). POD_NAME defaults to the host name."""
+import functools
 import http.client
 import json
 import os
@@ -43,6 +44,11 @@ def main():
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # A forked child must not inherit this handler, even briefly, or a process pool can hang when it terminates its workers.
+    os.register_at_fork(before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]),
+                        after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    unblock = functools.partial(signal.pthread_sigmask, signal.SIG_UNBLOCK, [signal.SIGTERM])
+    os.register_at_fork(after_in_parent=unblock, after_in_child=unblock)
     try:
         main()
     except KeyboardInterrupt:

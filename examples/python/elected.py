@@ -1,6 +1,8 @@
 #!/usr/bin/python3
 """Calls libelection through ctypes to use Redis without an agent. Usage: elected.py NAME [REDIS_URL,...]"""
 import ctypes as c
+import functools
+import os
 import signal
 import sys
 import time
@@ -38,6 +40,11 @@ if __name__ == "__main__":
                     redis_urls=(sys.argv[2] if len(sys.argv) > 2 else "redis://127.0.0.1:6379").encode())
     election, message = c.c_void_p(), c.create_string_buffer(256)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # A forked child must not inherit this handler, even briefly, or a process pool can hang when it terminates its workers.
+    os.register_at_fork(before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]),
+                        after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    unblock = functools.partial(signal.pthread_sigmask, signal.SIG_UNBLOCK, [signal.SIGTERM])
+    os.register_at_fork(after_in_parent=unblock, after_in_child=unblock)
     try:
         if lib.election_run(c.byref(election), c.byref(config), message, c.c_size_t(len(message))) != 0:
             sys.exit(message.value.decode())

@@ -5,6 +5,7 @@ Usage: hold.py NAME ELECTION HOST:PORT...
 
 Requires python3-grpcio and protobuf-compiler-grpc. For a secured agent, set ELECTION_BEARER and ELECTION_TLS_CA.
 """
+import functools
 import itertools
 import os
 import pathlib
@@ -99,6 +100,11 @@ def main() -> None:
     holder = threading.Thread(target=candidate.hold, args=[agents], daemon=True)
     holder.start()
     signal.signal(signal.SIGTERM, signal.default_int_handler)
+    # A forked child must not inherit this handler, even briefly, or a process pool can hang when it terminates its workers.
+    os.register_at_fork(before=lambda: signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM]),
+                        after_in_child=lambda: signal.signal(signal.SIGTERM, signal.SIG_DFL))
+    unblock = functools.partial(signal.pthread_sigmask, signal.SIG_UNBLOCK, [signal.SIGTERM])
+    os.register_at_fork(after_in_parent=unblock, after_in_child=unblock)
     try:
         while True:
             with candidate.working:

@@ -1,4 +1,5 @@
 """close_on() in the Python library. tests/frameworks runs every example with child processes on the newest Python."""
+import re
 import signal
 import textwrap
 
@@ -8,7 +9,7 @@ import python_programs
 from harness import sdk
 
 PRELUDE = """
-import os, signal, threading
+import functools, os, signal, threading
 from election_agent import Election, Jobs, Shards
 
 def in_child(function):
@@ -72,3 +73,63 @@ def test_a_fork_resets_only_the_handlers_of_close_on_and_keeps_the_signal_mask()
         assert in_child(lambda: list(map(signal.getsignal, [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])) == expected)
         assert in_child(lambda: blocked() == {signal.SIGINT}) and blocked() == {signal.SIGINT}
     """)
+
+
+def test_an_exception_in_the_fork_hook_leaves_no_signal_blocked():
+    """pthread_sigmask() runs pending handlers after it has changed the mask, and they can raise."""
+    run("""
+        Election("job").close_on(signal.SIGTERM)
+        set_mask = signal.pthread_sigmask
+
+        def interrupted(how, numbers):
+            previous = set_mask(how, numbers)
+            if how == signal.SIG_BLOCK and numbers:
+                raise KeyboardInterrupt
+            return previous
+
+        signal.pthread_sigmask = interrupted
+        assert in_child(lambda: not blocked() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL) and not blocked()
+    """)
+
+
+def test_threads_fork_concurrently_and_no_program_inherits_a_blocked_signal():
+    run("""
+        import subprocess
+        from concurrent.futures import ThreadPoolExecutor
+        Election("job").close_on(signal.SIGTERM)
+
+        def fork(_):
+            return in_child(lambda: not blocked() and signal.getsignal(signal.SIGTERM) == signal.SIG_DFL) and not blocked()
+
+        with ThreadPoolExecutor(4) as threads:
+            assert all(threads.map(fork, range(12)))
+        for hook in None, os.getpid:  # subprocess runs the fork hooks only with preexec_fn
+            assert subprocess.run(["sh", "-c", "kill $$"], preexec_fn=hook).returncode == -signal.SIGTERM and not blocked()
+    """)
+
+
+def test_the_handler_of_an_event_loop_is_still_called():
+    run("""
+        import asyncio
+        from election_agent import AsyncElection
+
+        async def work(lease):
+            signal.raise_signal(signal.SIGTERM)
+            await asyncio.Event().wait()
+
+        async def main():
+            received, election = asyncio.Event(), AsyncElection("job")
+            asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, received.set)
+            election.close_on(signal.SIGTERM)
+            await election.run(work)
+            await received.wait()
+
+        asyncio.run(main())
+    """)
+
+
+@pytest.mark.parametrize("example", ["python/elected.py", "python/hold.py", "elector/leader.py"])
+def test_an_example_without_the_library_can_terminate_its_forked_children(example):
+    source = (sdk.ROOT / "examples" / example).read_text()
+    handlers = re.search(r"^    signal.signal\(signal.SIGTERM.*?(?=^    try:)", source, re.M | re.S)[0]
+    run(textwrap.dedent(handlers) + python_programs.CHILDREN.replace('"spawn", "forkserver"', "") + "use_all(); assert not blocked()")

@@ -8,6 +8,7 @@ import socket
 import psycopg2
 import pytest
 
+import python_programs
 from harness import sdk
 from harness.postgres import PgBouncer, Postgres
 from harness.program import BUILD, wait_for
@@ -169,3 +170,17 @@ def test_a_failed_publication_does_not_repeat_the_messages_before_it(bare_rig, o
     relay.wait_for(lambda: relay.output.count("AssertionError: message rejected") >= 2, "two failures", 30)
     assert outbox.sql("SELECT id FROM outbox ORDER BY id").split() == ["4", "5"]
     assert [message["id"] for message in published(relay)] == [1, 2, 3]
+
+
+def test_the_outbox_relay_uses_child_processes_inside_a_transaction(bare_rig, outbox):
+    outbox.sql("INSERT INTO outbox (key, payload) SELECT 'acme', n FROM generate_series(1, 3) n")
+    source, count = re.subn(r"(def publish\(.*\n)", r"\1    import children; children.use_all()\n", block("relay.py").replace("10s", "600s"))
+    assert count == 1
+    (bare_rig.directory / "children.py").write_text(python_programs.CHILDREN)
+    (bare_rig.directory / "relay.py").write_text(source)
+    relay = bare_rig.spawn("/usr/bin/python3", "relay.py", PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url, DATABASE=outbox.url())
+    relay.wait_for(lambda: len(published(relay)) >= 3, "every message", 90)
+    relay.signal(signal.SIGTERM)
+    assert relay.ended(60) == 0 and not re.search("Traceback|process forked", relay.output), relay.output
+    assert [message["id"] for message in published(relay)] == [1, 2, 3] and outbox.sql("SELECT count(*) FROM outbox") == "0"
+    assert bare_rig.agent.json("GET", "/election/default/orders.member-0")[0] == 404

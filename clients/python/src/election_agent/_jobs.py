@@ -159,7 +159,10 @@ class BaseJobs:
         )
 
     def close_on(self, signal: int, *more: int) -> None:
-        """Begin to close when one of these signals arrives, as Election.close_on() does."""
+        """Begin to close when one of these signals arrives, as Election.close_on() does.
+
+        Runs are canceled 30 minutes after the signal. close() can only shorten that time.
+        """
         _signals.install((signal, *more), lambda: self._stop(None))
 
     def _is_busy_on(self, owner: object) -> bool:

@@ -37,8 +37,8 @@ def install(numbers: tuple[int, ...], stop: Callable[[], object]) -> None:
 def _before_fork() -> None:
     """Python discards a signal that reaches the child before its fork hooks have run."""
     ours = {one for one in _installed.copy() if isinstance(signal.getsignal(one), _Handler)}
-    already_blocked = signal.pthread_sigmask(signal.SIG_BLOCK, ours)
-    _forking.ours, _forking.blocked = ours, ours - already_blocked
+    _forking.ours, _forking.blocked = ours, ours - signal.pthread_sigmask(signal.SIG_BLOCK, ())
+    signal.pthread_sigmask(signal.SIG_BLOCK, ours)  # last, because it runs handlers that can raise
 
 
 def _unblock() -> None:
