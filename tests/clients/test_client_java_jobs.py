@@ -3,6 +3,8 @@ import signal
 
 import pytest
 
+from fault_proxy import FaultProxy
+from harness.agent import wait_for
 from job_programs import Slot, last_attempt, start_replica, store_checkpoint
 
 pytestmark = pytest.mark.thorough
@@ -26,3 +28,36 @@ def test_an_interrupt_that_blocks_does_not_stop_the_watchdog(bare_rig, interrupt
         replica.expect("writing")
         replica.signal(signal.SIGTERM)
     assert replica.ended() == 70, replica.output
+
+
+@pytest.mark.parametrize("options", [{}, {"exact_name": 1}], ids=["suffix", "exact_name"])
+def test_a_job_runs_although_the_pool_has_closed_the_connection_of_its_won_campaign(bare_rig, options):
+    def close_in_pool(exchange):
+        """The JDK's race cannot be provoked, but its error for an invalid status line quotes that line."""
+        exchange.fetch()
+        exchange.wfile.write(b"Data received while in pool\r\n\r\n")
+
+    slot, proxy = Slot(-10), FaultProxy(bare_rig.agent)
+    try:
+        proxy.faults["POST"].append(close_in_pool)
+        store_checkpoint(bare_rig.agent, "report", slot.record())
+        replica = start_replica(bare_rig, "java", "a", proxy.url, **options).add("report", slot.schedule).supervise()
+        wait_for(lambda: last_attempt(bare_rig.agent) == ("succeeded", 0, 1, "a"), "the run")
+        assert replica.messages == []
+    finally:
+        proxy.kill()
+
+
+def test_a_lost_campaign_does_not_end_the_run_of_a_process_with_the_same_name(bare_rig):
+    slot, proxy = Slot(-10), FaultProxy(bare_rig.agent)
+    try:
+        store_checkpoint(bare_rig.agent, "report", slot.record())
+        first = start_replica(bare_rig, "java", "a", exact_name=1).add("report", slot.schedule, "gate").supervise()
+        first.expect("started")
+        second = start_replica(bare_rig, "java", "a", proxy.url, exact_name=1).add("report", slot.schedule).supervise()
+        wait_for(lambda: len(proxy.sent("POST")) >= 2, "a second campaign")
+        first.send("open")
+        wait_for(lambda: last_attempt(bare_rig.agent) == ("succeeded", 0, 1, "a"), "the result")
+        assert second.times("started") == []
+    finally:
+        proxy.kill()

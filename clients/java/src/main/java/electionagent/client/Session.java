@@ -80,6 +80,8 @@ final class Session {
     succeeded();
     if (!reply.elected() && reply.string("leader").isEmpty()) { // the agent may be in standby
       client.skip(client.index(), Call.Suspicion.FAILURE);
+    } else if (!reply.elected() && reply.string("leader").equals(name)) {
+      withdraw(); // if an exclusive request was repeated, the first one may hold the lease
     }
     return reply.elected() ? Optional.of(newLease(reply.number("token"))) : Optional.empty();
   }
