@@ -110,15 +110,20 @@ def test_canceled_work_is_rolled_back_and_resumes_on_another_replica(shop):
 def test_a_job_completes_through_a_shutdown_unless_it_loses_its_lease(shop):
     agent, first = shop.observer(), shop.start("@every 1s")
 
+    def shut_down(replica):
+        """Until Spring has stopped the loop, it has not closed the jobs, and another run could start."""
+        wait_for(lambda: agent.json("GET", "/election/archiver")[0] == 200, "the loop to start", STARTUP)
+        replica.signal(signal.SIGTERM)
+        prints(replica, "shutting down")
+        wait_for(lambda: agent.json("GET", "/election/archiver")[0] == 404, "the loop to stop", STARTUP)
+
     def recorded_runs():
         period = json.loads(checkpoint(agent))["job"]["attempt"]["period"]
         return shop.sql(f"SELECT count(*) FROM reports WHERE scheduled_at = '{period}'")
 
     with shop.blocked("reports") as wait_for_write:
         wait_for_write()
-        first.signal(signal.SIGTERM)
-        prints(first, "shutting down")
-        wait_for(lambda: agent.json("GET", "/election/archiver")[0] == 404, "the loop to stop", STARTUP)
+        shut_down(first)
         assert "client has stopped" not in first.output
     has_stopped(first)
     assert last_attempt(agent)[0] == "succeeded" and recorded_runs() == "1"
@@ -126,8 +131,7 @@ def test_a_job_completes_through_a_shutdown_unless_it_loses_its_lease(shop):
     second = shop.start("@every 1s")
     with shop.blocked("reports") as wait_for_write:
         wait_for_write()
-        second.signal(signal.SIGTERM)
-        prints(second, "shutting down")
+        shut_down(second)
         leader = agent.json("GET", "/election/default/report")[1]["leader"]
         assert agent.json("DELETE", "/election/default/report", {"leader": leader})[0] == 200
         prints(second, "WARNING: stepping down")  # although Logback's bridge has been removed
