@@ -94,6 +94,7 @@ def test_the_countdown_of_a_hold_off_is_logged_once(bare_rig):
         failures = FailureLog(Log(logging.getLogger(), "job"))
         for left in 900, 800:
             failures.failed(UnavailableError(f"election is in its hold-off; retry in {left} ms"))
+            failures.failed(UnavailableError(f"election is in its hold-off; retry in {left} s"))
     """)
     assert output.count("request to agent failed") == 1 and "retry in 900 ms" in output
 

@@ -37,7 +37,7 @@ class FailureLog:
     def failed(self, error: Exception) -> None:
         self.count += 1
         self._logged = {c: at for c, at in self._logged.items() if at.elapsed() < _REPEAT_INTERVAL}
-        cause = re.sub(r"retry in \d+ ms", "", str(error))  # a countdown is not a new cause
+        cause = re.sub(r"retry in \d+ m?s", "", str(error))  # a countdown is not a new cause
         if cause not in self._logged and len(self._logged) < _MAX_CAUSES:
             self._logged[cause] = Stopwatch()
             self._log.write(logging.WARNING, "request to agent failed; retrying", error=str(error))
