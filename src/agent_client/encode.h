@@ -11,7 +11,7 @@
 
 /*
  * The fencing token of a resignation that must only withdraw a campaign. No lease has this token. Token 1 is
- * not safe: a Kubernetes Lease can have it, and agents up to commit 4864f631 then resign that lease.
+ * not safe: a Kubernetes Lease can have it, and older agents then resign that lease.
  */
 #define AGENT_TOKEN_NO_LEASE (HLC_LIMIT - 1)
 

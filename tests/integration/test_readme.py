@@ -120,10 +120,10 @@ def test_the_shards_example_works_on_every_shard(terminal, agent):
 @pytest.mark.thorough
 def test_the_cron_job_runs_once_and_is_listed(database):
     (entry,) = blocks("README.md", "crontab")
-    path, job = entry.splitlines()
+    path, prefix, job = entry.splitlines()
     *fields, line = job.split(maxsplit=5)
     assert f"--schedule '{' '.join(fields)}'" in line
-    env = {**os.environ, "PATH": path.removeprefix("PATH=").replace("/usr/local/bin", str(BUILD)),
+    env = {**os.environ, "PATH": path.removeprefix("PATH=").replace("/usr/local/bin", str(BUILD)), **dict([prefix.split("=")]),
            "TZ": f"NOON{time.gmtime().tm_hour - 12:+}"}  # keeps the next scheduled time away from the test
 
     def start(line):
