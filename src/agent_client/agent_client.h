@@ -66,7 +66,7 @@ struct agent_call {
      * lease was granted or renewed, `expires` is its deadline, counted from the time the request was sent. A
      * renewal that fails with EA_HELD does not report the other leader.
      *
-     * A withdrawal can be delivered late or twice. It needs a fencing token, such as AGENT_TOKEN_NO_LEASE,
+     * A withdrawal can be delivered late or twice. It needs a fencing token, such as TOKEN_NO_LEASE,
      * unless no process will use its candidate name again.
      *
      * In addition to a store's errors, the result can be EA_INVALID, EA_UNAUTHENTICATED, EA_DENIED or a

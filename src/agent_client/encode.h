@@ -9,12 +9,6 @@
 #include "base/random.h"
 #include "core/request.h"
 
-/*
- * The fencing token of a resignation that must only withdraw a campaign. No lease has this token. Token 1 is
- * not safe: a Kubernetes Lease can have it, and older agents then resign that lease.
- */
-#define AGENT_TOKEN_NO_LEASE (HLC_LIMIT - 1)
-
 /* How long a process that is stopping waits for the response to a withdrawal. */
 #define AGENT_WITHDRAW_TIMEOUT_MS 1000
 

@@ -5,7 +5,10 @@
 
 /* The `token` of a resignation that only withdraws a campaign. */
 #define TOKEN_NO_LEASE (HLC_LIMIT - 1)
-/* Released clients send this one. A Kubernetes Lease from a manifest gives it to its first leader. */
+/*
+ * Released clients send this one. It is not safe with older agents, because a Kubernetes Lease from a manifest gives
+ * it to its first leader.
+ */
 #define TOKEN_NO_LEASE_RELEASED 1
 
 /*

@@ -49,7 +49,7 @@ static void describe_release(const struct failover *f, struct failover_request *
      * cannot attribute to the campaign. That is safe only if nobody will lead under this name again.
      */
     if (request->token == 0 && !(f->is_closing && f->has_unique_name)) {
-        request->token = AGENT_TOKEN_NO_LEASE;
+        request->token = TOKEN_NO_LEASE;
     }
     if (f->is_closing) {
         request->deadline = mono_add_ms(request->start, AGENT_WITHDRAW_TIMEOUT_MS);

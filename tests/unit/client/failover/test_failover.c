@@ -769,7 +769,7 @@ static void lease_of_an_abandoned_campaign_is_resigned_only_under_a_unique_name(
         s.f.has_unique_name = unique;
         (void)until_question(&s);
         uint64_t id = abandon_campaign(&s);
-        assert_int_equal(s.question.token, AGENT_TOKEN_NO_LEASE);
+        assert_int_equal(s.question.token, TOKEN_NO_LEASE);
         answer(&s, FAILOVER_LOST, "", 0);
         assert_int_equal(until_question(&s), FAILOVER_CAMPAIGN);
         assert_int_not_equal(s.question.campaign_id, id);
@@ -791,7 +791,7 @@ static void closing_node_makes_one_short_attempt_to_withdraw(void **state)
         assert_true(failover_should_cancel(&s.f));
         (void)abandon_campaign(&s);
         assert_false(failover_should_cancel(&s.f));
-        assert_int_equal(s.question.token, unique ? 0 : AGENT_TOKEN_NO_LEASE);
+        assert_int_equal(s.question.token, unique ? 0 : TOKEN_NO_LEASE);
         assert_int_equal(mono_sub(s.question.deadline, s.now), AGENT_WITHDRAW_TIMEOUT_MS * MS);
         answer(&s, FAILOVER_UNKNOWN, "", 0);
         assert_false(step(&s, s.now));
