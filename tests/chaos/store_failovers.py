@@ -163,7 +163,7 @@ class Scenario:
         self.routes = [Route(directory, stack, name, url, self.cluster.term, getattr(self.cluster, "redis_mode", None)) for name, url in urls.items()]
         self.elections = [election for route in self.routes for election in route.elections]
         self.agents = {agent.directory.name: agent for route in self.routes for agent in route.agents}
-        self.stalls = Stalls(lambda: {name: program.process.pid for name, program in self.programs().items()})
+        self.stalls = Stalls(lambda: {name: program.process.pid for name, program in self.programs().items() if program.process})
         for watcher in self.stalls, Watcher(lambda: [election.tend() for election in self.elections], 0.25):
             watcher.start()
             stack.callback(watcher.stop)

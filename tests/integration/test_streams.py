@@ -72,6 +72,7 @@ def test_a_watcher_learns_that_the_agent_goes(agent, channel):
     wait_for(lambda: NOT_SERVING in seen, "the watcher to be told")
     thread.join(30 * SLOW)
     assert not thread.is_alive()
+    assert agent.ended() == 0  # the fixture's SIGCONT could cancel the stop that LeakSanitizer waits for at exit
 
 
 def test_many_watchers_that_leave_are_forgotten(agent):

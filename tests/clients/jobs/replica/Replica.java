@@ -8,6 +8,7 @@ import java.io.BufferedOutputStream;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
+import java.io.OutputStream;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
@@ -198,11 +199,17 @@ final class Replica {
   private static void hang(String action) throws IOException {
     try (var server = new ServerSocket(0, 1, InetAddress.getLoopbackAddress());
         var socket = new Socket(server.getInetAddress(), server.getLocalPort())) {
-      var channel = Channels.newChannel(new BufferedOutputStream(socket.getOutputStream()));
-      while (action.equals("write")) {
-        var data = ByteBuffer.allocate(1 << 26);
-        emit("writing", "");
-        channel.write(data);
+      // Reports the write only while it holds the buffer's lock, which an interrupt then waits for.
+      var stalled =
+          new OutputStream() {
+            @Override
+            public void write(int value) throws IOException {
+              emit("writing", "");
+              socket.getInputStream().read();
+            }
+          };
+      if (action.equals("write")) {
+        Channels.newChannel(new BufferedOutputStream(stalled)).write(ByteBuffer.allocate(1 << 16));
       }
       Runtime.getRuntime().addShutdownHook(new Thread(() -> Runtime.getRuntime().halt(1)));
       socket.getInputStream().read();
