@@ -1,11 +1,10 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
 import shutil
-import subprocess
 
 import pytest
 
 from harness import sdk
-from harness.previous import released
+from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from scenario import TERM, ask, with_asyncio
@@ -16,10 +15,7 @@ pytestmark = pytest.mark.thorough
 def released_program(release, path, language, directory):
     """Builds the release's test program, which calls the functions of that release, against the current package."""
     source = directory / path.rpartition("/")[2]
-    shown = subprocess.run(["git", "-C", sdk.ROOT, "show", f"{release}:tests/clients/{path}"], capture_output=True, timeout=60)
-    if shown.returncode != 0:
-        pytest.skip(f"commit {release} is not in this checkout")
-    source.write_bytes(shown.stdout)
+    source.write_text(released_file(release, f"tests/clients/{path}"))
     home = sdk.project("python" if language == "asyncio" else language)
     if language == "go":
         sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", directory / "adapter", source, cwd=home, GOMODCACHE=home / "modules")
@@ -34,7 +30,7 @@ def released_program(release, path, language, directory):
 
 
 @with_asyncio
-@pytest.mark.parametrize("release", ["833ce96", "4a1def79", "4864f631"])
+@pytest.mark.parametrize("release", [BUILD_3, BUILD_4, RELEASE_0_2])
 def test_the_released_adapter_works(rig, language, release, tmp_path):
     source = sdk.ADAPTERS["python" if language == "asyncio" else language]
     rig.command = [*released_program(release, f"adapters/{source}", language, tmp_path), *(["asyncio=1"] if language == "asyncio" else [])]
@@ -48,7 +44,7 @@ def test_the_released_adapter_works(rig, language, release, tmp_path):
     ask(leader, "run", "started")
     leader.close()
     assert leader.expect("canceled")["reason"] == "closed" and leader.expect("finished") and not rig.lease()
-    if release != "833ce96":
+    if release != BUILD_3:
         service = rig.leader(mode="supervise")
         ask(service, "fail", "on_stop")
         service.expect("started")
@@ -59,7 +55,7 @@ def test_the_released_adapter_works(rig, language, release, tmp_path):
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-@pytest.mark.parametrize("release", ["4a1def79", "4864f631"])
+@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_2])
 def test_the_released_shard_worker_works(bare_rig, variant, release, tmp_path):
     command = released_program(release, f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
     with Group([bare_rig.agent.url], term=600000) as group:
@@ -73,11 +69,7 @@ def programs_with_released_library(release, language, directory):
     """Builds the adapter and the shard worker of the release against the library of that release, and returns their commands."""
     sdk.require_toolchain(language)
     programs = [f"tests/clients/adapters/{sdk.ADAPTERS[language]}", f"tests/clients/shard_workers/{SOURCES[language]}"]
-    archive = subprocess.run(["git", "-C", sdk.ROOT, "archive", "-o", directory / "released.tar", release, f"clients/{language}", *programs],
-                             capture_output=True, timeout=60)
-    if archive.returncode != 0:
-        pytest.skip(f"commit {release} is not in this checkout")
-    sdk.execute("tar", "-xf", "released.tar", cwd=directory)
+    extract_release(release, directory, f"clients/{language}", *programs)
     library, programs = directory / "clients" / language, [directory / program for program in programs]
     if language == "go":
         for program in programs:
@@ -97,8 +89,8 @@ def programs_with_released_library(release, language, directory):
 
 
 def test_released_and_current_libraries_cooperate_on_either_agent(rig, language, tmp_path):
-    old_adapter, old_worker = programs_with_released_library("4864f631", language, tmp_path)
-    for program in released("election-agent", "4864f631"), "election-agent":
+    old_adapter, old_worker = programs_with_released_library(RELEASE_0_2, language, tmp_path)
+    for program in released("election-agent", RELEASE_0_2), "election-agent":
         agent = rig.new_agent()
         agent.program = program
         agent.start()
@@ -131,11 +123,7 @@ def test_released_and_current_libraries_cooperate_on_either_agent(rig, language,
 
 def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path):
     """The module cache is empty, and go.sum has the checksums of that release."""
-    archive = subprocess.run(["git", "-C", sdk.ROOT, "archive", "-o", tmp_path / "released.tar", "4a1def79", "LICENSE", "meson.build",
-                              "tools/clients.sh", "clients/go"], capture_output=True, timeout=60)
-    if archive.returncode != 0:
-        pytest.skip("commit 4a1def79 is not in this checkout")
-    sdk.execute("tar", "-xf", "released.tar", cwd=tmp_path)
+    extract_release(BUILD_4, tmp_path, "LICENSE", "meson.build", "tools/clients.sh", "clients/go")
     app = tmp_path / "app"
     app.mkdir()
     (app / "main.go").write_text(f'package main\nimport _ "{sdk.GO_MODULE}/election"\nfunc main() {{}}\n')

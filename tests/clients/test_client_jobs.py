@@ -15,7 +15,7 @@ from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
 from harness.electctl import Electctl
 from harness.postgres import Postgres
-from harness.previous import released
+from harness.previous import RELEASE_0_2, released
 from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
 from scenario import TERM
 
@@ -127,7 +127,7 @@ def on_store(rig, stack, store):
 
 
 @thorough
-@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", "4864f631"])
+@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", RELEASE_0_2])
 def test_a_job_moves_between_languages_on_every_store(bare_rig, store):
     """Each language reads the record of the one before it."""
     with contextlib.ExitStack() as stack:

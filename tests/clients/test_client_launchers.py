@@ -3,13 +3,13 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 
 import pytest
 
 from harness import sdk
 from harness.agent import wait_for
 from harness.postgres import Postgres
+from harness.previous import RELEASE_0_2, extract_release
 from harness.replicas import LEASES, STARTUP_S, Replicas, service
 
 pytestmark = [pytest.mark.thorough, pytest.mark.timed]
@@ -74,11 +74,9 @@ def test_a_stopped_service_resigns_and_an_orphan_stops_leading(tmp_path, languag
 
 
 def test_the_released_library_does_the_same(tmp_path):
-    archive = subprocess.run(["git", "-C", sdk.ROOT, "archive", "4864f631:clients/python/src"], capture_output=True, timeout=60)
-    if archive.returncode != 0:
-        pytest.skip("commit 4864f631 is not in this checkout")
-    subprocess.run(["tar", "-x"], input=archive.stdout, cwd=tmp_path, check=True, timeout=60)
-    restart_and_abandon(tmp_path, ["/usr/bin/python3", shutil.copy(sdk.ROOT / "tests/clients/services/service.py", tmp_path)])
+    extract_release(RELEASE_0_2, tmp_path, "clients/python/src")
+    script = shutil.copy(sdk.ROOT / "tests/clients/services/service.py", tmp_path / "clients/python/src")
+    restart_and_abandon(tmp_path, ["/usr/bin/python3", script])
 
 
 def test_a_job_that_outlasts_npm_by_a_term_keeps_its_lease(tmp_path):

@@ -1,7 +1,6 @@
 """Packages, compatibility and runtime behavior of the TypeScript and Java libraries."""
 import re
 import signal
-import subprocess
 import tarfile
 import zipfile
 
@@ -9,11 +8,11 @@ import pytest
 
 from harness import certificates, sdk
 from harness.agent import wait_for
+from harness.previous import BUILD_3, released_file
 from scenario import java_program
 
 pytestmark = pytest.mark.thorough
 
-RELEASE = "833ce96"
 
 
 def node_project(directory):
@@ -69,15 +68,8 @@ def test_the_jars_contain_sources_javadoc_and_a_working_readme(bare_rig, tmp_pat
     leads_and_resigns(bare_rig, signal.SIGTERM, *compile_java(tmp_path, "Service.java"), "Service")
 
 
-def released(path):
-    result = subprocess.run(["git", "-C", sdk.ROOT, "show", f"{RELEASE}:{path}"], capture_output=True, text=True, timeout=60)
-    if result.returncode != 0:
-        pytest.skip(f"commit {RELEASE} is not in this checkout")
-    return result.stdout
-
-
 def test_the_java_lifecycle_of_the_previous_release_is_unchanged(bare_rig, tmp_path):
-    (tmp_path / "Lifecycle.java").write_text(released("tests/clients/java/Lifecycle.java"))
+    (tmp_path / "Lifecycle.java").write_text(released_file(BUILD_3, "tests/clients/java/Lifecycle.java"))
     sdk.execute(*compile_java(tmp_path, "-Xlint:-deprecation", "Lifecycle.java"), "-ea", "Lifecycle", bare_rig.agent.url, cwd=tmp_path)
 
 

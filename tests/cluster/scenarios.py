@@ -9,7 +9,6 @@ import itertools
 import json
 import pathlib
 import re
-import shutil
 import socket
 import subprocess
 import sys
@@ -20,8 +19,9 @@ import pytest
 import yaml
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path.insert(0, str(ROOT / "tests/kube"))
+sys.path[:0] = [str(ROOT / "tests/kube"), str(ROOT / "tests/integration")]
 
+from harness.previous import BUILD_3, released_file  # noqa: E402
 from manifests import CHART, guide_files, leadership_check, write_kustomization  # noqa: E402
 
 pytestmark = pytest.mark.thorough
@@ -444,14 +444,13 @@ def test_the_selector_is_repaired_after_helm_upgrade(apply, tmp_path):
     run("helm", "uninstall", "leader")
 
 
-@pytest.mark.parametrize("commit", [None, "833ce96"])
+@pytest.mark.parametrize("commit", [None, BUILD_3])
 def test_the_example_manifest_elects_a_leader(apply, commit):
     path = "deploy/examples/elector-sidecar.yaml"
     if commit is None:
         manifest = (ROOT / path).read_text()
-    elif not shutil.which("git") or not (manifest := run("git", "-c", f"safe.directory={ROOT}", "show", f"{commit}:{path}", check=False).stdout):
-        pytest.skip(f"commit {commit} is not in this checkout")
     else:
+        manifest = released_file(commit, path)
         # In that release, the sidecar used port 8080 and the application had no security context.
         manifest += """\
             - {name: PORT, value: "8000"}

@@ -9,6 +9,7 @@ import tempfile
 import pytest
 
 from harness.agent import BUILD, SLOW, wait_for
+from harness.previous import BUILD_1, BUILD_4, released_file
 from harness.terminal import Terminal
 from harness.version import VERSION
 from test_tour import ROOT
@@ -117,14 +118,11 @@ def test_pkg_config_accepts_a_request_for_an_earlier_version(tree):
     assert "-lelection" in tree.flags("--libs", "election >= 0.1.0")
 
 
-@pytest.mark.parametrize("commit", ["29cf8a6", "4a1def79"])
+@pytest.mark.parametrize("commit", [BUILD_1, BUILD_4])
 def test_a_program_that_was_built_for_a_release_runs_with_this_library(tree, redis, tmp_path, commit):
     """The stub has the soname and the symbol versions of that release, so the program is the one that its library would have linked."""
     for path in ("include/election.h", "examples/c/minimal.c", "src/client/election.map"):
-        shown = subprocess.run(["git", "-C", ROOT, "show", f"{commit}:{path}"], capture_output=True)
-        if shown.returncode != 0:
-            pytest.skip(f"commit {commit} is not in this checkout")
-        (tmp_path / pathlib.Path(path).name).write_bytes(shown.stdout)
+        (tmp_path / pathlib.Path(path).name).write_text(released_file(commit, path))
     functions = re.findall(r"(election_\w+);", (tmp_path / "election.map").read_text())
     (tmp_path / "stub.c").write_text("".join(f"void {name}(void) {{}}\n" for name in functions))
     subprocess.run(["cc", "-shared", "stub.c", "-o", "stub.so", "-Wl,-soname,libelection.so.0,--version-script=election.map"], cwd=tmp_path, check=True)

@@ -10,7 +10,7 @@ import pytest
 
 from harness.holders import Holder
 from harness.postgres import Postgres, program
-from harness.previous import released
+from harness.previous import RELEASE_0_2, released
 from harness.program import Program, wait_for
 from harness.rest_calls import campaign, extend
 
@@ -138,7 +138,7 @@ def test_preemption_beside_a_released_agent(site, old):
     one, two, listener = site
     replaced = one if old == "leader" else two
     replaced.stop()
-    replaced.program = released("election-agent", "4864f631")
+    replaced.program = released("election-agent", RELEASE_0_2)
     replaced.start()
     assert campaign(one, "job", "leader", TERM)[1]["elected"]
     for _ in range(5):

@@ -92,7 +92,7 @@ def test_polls_skip_dead_rows_and_doctor_reports_them(postgres, on, prefix):  # 
 
 @pytest.mark.thorough
 @pytest.mark.parametrize("owner", [True, False], ids=["owner", "no-ddl"])
-def test_beside_release_833ce96_on_its_tables(postgres, database, on, owner):  # noqa: F811
+def test_beside_build_3_on_its_tables(postgres, database, on, owner):  # noqa: F811
     def old_electctl(*arguments):
         return subprocess.run([released("electctl"), *arguments], capture_output=True, text=True, timeout=120, check=True).stdout
 

@@ -14,7 +14,7 @@ import pytest
 from harness.agent import free_port
 from harness.electctl import NO, UNREACHABLE, WRONG_USE, YES, Electctl, advance_until_exit
 from harness.postgres import Postgres
-from harness.previous import released
+from harness.previous import BUILD_4, released
 from harness.program import BUILD, SEED, Program, wait_for
 from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.run import ATTEMPTS_USED, HELD, TIMED_OUT, address, run_once
@@ -431,8 +431,8 @@ def test_record_is_shared_with_the_previous_release(store):  # noqa: F811
 
 
 @pytest.mark.thorough
-def test_late_starts_beside_release_4a1def79(run_at, agent, clock):
-    program = released("electctl", "4a1def79")
+def test_late_starts_beside_build_4(run_at, agent, clock):
+    program = released("electctl", BUILD_4)
 
     def old(at, *words):
         clock.step_wall(at.replace(tzinfo=datetime.timezone.utc).timestamp() - clock.time())

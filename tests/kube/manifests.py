@@ -310,7 +310,7 @@ def leadership_check():
 def write_kustomization(directory, routing=False, released=False):
     """Lays out the guide's sidecar example beside a copy of deploy/, and returns the directory for `kubectl kustomize`.
 
-    With `released`, the example is that of 4a1def79, which uses the deprecated component.
+    With `released`, the example is that of build 4, which uses the deprecated component.
     """
     files = guide_files()
     if released:

@@ -1,8 +1,8 @@
-"""Only a pod whose application can work leads. The sidecars have the permissions of the 833ce96 example unless a test says otherwise."""
+"""Only a pod whose application can work leads. The sidecars have the permissions of the build 3 example unless a test says otherwise."""
 import pytest
 
 from elector import Subscriber, leading, pod, wait_for
-from harness.previous import released
+from harness.previous import BUILD_3, released
 from test_elector import holder, lease
 
 USER = "system:serviceaccount:default:my-app"
@@ -59,7 +59,7 @@ def test_a_follower_that_failed_after_its_start_does_not_take_over(kube, sidecar
     assert lease(kube) is None
 
 
-@pytest.mark.parametrize("strategy, release", [("owner", None), ("renew", None), pytest.param("owner", "833ce96", marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("strategy, release", [("owner", None), ("renew", None), pytest.param("owner", BUILD_3, marks=pytest.mark.thorough)])
 def test_a_leader_in_a_crash_loop_steps_down_and_campaigns_again_after_recovery(kube, sidecar, clock, strategy, release):
     successor = {"program": released("elector", release)} if release else {}
     first = sidecar("first", {"app": None}, strategy=strategy)

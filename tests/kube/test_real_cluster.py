@@ -12,6 +12,7 @@ import pytest
 from cluster import ADMIN, Cluster
 from elector import BUILD, one_leads, pod, wait_for
 from harness.agent import Agent
+from harness.previous import BUILD_3, extract_release
 from harness.program import PATIENCE
 from harness.servers import program
 from harness.version import VERSION
@@ -135,7 +136,7 @@ def test_helm_ignores_the_credentials_of_a_keyword_connection_string(cluster):
     release.secret("store", "host=a user=u password=hunter2 dbname=d")
     release.accepts("install", "--set", "replicaCount=0,driver=postgres,store.secretName=store")
     deployment = cluster.get("Deployment", "elections", release.namespace)
-    earlier = hashlib.sha256(b"host=auser=upassword=hunter2dbname=d").hexdigest()[:16]  # as the chart of 4a1def79 recorded it
+    earlier = hashlib.sha256(b"host=auser=upassword=hunter2dbname=d").hexdigest()[:16]  # as the chart of build 4 recorded it
     assert deployment["metadata"]["annotations"]["election-agent/store-address"] == hashlib.sha256(b"host=adbname=d").hexdigest()[:16]
     path = cluster.path("Deployment", release.namespace, "apps/v1") + "/elections?fieldManager=helm"
     assert cluster.ask("PATCH", path, {"metadata": {"annotations": {"election-agent/store-address": earlier}}}, headers=MERGE)[0] == 200
@@ -154,14 +155,11 @@ def test_helm_refuses_a_change_of_the_store_url_alias(cluster):
     release.refuses("env.EA_STORE_URL", "--reuse-values", "--set", "env.EA_STORE_URL=redis://:hunter2@b:6379")
 
 
-def test_a_release_of_the_833ce96_chart_upgrades_unchanged_and_keeps_its_store(cluster, tmp_path):
-    archive = subprocess.run(["git", "-C", DEPLOY, "archive", "833ce96", "helm"], capture_output=True, timeout=60)
-    if archive.returncode != 0:
-        pytest.skip("commit 833ce96 is not in this checkout")
-    subprocess.run(["tar", "-x", "-C", tmp_path], input=archive.stdout, check=True, timeout=60)
+def test_a_release_of_the_build_3_chart_upgrades_unchanged_and_keeps_its_store(cluster, tmp_path):
+    extract_release(BUILD_3, tmp_path, "deploy/helm")
     release = Release(cluster, "released-chart")
     values = ("--set", "driver=kubernetes,replicas=0,kube.enable=false")
-    release.accepts("install", *values, chart=tmp_path / "helm/election-agent")
+    release.accepts("install", *values, chart=tmp_path / "deploy/helm/election-agent")
     before = cluster.get("Deployment", "elections", release.namespace)["spec"]
     release.refuses('driver from "kubernetes" to "redis"', "--set", "image.pullPolicy=Never")
     # That chart has the image tag in its values, and --reuse-values keeps it.

@@ -1,4 +1,4 @@
-"""Programs of earlier releases, for compatibility tests.
+"""Programs and files of earlier releases, for compatibility tests.
 
 `python3 -m harness.previous` builds all of them ahead of the tests. EA_TEST_PREVIOUS names a directory that already has them,
 and is then used for every release.
@@ -13,12 +13,38 @@ import subprocess
 import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[3]
-COMMIT = "219e835"
+COMMITS = dict(line.split() for line in (ROOT / "tests/builds.txt").read_text().splitlines() if not line.startswith("#"))
+BUILD_1, BUILD_2, BUILD_3, BUILD_4, RELEASE_0_2 = (COMMITS[name] for name in ("1", "2", "3", "4", "0.2"))
 BUILD_S = 900
-PROGRAMS = {COMMIT: ["election-agent"], "833ce96": ["election-agent", "electctl", "elector"], "4a1def79": ["election-agent", "electctl"],
-            "4864f631": ["election-agent", "electctl"]}
+PROGRAMS = {BUILD_2: ["election-agent"], BUILD_3: ["election-agent", "electctl", "elector"], BUILD_4: ["election-agent", "electctl"],
+            RELEASE_0_2: ["election-agent", "electctl"]}
 HEADERS = "assert errno inttypes stdarg stdatomic stdbool stdio stdlib string unistd uv".split()
 FLAGS = ["-std=gnu17", "-D_GNU_SOURCE", "-D_FILE_OFFSET_BITS=64", "-fPIC", "-pthread"]
+
+
+def git(*arguments, check=False):
+    return subprocess.run(["git", "-C", ROOT, "-c", f"safe.directory={ROOT}", *arguments], capture_output=True, timeout=BUILD_S, check=check).stdout
+
+
+def require_commit(commit):
+    """CI accepts only the first of these skips, so that a shallow clone or a mistyped commit cannot hide the compatibility tests."""
+    if shutil.which("git"):
+        if git("cat-file", "-t", commit):
+            return
+        if git("rev-parse", "--is-shallow-repository") == b"false\n" and not any(git("cat-file", "-t", each) for each in COMMITS.values()):
+            pytest.skip("the history of this repository has no earlier release")
+    pytest.skip(f"commit {commit} is not in this checkout")
+
+
+def released_file(commit, path):
+    require_commit(commit)
+    return git("show", f"{commit}:{path}", check=True).decode()
+
+
+def extract_release(commit, directory, *paths):
+    """Extracts these paths, or all files, into the directory."""
+    require_commit(commit)
+    subprocess.run(["tar", "-x"], input=git("archive", commit, *paths, check=True), cwd=directory, check=True, timeout=BUILD_S)
 
 
 def configure(source):
@@ -35,7 +61,7 @@ def configure(source):
     subprocess.run(["meson", "setup", "out", *options], cwd=source, env=env, check=True, timeout=BUILD_S)
 
 
-def released(program, commit="833ce96"):
+def released(program, commit=BUILD_3):
     """The path of that release's `election-agent`, `electctl` or `elector`, which is built on first use."""
     if "EA_TEST_PREVIOUS" in os.environ:
         return pathlib.Path(os.environ["EA_TEST_PREVIOUS"]).resolve() / program
@@ -44,17 +70,14 @@ def released(program, commit="833ce96"):
     with open(source / "lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (source / "out/build.ninja").exists():
-            archive = subprocess.run(["git", "-C", ROOT, "archive", commit], capture_output=True, timeout=BUILD_S)
-            if archive.returncode != 0:
-                pytest.skip(f"commit {commit} is not in this checkout")
-            subprocess.run(["tar", "-x"], input=archive.stdout, cwd=source, check=True, timeout=BUILD_S)
+            extract_release(commit, source)
             configure(source)
         subprocess.run(["ninja", "-j2", "-C", source / "out", program], check=True, timeout=BUILD_S)
     return source / "out" / program
 
 
 def previous_agent():
-    return released("election-agent", COMMIT)
+    return released("election-agent", BUILD_2)
 
 
 if __name__ == "__main__":

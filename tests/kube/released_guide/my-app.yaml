@@ -1,4 +1,4 @@
-# From the Kubernetes guide of 4a1def79. Manifests like this must keep working.
+# From the Kubernetes guide of build 4. Manifests like this must keep working.
 apiVersion: apps/v1
 kind: Deployment
 metadata:
