@@ -107,6 +107,17 @@ def test_a_package_is_newer_than_that_of_the_commit_before(tmp_path):
         assert run("dpkg", "--compare-versions", older, "lt", newer).returncode == 0, versions
 
 
+def test_a_checkout_with_the_settings_of_git_for_windows_has_the_same_files(tmp_path):
+    files = {".gitattributes": (ROOT / ".gitattributes").read_bytes(), "Makefile": b"all:\n", "tools/build.sh": b"#!/bin/sh\n",
+             "tests/fuzz/corpus/h1/request": b"GET / HTTP/1.1\r\n\r\n"}
+    for name, content in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_bytes(content)
+    for command in ["init"], ["add", "."], ["checkout-index", "--all", "--prefix=windows/"]:
+        run("git", "-c", "core.autocrlf=true", *command, cwd=tmp_path, check=True)
+    assert {name: (tmp_path / "windows" / name).read_bytes() for name in files} == files
+
+
 def test_no_package_asks_about_settings_that_were_changed():
     """dpkg asks about files of a package below /etc, and an upgrade without a terminal stops there."""
     for listed in (ROOT / "deploy/debian").glob("*.install"):
