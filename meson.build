@@ -1,5 +1,5 @@
-# One build system. Each room is a static library that names the rooms it may use; tools/check_includes.py holds
-# the #includes against the same list.
+# Each module is a static library that lists the modules it may use. tools/check_includes.py checks the
+# #include lines against the same list.
 project(
   'election-agent',
   'c',

@@ -11,13 +11,13 @@
  *
  *     struct election_config config;
  *     struct election *election;
- *     char words[ELECTION_WORDS_BYTES];
+ *     char message[ELECTION_ERROR_BYTES];
  *     election_config_init(&config);
  *     config.project = "billing";
  *     config.store = "redis://10.0.0.1:6379,redis://10.0.0.2:6379,redis://10.0.0.3:6379";
  *     config.on_start = lead;
- *     if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
- *         fprintf(stderr, "%s\n", words);
+ *     if (election_run(&election, &config, message, sizeof message) != ELECTION_OK) {
+ *         fprintf(stderr, "%s\n", message);
  *     }
  *     ...
  *     election_free(election);
@@ -87,7 +87,8 @@ enum election_error {
 ELECTION_API const char *election_error_text(enum election_error error);
 
 /* Buffer size for any error message, including the terminator. */
-#define ELECTION_WORDS_BYTES 256
+#define ELECTION_ERROR_BYTES 256
+#define ELECTION_WORDS_BYTES ELECTION_ERROR_BYTES /* the former name */
 
 /* --- log --- */
 
@@ -262,11 +263,11 @@ static inline void election_config_init(struct election_config *config)
  * is unreachable. *out is set before the first callback runs.
  *
  * Returns ELECTION_INVALID if `out` or `config` is NULL. The other errors are ELECTION_CONFIG, ELECTION_NOMEM
- * and ELECTION_SYSTEM. These three set *out to NULL and write an error message to `words`. `words` can be
- * NULL if words_bytes is 0.
+ * and ELECTION_SYSTEM. These three set *out to NULL and write an error message to `message`. `message` can be
+ * NULL if message_bytes is 0.
  */
 ELECTION_API enum election_error election_run(struct election **out, const struct election_config *config,
-                                              char *words, size_t words_bytes) ELECTION_MUST_CHECK;
+                                              char *message, size_t message_bytes) ELECTION_MUST_CHECK;
 
 /*
  * Leaves the election. The function tells on_start to stop, waits for on_start and on_stop to return,

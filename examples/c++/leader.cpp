@@ -42,7 +42,7 @@ class Leadership
     /* Copies the strings in `config`. Throws std::runtime_error if it is invalid. */
     Leadership(election_config config, Work callback) : work(std::move(callback))
     {
-        char message[ELECTION_WORDS_BYTES];
+        char message[ELECTION_ERROR_BYTES];
         config.on_start = start;
         config.user = this;
         if (election_run(&handle, &config, message, sizeof message) != ELECTION_OK) {

@@ -69,7 +69,7 @@ out:
 
 int main(int argc, char **argv)
 {
-    char message[ELECTION_WORDS_BYTES];
+    char message[ELECTION_ERROR_BYTES];
     struct election_config config;
     struct election *election;
     sigset_t signals;

@@ -18,7 +18,7 @@ static int lead(void *user, struct election_context *context)
 
 int main(int argc, char **argv)
 {
-    char words[ELECTION_WORDS_BYTES];
+    char message[ELECTION_ERROR_BYTES];
     struct election_config config;
     struct election *election;
     sigset_t signals;
@@ -35,8 +35,8 @@ int main(int argc, char **argv)
     config.on_start = lead;
     config.logger = election_log_stderr; /* reports unreachable servers */
     config.log_level = ELECTION_WARNING;
-    if (election_run(&election, &config, words, sizeof words) != ELECTION_OK) {
-        fprintf(stderr, "%s\n", words);
+    if (election_run(&election, &config, message, sizeof message) != ELECTION_OK) {
+        fprintf(stderr, "%s\n", message);
         return 1;
     }
     sigwait(&signals, &(int){0});                  /* wait for Ctrl-C or SIGTERM */

@@ -33,7 +33,7 @@ static void report(void *user, const struct election_change *change)
 
 int main(int argc, char **argv)
 {
-    char message[ELECTION_WORDS_BYTES];
+    char message[ELECTION_ERROR_BYTES];
     struct election_config config;
     struct election *election;
     sigset_t signals;

@@ -66,7 +66,7 @@ static int lead(void *user, struct election_context *context)
 
 int main(int argc, char **argv)
 {
-    char message[ELECTION_WORDS_BYTES];
+    char message[ELECTION_ERROR_BYTES];
     struct election_config config;
     struct election *election;
     sigset_t signals;

@@ -91,7 +91,7 @@ void leadership_leader(struct leadership *l, char out[ELECTION_NAME_BYTES])
 int leadership_begin(struct leadership *l, const struct run_state *run)
 {
     const struct run_options *options = run->options;
-    char message[ELECTION_WORDS_BYTES];
+    char message[ELECTION_ERROR_BYTES];
     char text[ELECTION_TEXT_BYTES];
     struct election_config config = run->config;
     *l = (struct leadership){.run = run,
