@@ -1,11 +1,14 @@
 #!/usr/bin/python3 -B
 """Generates docs/reference/api.md and api/openapi.yaml. With --check, fails if either is out of date."""
 import argparse
+import collections
 import dataclasses
 import json
 import re
+import shlex
 import sys
 import textwrap
+from collections.abc import Iterable, Sequence
 from typing import Any
 
 import yaml  # type: ignore[import]
@@ -13,6 +16,7 @@ import yaml  # type: ignore[import]
 from api_model import ROOT, Api, Field, Method, Page, load
 
 Node = dict[str, Any]
+Row = tuple[str, ...]
 
 NOTICE = "Generated from api/ and src/api/methods.def by `make docs`."
 JSON = "application/json"
@@ -54,44 +58,82 @@ def link(name: str) -> str:
     return name if name in SCALARS else f"[{name}](#{name.lower()})"
 
 
-def table(head: list[str], body: list[list[str]]) -> str:
+def table(head: list[str], body: Iterable[Sequence[str]]) -> str:
     return "\n".join("| " + " | ".join(row) + " |" for row in [head, ["---"] * len(head), *body])
 
 
-def field_row(field: Field, in_request: bool) -> list[str]:
-    row = [f"`{field.name}`", "list of " * field.repeated + link(field.type), field.unit]
-    if not in_request:
-        return [*row, field.text + " Optional." * field.sparse]
-    default = "required" if field.required else "unset" if field.default is None else f"`{json.dumps(field.default)}`"
-    return [*row, default, field.text + (" Range: {} to {}.".format(*field.range) if field.range else "")]
+def field_row(field: Field, in_request: bool) -> Row:
+    notes = ["list of " * field.repeated + link(field.type), field.unit]
+    text = field.text
+    if in_request:
+        notes.append("required" * field.required)
+        text += " Range: {} to {}.".format(*field.range) if field.range else ""
+        if not field.required and field.default not in (0, "0", ""):
+            text += " Default: unset." if field.default is None else f" Default: `{field.default}`."
+    else:
+        notes.append("optional" * field.sparse)
+    return f"`{field.name}`", ", ".join(filter(None, notes)), text
 
 
-def message_blocks(api: Api, name: str, in_request: bool) -> list[str]:
+def field_table(rows: list[Row]) -> str:
+    """Fields with the same type and description share a row."""
+    names = collections.defaultdict(list)
+    for row in rows:
+        names[row[1:]].append(row[0])
+    return table(["Field", "Type", "Description"], [(", ".join(group), *rest) for rest, group in names.items()])
+
+
+def common_rows(api: Api, messages: list[str], in_request: bool) -> list[Row]:
+    """Returns the most frequent row of each field name, if several messages have it."""
+    counts = collections.Counter(field_row(f, in_request) for name in messages for f in api.messages[name].fields)
+    common: dict[str, Row] = {}
+    for row, count in counts.most_common():
+        if count > 1:
+            common.setdefault(row[0], row)
+    return list(common.values())
+
+
+def message_blocks(api: Api, name: str, in_request: bool, common: list[Row]) -> list[str]:
     message = api.messages[name]
+    if not message.fields:
+        return []
     blocks = [p if p.startswith("- ") else fill(p) for p in message.text.split("\n\n") if p]
-    head = ["Field", "Type", "Unit", *["Default"] * in_request, "Description"]
-    return [*blocks, table(head, [field_row(f, in_request) for f in message.fields])] if message.fields else []
+    rows = [field_row(f, in_request) for f in message.fields]
+    if shared := [row[0] for row in rows if row in common]:
+        blocks.append(fill(f"[Common fields](#{'requests' if in_request else 'responses'}): {', '.join(shared)}."))
+    if own := [row for row in rows if row not in common]:
+        blocks.append(field_table(own))
+    return blocks
 
 
 def example_block(method: Method) -> str:
     example = method.example
     options = "-N " * method.server_streams + f"-X {method.verb} " * (method.verb != "GET")
-    body = f" \\\n    -d '{example.body}'" if example.body else ""
     prefix = f"event: {json.loads(example.response)['action']}\ndata: " if method.server_streams else ""
-    return f"```console\n$ curl {options}'http://127.0.0.1:8080{example.target}'{body}\n{prefix}{example.response}\n```"
+    url = shlex.quote(f"localhost:8080{example.target}")
+    command = f"$ curl {options}{url}"
+    if example.body:
+        body = f"-d '{example.body}'"
+        command += f" {body}" if len(command + body) < 100 else f" \\\n    {body}"
+    return f"```console\n{command}\n{prefix}{example.response}\n```"
 
 
-def method_blocks(api: Api, method: Method) -> list[str]:
-    facts = [
-        "HTTP: " + ", ".join(f"`{method.verb} {path}`" for path in method.paths),
-        f"gRPC: `{method.service}/{method.name}`, with {'a stream of ' * method.client_streams}`{method.request}`",
-        "Response: " + "a stream of " * method.server_streams + link(method.response) + "; `{}` over HTTP" * (method.answer == "NOTHING"),
-        f"Required role: `{method.role}`",
-        f"Idempotent: {'yes' if method.retry else 'no'}",
-        *(f"Error `{name}` ({api.errors[name][0]}): {text}" for name, text in method.errors.items()),
-    ]
-    return [f"### {method.name}", method.paragraphs[0], example_block(method), *map(fill, method.paragraphs[1:]),
-            "\n".join(fill("- " + fact) for fact in facts), *message_blocks(api, method.request, True)]
+def routes(method: Method) -> str:
+    path = method.paths[0]
+    paths = [path.replace("/{kind}", "[/{kind}]")] if method.paths[1:] == [path.replace("/{kind}", "")] else method.paths
+    return ", ".join(f"`{method.verb} {path}`" for path in paths)
+
+
+def method_blocks(api: Api, method: Method, common: list[Row]) -> list[str]:
+    summary = [method.paragraphs[0]]
+    if api.messages[method.response].fields:
+        summary.append(f"Returns {'a stream of ' * method.server_streams}{link(method.response)}"
+                       + (", or `{}` over HTTP." if method.answer == "NOTHING" else "."))
+    if (method.service, method.request, method.client_streams) != (api.methods[0].service, f"{method.name}Request", False):
+        summary.append(f"Over gRPC, `{method.service}/{method.name}` takes {'a stream of ' * method.client_streams}`{method.request}`.")
+    errors = "\n".join(f"- Error `{name}` ({api.errors[name][0]}): {text}" for name, text in method.errors.items())
+    return [f"### {method.name}", fill(" ".join(summary)), example_block(method),
+            *(fill(text) for text in [*method.paragraphs[1:], errors] if text), *message_blocks(api, method.request, True, common)]
 
 
 def nested_messages(api: Api) -> set[str]:
@@ -99,16 +141,22 @@ def nested_messages(api: Api) -> set[str]:
 
 
 def markdown(api: Api) -> str:
+    responses = sorted(name for name in nested_messages(api) | {m.response for m in api.methods} if api.messages[name].fields)
+    in_requests = common_rows(api, [m.request for m in api.methods], True)
+    in_responses = common_rows(api, responses, False)
     blocks = [
         "# API reference", f"<!-- {NOTICE} -->",
-        fill("Every method is available over HTTP and gRPC. To generate a client, use [openapi.yaml](../../api/openapi.yaml) or "
-             "[election_agent.proto](../../api/election_agent.proto). [Errors](errors.md) lists all error codes. Long responses "
-             "in the examples are wrapped."),
-        table(["Method", "Purpose"], [[link(m.name), m.paragraphs[0]] for m in api.methods]),
-        "## Conventions", api.conventions.strip(), "## Methods",
+        fill(f"Every method is available over HTTP and gRPC. Unless noted, its gRPC service is `{api.methods[0].service}`, and its "
+             "request message is named like `CampaignRequest`. To generate a client, use [openapi.yaml](../../api/openapi.yaml) or "
+             "[election_agent.proto](../../api/election_agent.proto). [Errors](errors.md) lists all error codes."),
+        table(["Method", "HTTP", "Required role", "Idempotent"],
+              [[link(m.name), routes(m), m.role, "yes" if m.retry else "no"] for m in api.methods]),
+        "## Conventions", api.conventions.strip(),
+        "## Requests", "Unless noted, a field defaults to zero, false or empty. Several requests have these common fields:",
+        field_table(in_requests),
     ]
     for method in api.methods:
-        blocks += method_blocks(api, method)
+        blocks += method_blocks(api, method, in_requests)
     blocks += [
         "## Other endpoints",
         table(["Endpoint", "Description", "Credentials", "On `admin.port`"],
@@ -116,10 +164,11 @@ def markdown(api: Api) -> str:
                for p in api.pages]),
         fill("The agent also implements gRPC health checking (`grpc.health.v1.Health`, no credentials) and server reflection "
              "(`v1` and `v1alpha`, any role)."),
-        "## Response types", "An optional field is omitted from JSON if it is empty or zero.",
+        "## Responses", "JSON omits an optional field that is empty or zero. Several responses have these common fields:",
+        field_table(in_responses),
     ]
-    for name in sorted(nested_messages(api) | {m.response for m in api.methods}):
-        blocks += [f"### {name}", *(message_blocks(api, name, False) or ["No fields."])]
+    for name in responses:
+        blocks += [f"### {name}", *message_blocks(api, name, False, in_responses)]
     return "\n\n".join(blocks) + "\n"
 
 
