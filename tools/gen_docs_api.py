@@ -88,7 +88,7 @@ def common_rows(api: Api, messages: list[str], in_request: bool) -> list[Row]:
     counts = collections.Counter(field_row(f, in_request) for name in messages for f in api.messages[name].fields)
     common: dict[str, Row] = {}
     for row, count in counts.most_common():
-        if count > 1:
+        if count > (1 if in_request else 2):
             common.setdefault(row[0], row)
     return list(common.values())
 
@@ -108,7 +108,7 @@ def message_blocks(api: Api, name: str, in_request: bool, common: list[Row]) -> 
 
 def example_block(method: Method) -> str:
     example = method.example
-    options = "-N " * method.server_streams + f"-X {method.verb} " * (method.verb != "GET")
+    options = "-N " * method.server_streams + f"-X {method.verb} " * (method.verb != ("POST" if example.body else "GET"))
     prefix = f"event: {json.loads(example.response)['action']}\ndata: " if method.server_streams else ""
     url = shlex.quote(f"localhost:8080{example.target}")
     command = f"$ curl {options}{url}"
@@ -168,7 +168,9 @@ def markdown(api: Api) -> str:
         field_table(in_responses),
     ]
     for name in responses:
-        blocks += [f"### {name}", *message_blocks(api, name, False, in_responses)]
+        same = [m.name for m in api.methods if m.request == name]
+        fields = [f"The fields are those of {link(same[0])}."] if same else message_blocks(api, name, False, in_responses)
+        blocks += [f"### {name}", *fields]
     return "\n\n".join(blocks) + "\n"
 
 

@@ -6,16 +6,16 @@ import hashlib
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
-sys.path[:0] = [str(ROOT / "tests/kube"), str(ROOT / "tests/integration")]
+sys.path.insert(0, str(ROOT / "tests/integration"))
 
 from harness.version import VERSION  # noqa: E402
-from manifests import guide_files  # noqa: E402
 
 WORKER = '#!/bin/sh\ntrap exit TERM\nwhile :; do echo "worker is running"; sleep 1; done\n'
 BACKUP = '#!/bin/sh\necho "backup is running"\nsleep 2\n'
@@ -67,7 +67,8 @@ def write_images(build: pathlib.Path, output: pathlib.Path, work: pathlib.Path) 
     shutil.copytree(library, python / library.relative_to("/"), ignore=shutil.ignore_patterns("test", "config-*", "lib2to3", "ensurepip"))
     shutil.copytree(ROOT / "clients/python/src/election_agent", python / "election_agent")
     shutil.copy(ROOT / "tests/cluster/app.py", python)
-    (python / "main.py").write_text(guide_files()["main.py"])
+    manual = (ROOT / "docs/clients/python.md").read_text()
+    (python / "main.py").write_text(re.search(r"^# scheduler\.py\n(.*?)^```", manual, re.M | re.S)[1])
     write_archive(python, output, ["registry.example/scheduler:1.0", "registry.example/my-app:1.0", "my-app:1.0"], "python3", "app.py")
 
 

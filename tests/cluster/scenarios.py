@@ -115,12 +115,17 @@ class TestAgents:
                                                       "spec": {**pod, "restartPolicy": "Never"}}))
         wait_for(lambda: get("pod", "notes")["status"]["phase"] == "Succeeded", "electctl to reach the agents")
 
-    @pytest.mark.parametrize("name, output", [("scheduler", "working with token"), ("worker", "worker is running")])
+    @pytest.mark.parametrize("name, output", [("scheduler", "scheduling with token"), ("worker", "worker is running")])
     def test_one_replica_works_and_resigns_when_its_pod_is_deleted(self, apply, name, output):
         def working():
             return [pod for pod in pods(f"app={name}") if output in kubectl("logs", pod, check=False)]
 
-        apply(guide_files()[f"{name}.yaml"])
+        deployment = yaml.safe_load(guide_files()["worker.yaml"].replace("worker", name))
+        if name == "scheduler":
+            deployment["spec"]["template"]["spec"]["containers"][0].update(
+                image="registry.example/scheduler:1.0", command=["python3", "main.py"],
+                env=[{"name": "ELECTION_ENDPOINTS", "value": "http://elections:80"}])
+        apply(yaml.safe_dump(deployment))
         roll_out(name)
         (first,) = wait_for(working, "a leader")
         assert holder(name).startswith(first)

@@ -1,4 +1,4 @@
-"""Elections under Gunicorn: the web service of docs/clients/python.md, and the Deployment of docs/guides/exec.md."""
+"""Elections under Gunicorn: the web service of docs/clients/python.md, and the Deployment of docs/guides/kubernetes.md."""
 import contextlib
 import http.client
 import os
@@ -103,7 +103,7 @@ def test_gunicorn_reloads_and_stops_under_exec(tmp_path, options):
 
 
 def test_the_startup_probe_of_the_deployment_passes_only_with_a_usable_store(bare_rig):
-    guide = (sdk.ROOT / "docs/guides/exec.md").read_text()
+    guide = (sdk.ROOT / "docs/guides/kubernetes.md").read_text()
     manifest, route = (re.search(rf"^```{language}\n(.*?)^```", guide, re.M | re.S)[1] for language in ("yaml", "python"))
     [container] = yaml.safe_load(manifest)["spec"]["template"]["spec"]["containers"]
     probe = container["startupProbe"]["httpGet"]

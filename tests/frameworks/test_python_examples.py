@@ -15,14 +15,12 @@ PAGE = "docs/clients/python.md"
 # The source of each program, and one of its elections.
 PROGRAMS = {
     "readme": (snippet("README.md"), "scheduler"),
-    "readme-shards": (snippet("README.md", index=1), "orders.member-0"),
     "package": (snippet("clients/python/README.md"), "scheduler"),
     "scheduler": (snippet(PAGE, "scheduler.py"), "scheduler"),
     "asyncio": (snippet(PAGE, "async_scheduler.py"), "scheduler"),
     "sharded": (snippet(PAGE, "sharded.py"), "tenants.member-0"),
     "poller": (snippet(PAGE, "poller.py"), "poller"),
     "shards-guide": (snippet("docs/guides/shards.md", "worker.py"), "orders.member-0"),
-    "kubernetes": (snippet("docs/guides/kubernetes.md", "main.py"), "scheduler"),
     "exec": ((sdk.ROOT / "examples/exec/app.py").read_text(), "scheduler"),
     "leader": ((sdk.ROOT / "examples/python/leader.py").read_text(), "job"),
 }

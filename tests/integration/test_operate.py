@@ -17,7 +17,7 @@ pytestmark = pytest.mark.thorough
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGE = (ROOT / "docs/operations/high-availability.md").read_text()
-WALK = PAGE[PAGE.index("## Three-host production setup"):PAGE.index("\n## Load balancers")]
+WALK = PAGE[PAGE.index("## Shared agents on three hosts"):PAGE.index("\n## Load balancers")]
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3"]
 STORE_SECTIONS = {"postgresql": ["Prepare PostgreSQL", "Change the database password"],
                   "redis": ["Use a Redis quorum instead", "Restart the Redis quorum"]}

@@ -116,11 +116,3 @@ def test_the_document_lists_every_flag_with_its_variable_and_its_default():
     for flag, variable, default in flags:
         assert items[flag].strip(" `") == default, flag
         assert variable == "ELECTOR_" + flag.upper().replace("-", "_")
-
-
-def test_the_document_shows_the_manifest_of_the_examples():
-    document = (ROOT / "docs/guides/sidecar.md").read_text()
-    manifest = (ROOT / "deploy" / "examples" / "elector-sidecar.yaml").read_text()
-    named = set(re.findall(r"\b(?:ELECTOR_[A-Z_]+|POD_NAME)\b", re.search(r"```yaml\n(.*?)```", document, re.S)[1]))
-    assert len(named) >= 4
-    assert named <= set(re.findall(r"name: ([A-Z_]+)$", manifest, re.M))
