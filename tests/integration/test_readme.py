@@ -1,10 +1,8 @@
-"""Runs the snippets under "Usage" in the README. Only the database URL and the agent's address are replaced."""
+"""Runs the README's example and the troubleshooting commands. Only the database URL and the agent's address are replaced."""
 import importlib.util
-import os
 import pathlib
 import re
 import signal
-import time
 
 import pytest
 
@@ -26,7 +24,6 @@ def checkout(tmp_path_factory):
     (home / "clients").symlink_to(ROOT / "clients")
     (home / "Makefile").write_text(f".PHONY: build\nbuild:\n\tln -s {BUILD} build\n")
     (home / "scheduler.py").write_text(blocks("README.md", "python")[0])
-    (home / "shards.py").write_text(blocks("README.md", "python")[1])
     # pip would download the build back end, so offer it the system's. For pip, the value 0 turns isolation off.
     (home / "backend").mkdir()
     (home / "backend/flit_core").symlink_to(pathlib.Path(importlib.util.find_spec("flit_core").origin).parent)
@@ -66,27 +63,20 @@ def test_every_snippet_is_covered():
     """A new snippet needs a test. tools/readme_commands.sh runs the first two, and test_container.py the Compose file."""
     readme = (ROOT / "README.md").read_text()
     assert [code.split()[0] for _, code in CODE_BLOCK.findall(readme)] == [
-        "make", "curl", "make", "import", "ELECTION_ENDPOINTS=local://", "election-agent", "ELECTION_ENDPOINTS=localhost:8080", "import",
-        "PATH=/usr/local/bin:/usr/bin:/bin", "electctl", "flowchart"]
+        "make", "curl", "make", "import", "ELECTION_ENDPOINTS=localhost:8080", "election-agent", "export"]
     assert re.search(r"`(docker compose .*?)`", readme)[1] + "\n" in (ROOT / "deploy/compose.yaml").read_text()
 
 
 @pytest.mark.thorough
 @needs_checkout
-def test_every_process_leads_without_an_agent(terminal):
-    for program in [terminal(command("README.md", "ELECTION_ENDPOINTS=local://")) for _ in range(2)]:
-        token(program)
-        program.interrupt(signal.SIGTERM)
-
-
-@pytest.mark.thorough
-@needs_checkout
-def test_one_replica_leads_under_exec_and_electctl_reports_it(terminal, database):
+@pytest.mark.parametrize("page", ["README.md", "docs/operations/troubleshooting.md"])
+def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal, database, page):
     line = command("README.md", "election-agent exec").replace(URL, database)
-    jobs, info = command("README.md", "electctl jobs").replace(URL, database).splitlines()
+    export, *reads, step_down = command(page, "export").replace(URL, database).splitlines()
+    (info,) = (read for read in reads if "elect info" in read)
 
     def output(line):
-        program = terminal(line)
+        program = terminal(f"{export.removeprefix('export')} {line}")
         assert program.ended() == 0, program.output
         return program.output
 
@@ -94,10 +84,13 @@ def test_one_replica_leads_under_exec_and_electctl_reports_it(terminal, database
     first_token = token(first)
     second = terminal(line)
     wait_for(lambda: len(set(re.findall(r"\.[0-9a-f]{8,}\b", output(info)))) == 2, "the second candidate", 30)
-    assert str(first_token) in output(info) and "leading" not in second.output
-    output(jobs)
-    first.interrupt(signal.SIGTERM)
+    for read in reads:
+        assert (str(first_token) in output(read)) == read.startswith("electctl elect"), read
+    assert "leading" not in second.output
+    output(step_down)
     assert token(second) > first_token
+    assert "electctl/step-down" in output(info)
+    first.interrupt(signal.SIGTERM)
     second.interrupt(signal.SIGTERM)
 
 
@@ -106,31 +99,3 @@ def test_one_replica_leads_under_exec_and_electctl_reports_it(terminal, database
 def test_the_example_leads_at_a_shared_agent(terminal, agent):
     program = terminal(pointed_at(agent, command("README.md", "ELECTION_ENDPOINTS=localhost")))
     assert token(program) == int(agent.json("GET", "/election/scheduler")[1]["token"])
-
-
-@pytest.mark.thorough
-@needs_checkout
-def test_the_shards_example_works_on_every_shard(terminal, agent):
-    program = terminal("python shards.py", ELECTION_ENDPOINTS=f"127.0.0.1:{agent.http_port}")
-    program.wait_for(lambda: len(set(re.findall(r"relaying shard (\d+) with", program.output))) == 64, "all shards", 60)
-    program.interrupt(signal.SIGTERM)
-    assert agent.json("GET", "/election/default/orders.0-of-64")[0] == 404
-
-
-@pytest.mark.thorough
-def test_the_cron_job_runs_once_and_is_listed(database):
-    (entry,) = blocks("README.md", "crontab")
-    path, prefix, job = entry.splitlines()
-    *fields, line = job.split(maxsplit=5)
-    assert f"--schedule '{' '.join(fields)}'" in line
-    env = {**os.environ, "PATH": path.removeprefix("PATH=").replace("/usr/local/bin", str(BUILD)), **dict([prefix.split("=")]),
-           "TZ": f"NOON{time.gmtime().tm_hour - 12:+}"}  # keeps the next scheduled time away from the test
-
-    def start(line):
-        return Program().run("sh", "-c", line.replace(URL, database), env=env, start_new_session=True)
-
-    hosts = [start(line) for _ in range(2)]
-    assert [host.ended() for host in hosts] == [0, 0], [host.output for host in hosts]
-    assert sum(host.log.count("done") for host in hosts) == 1
-    jobs = start(command("README.md", "electctl jobs").splitlines()[0])
-    assert jobs.ended() == 0 and re.search(r"report +ok", jobs.output), jobs.output
