@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
 # Lints C outside src, shell scripts, Lua and the status page's JavaScript.
-# Usage: lint_added.sh BUILD [FILE...]   (default: the files added since these checks were introduced; older files are exempt)
+# Usage: lint_added.sh BUILD [FILE...]   (default: all files that lint_exempt.txt does not list)
 set -uo pipefail
 cd "$(dirname "$0")/.." || exit 1
-INTRODUCED=$(sed -n 's/^3 //p' tests/builds.txt)
-readonly INTRODUCED
 readonly NODE_TOOLS=clients/typescript/node_modules/.bin
 build=$1
 shift
@@ -12,19 +10,15 @@ shift
 if [ $# -gt 0 ]; then
     files=("$@")
 else
-    # A renamed file is not new. -l0 removes git's limit on the number of renames.
-    added=$(git diff --name-only --find-renames -l0 --diff-filter=A "$INTRODUCED" --) || {
-        echo "commit $INTRODUCED is missing; run 'git fetch --unshallow'"
-        exit 1
-    }
+    added=$(git ls-files | grep -vxFf tools/lint_exempt.txt) || exit 1
     mapfile -t files <<<"$added"
 fi
 
 c=() shell=() lua=() web=()
 for file in "${files[@]}"; do
     case $file in
-    src/*.c) ;; # lint.sh checks all of src
-    *.c) c+=("$file") ;;
+    src/*.[ch] | include/*) ;; # lint.sh checks these
+    *.[ch]) c+=("$file") ;;
     *.sh) shell+=("$file") ;;
     *.lua) lua+=("$file") ;;
     web/*.js | */web/*.js) web+=("$file") ;;
