@@ -71,7 +71,11 @@ struct store_options {
     const struct clock *clock;
     uint64_t seed;       /* If 0, the store chooses a random seed. */
     int64_t max_term_ms; /* The longest term that a request may specify (the setting lease.max_term). */
-    bool read_only;      /* The caller only reads, so a store that does not exist yet is not created. */
+    /*
+     * The caller only reads. A store that does not exist yet is not created, and appears empty until another
+     * process creates it. On PostgreSQL nothing is written, so the SELECT privilege is enough.
+     */
+    bool read_only;
     /*
      * Optional. Called for each change of leader, on the worker that owns the election. The events of one
      * election arrive in order. `event` is valid only during the call. On a shared store, pass STORE_EVENTS

@@ -17,6 +17,8 @@
 #include "store/postgres/internal.h"
 
 #define YIELD_MAX_MS 30000
+/* How often a read-only store checks whether its tables have been created. */
+#define TABLES_POLL_MS 1000
 /*
  * How long a session that has worked is retried after an SQL error. Afterward a new login comes first, because
  * a load balancer may lead it to a new primary.
@@ -57,6 +59,16 @@ static const char new_epoch_sql[] =
 static const char epoch_sql[] =
     "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot(), " PG_SERVER_STARTED ", " SERVER
     " FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
+
+/*
+ * A read-only store cannot replace a lost epoch row. Until another process does, it assumes an epoch that began
+ * with the server. That is safe, because it grants no leases.
+ */
+#define ASSUMED_EPOCH "00000000-0000-0000-0000-000000000000"
+static const char read_only_epoch_sql[] =
+    "SELECT coalesce(id, '" ASSUMED_EPOCH "'), " PG_AGE_US("CASE WHEN id IS NULL THEN pg_postmaster_start_time() ELSE began END")
+    ", pg_current_snapshot(), " PG_SERVER_STARTED ", " SERVER " FROM (SELECT) s LEFT JOIN $E e ON " PG_EPOCH_IS_VALID
+    " WHERE id IS NOT NULL OR NOT row_security_active($e);";
 /* clang-format on */
 enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT, EPOCH_SERVER_STARTED, EPOCH_SERVER };
 
@@ -74,10 +86,16 @@ void pg_session_report(struct postgres *pg)
     pg->cas.is_feed_live = pg->failure.text[0] == '\0';
     struct store_status status = {.state = pg->cas.is_feed_live ? STORE_UP : STORE_DOWN,
                                   .permanent = pg->failure.cause == PG_PERMANENT && !pg->was_ever_up};
-    if (is_up_without_tables(pg)) {
+    if (is_up_without_tables(pg) && pg->server.conflicting_schema[0] != '\0') {
+        (void)snprintf(status.reason, sizeof status.reason,
+                       "nothing is stored under key prefix \"%s\", but the tables exist in another schema; "
+                       "use the key prefix %s.%s",
+                       pg->sql.prefix, pg->server.conflicting_schema, pg_sql_base(&pg->sql));
+    } else if (is_up_without_tables(pg)) {
         (void)snprintf(
             status.reason, sizeof status.reason,
-            "nothing is stored under key prefix \"%s\": table %s_records does not exist in this database",
+            "nothing is stored under key prefix \"%s\": table %s_records does not exist in this database; "
+            "use the same URL and key prefix as the application",
             pg->sql.prefix, pg->sql.prefix);
     } else {
         (void)snprintf(status.reason, sizeof status.reason, "%s", pg->failure.text);
@@ -103,7 +121,7 @@ static void send_message(struct postgres *pg, enum pg_message message)
     pg->message = message;
     pg->sent_at = loop_now(pg->cas.loop);
     if (message == PG_POLL || message == PG_BATCH) {
-        pg_execute(pg, epoch_sql, STR(""));
+        pg_execute(pg, pg->cas.options.read_only ? read_only_epoch_sql : epoch_sql, STR(""));
     }
     pg_search_schedule(pg);
     pg_send(&pg->connection, pg->sql.text.p);
@@ -239,7 +257,7 @@ static void mark_available(struct postgres *pg)
 
 static void begin_epoch(struct postgres *pg, const PGresult *epoch)
 {
-    bool first = pg->sql.epoch[0] == '\0';
+    bool first = pg->sql.epoch[0] == '\0' || strcmp(pg->sql.epoch, ASSUMED_EPOCH) == 0;
     (void)snprintf(pg->sql.epoch, sizeof pg->sql.epoch, "%.*s", STR_ARG(pg_field(epoch, 0, EPOCH_ID)));
     if (!first) {
         pg->epoch_changes++;
@@ -304,9 +322,12 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
         cas_cache_load_begin(&pg->cas);
         cas_cache_load_end(&pg->cas);
         mark_available(pg);
+        loop_timer_start(pg->cas.loop, &pg->timer, mono_add_ms(loop_now(pg->cas.loop), TABLES_POLL_MS));
     } else if (!server->has_tables) {
         send_ddl(pg, PG_CREATE_TABLES);
-    } else if (!read_only) {
+    } else if (read_only) {
+        pg->verified = false; /* if the tables have just appeared, the first poll reports that */
+    } else {
         send_probe(pg);
     }
 }
@@ -333,9 +354,15 @@ static void handle_other_epoch(struct postgres *pg, const PGresult *rows, const 
     pg->snapshot = NULL;
     pg->polled = false;
     pg_batch_abort(pg, "the database failed over or was restored during the request");
-    if (libpq.ntuples(epoch) == 0) {
+    if (libpq.ntuples(epoch) == 0 && pg->cas.options.read_only) {
+        struct pg_failure failure;
+        pg_failure_set(&failure, PG_PERMANENT,
+                       "table %s_epoch has no visible row; check its row-level security policy for this role",
+                       pg->sql.prefix);
+        pg_fail(&pg->connection, &failure);
+    } else if (libpq.ntuples(epoch) == 0) {
         send_new_epoch(pg, STR(""));
-    } else if (is_stale_epoch(pg, epoch)) {
+    } else if (is_stale_epoch(pg, epoch) && !pg->cas.options.read_only) {
         send_new_epoch(pg, pg_field(epoch, 0, EPOCH_ID));
     } else if (loaded) {
         begin_epoch(pg, epoch);
@@ -456,6 +483,8 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     struct postgres *pg = CONTAINER_OF(timer, struct postgres, timer);
     if (pg->connection.conn == NULL) {
         pg_reconnect(pg);
+    } else if (is_up_without_tables(pg)) {
+        send_inspect(pg);
     } else {
         pg->quick_poll_due = true;
         pg_session_wake(pg);

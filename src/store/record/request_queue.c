@@ -421,15 +421,15 @@ static bool is_expired(const struct cas_entry *entry)
 
 /*
  * Ends a lease whose time has run out. Normally the expiry is written to the record, so that all processes
- * see it even after a restart. If another program manages the record, it is only reread, to confirm that the
- * lease was not renewed.
+ * see it even after a restart. If another program manages the record, or the store is read-only, the record
+ * is only reread, to confirm that the lease was not renewed.
  */
 static void end_expired_lease(struct cas_entry *entry)
 {
     struct mono deadline = mono_add_ms(now_of(entry), BACKGROUND_TIMEOUT_MS);
     if (!is_expired(entry)) {
         entry->expiry_pending = false;
-    } else if (entry->view.is_managed) {
+    } else if (entry->view.is_managed && !entry->store->options.read_only) {
         struct wall expired = {wall_of(entry).us - mono_sub(now_of(entry), entry->view.expires)};
         plan_end(&entry->view, ACTION_EXPIRED, expired, &entry->plan);
         write_plan(entry, NULL, deadline);
