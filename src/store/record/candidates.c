@@ -163,19 +163,47 @@ static int32_t shortest_term_ms(const struct election_history *history, struct m
 }
 
 /*
- * Adds the reason for a vacancy to the result, if that reason is a hold-off or a lock delay. The length of a
- * hold-off depends on the candidate's term. The result uses the shortest term among the recent candidates,
- * which gives the earliest end.
+ * Returns true if other processes apply a longer hold-off than the one that ended here at `ended`. Their
+ * store.holdoff is not stored, but it leaves a trace: a lease that outlasts its term, or a candidate that still
+ * waits although the election has had no grant since the loss.
  */
-static void explain_vacancy(const struct cas_view *view, struct election_request *request, struct mono now)
+static bool is_held_off_elsewhere(const struct cas_view *view, struct mono ended, struct mono now)
 {
+    if (!view->epoch.follows_loss || !view_exists(view) ||
+        (view->record.settled && !view->record.inherited)) {
+        return false;
+    }
+    if (view_has_active_lease(view, now)) {
+        return view->record.duration_ms > view->longest_ms;
+    }
+    struct mono vacant_since =
+        mono_max(mono_max(ended, view_lock_delay_end(view)), mono_max(view->expires, view->written));
+    for (uint32_t i = 0; i < view->history.n_candidates; i++) {
+        const struct recent_candidate *recent = &view->history.candidates[i];
+        if (recent_candidate_is_live(recent, now) && mono_before(vacant_since, recent->seen)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/*
+ * Adds a hold-off or lock delay to the result. A hold-off is also reported during a lease, because it keeps a
+ * dead leader from being replaced. Its length depends on the candidate's term. The result uses the shortest term
+ * among the recent candidates, which gives the earliest end.
+ */
+static void explain_block(const struct cas_entry *entry, struct election_request *request, struct mono now)
+{
+    const struct cas_view *view = &entry->view;
     const struct election_request campaign = {.op = OP_CAMPAIGN,
                                               .term_ms = shortest_term_ms(&view->history, now)};
     struct mono until = holdoff_until(view, &campaign, now);
     if (mono_before(now, until)) {
         election_request_block(request, BLOCK_HOLD_OFF, until);
-    } else if (mono_before(now, view_lock_delay_end(view))) {
+    } else if (request->err != EA_OK && mono_before(now, view_lock_delay_end(view))) {
         election_request_block(request, BLOCK_LOCK_DELAY, view_lock_delay_end(view));
+    } else if (entry->store->options.read_only && is_held_off_elsewhere(view, until, now)) {
+        election_request_block(request, BLOCK_HOLD_OFF, request->lease.expires);
     }
 }
 
@@ -189,11 +217,16 @@ void cas_info_complete(struct cas_entry *entry, struct election_request *request
                                         .last_seen = view->renewed_at,
                                         .leading = true};
     election_history_list_candidates(&view->history, has_leader ? &leader : NULL, view->seen, now, request);
-    election_history_list_events(&view->history, NULL, request);
-    request->info.options = view->options;
-    if (!has_leader) {
-        explain_vacancy(view, request, now);
+    /* The history receives an expiry only when the lease is ended in the background. */
+    struct election_event expiry = {
+        .action = ACTION_EXPIRED, .leader = view_leader(view), .token = view->token};
+    bool has_expired = view->has_leader && !view_has_active_lease(view, now);
+    if (has_expired) {
+        expiry.at.us = loop_wall(entry->store->loop).us - mono_sub(now, view->expires);
     }
+    election_history_list_events(&view->history, has_expired ? &expiry : NULL, request);
+    request->info.options = view->options;
+    explain_block(entry, request, now);
     if (request->err == EA_NOT_FOUND && (request->info.n_candidates > 0 || request->info.n_events > 0 ||
                                          election_options_are_set(&view->options))) {
         request->err = EA_OK;

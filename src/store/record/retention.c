@@ -8,8 +8,8 @@
 static bool is_deletable(const struct cas_entry *entry)
 {
     const struct cas_view *view = &entry->view;
-    return entry->store->backend->remove != NULL && !entry->store->options.read_only && view_exists(view) && !view->has_leader &&
-           view->record.invalid == NULL;
+    return entry->store->backend->remove != NULL && !entry->store->options.read_only && view_exists(view) &&
+           !view->has_leader && view->record.invalid == NULL;
 }
 
 struct mono retention_due(const struct cas_entry *entry)

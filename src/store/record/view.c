@@ -289,6 +289,24 @@ static void replay(struct cas_view *view, const struct cas_record *record, int64
     }
 }
 
+/*
+ * A grant can replace a lease whose end was never written. Adds that end to the history, with the time of the
+ * grant. The lease has expired, unless its holder was elected again within the term (T4).
+ */
+static void infer_end(struct cas_view *view, const struct cas_change *lease, const struct cas_change *next)
+{
+    if (lease->holder.n == 0 || next->action != ACTION_ELECTED || next->token == lease->token) {
+        return;
+    }
+    bool resigned =
+        str_eq(lease->holder, next->holder) && (next->at.us - lease->at.us) / 1000 < view->record.term_ms;
+    const struct election_event end = {.at = next->at,
+                                       .action = resigned ? ACTION_RESIGNED : ACTION_EXPIRED,
+                                       .leader = lease->holder,
+                                       .token = (uint64_t)lease->token};
+    election_history_add_event(&view->history, &end);
+}
+
 /* Fills a new view's history with the recent changes that the record contains. */
 static void load_history(struct cas_view *view, const struct cas_record *record)
 {
@@ -297,6 +315,9 @@ static void load_history(struct cas_view *view, const struct cas_record *record)
         const struct cas_change *change = &record->recent[i];
         struct election_event event = {
             .at = change->at, .action = change->action, .token = (uint64_t)change->token};
+        if (i > 0) {
+            infer_end(view, &record->recent[i - 1], change);
+        }
         if (change->holder.n > 0) {
             event.previous = leader;
             leader = change->holder;
