@@ -393,7 +393,10 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
         agent->loops[i] = agent->workers[i].loop;
     }
     if (err == EA_OK) {
-        agent->change_log = change_log_new(agent->loops[0]);
+        /* Only exec has a default level that would hide leader changes. */
+        bool only_own =
+            agent->config->origin[CONFIG_SETTING_log_level] == NULL && agent->config->log_level > LOG_INFO;
+        agent->change_log = change_log_new(agent->loops[0], only_own);
         err = agent_open_tls(agent, error);
     }
     if (err == EA_OK) {

@@ -104,6 +104,7 @@ api_lib = static_library(
     'observe/change_log.c',
     'observe/leader_cache.c',
     'observe/observe.c',
+    'observe/own_changes.c',
     'observe/report.c',
     'observe/snapshot.c',
     'observe/subscribers.c',

@@ -98,8 +98,8 @@ class Command(Program):
         return found
 
     def warnings(self):
-        """The agent's log, except for the stalls that a busy machine causes."""
-        return [line for line in self.log if not line.startswith(("state ", "signal ")) and "event loop stalled" not in line]
+        """The agent's log, except for leader changes and the stalls that a busy machine causes."""
+        return [line for line in self.log if not line.startswith(("state ", "signal ")) and not re.search("event loop stalled|leader changed", line)]
 
     def finish(self):
         self.process.stdin.close()

@@ -4,10 +4,12 @@
 
 #include "api/access/authorize.h"
 #include "api/observe/change.h"
+#include "api/observe/own_changes.h"
 #include "base/log.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/election_map.h"
+#include "jobs/record.h"
 #include "net/stream.h"
 
 #define DELAY_MS           500
@@ -45,6 +47,7 @@ struct change_log {
     struct loop_message message;
     struct loop_timer timer;
     uint64_t seed;
+    bool only_own;
 
     pthread_mutex_t lock; /* Protects the remaining fields. */
     bool closed;
@@ -52,6 +55,7 @@ struct change_log {
     struct list lines; /* Log lines that are not written yet, oldest first. */
     struct list causes;
     size_t n_causes;
+    struct election_map elections; /* The state of own_changes.h. */
     uint64_t omitted;
     struct mono summary_due;
     struct mono total_refilled_at; /* When the token bucket of the total rate limit will be full again. */
@@ -76,6 +80,23 @@ static bool starts_lease(enum election_action action)
 static bool has_budget(struct mono refilled_at, struct mono now, int64_t burst, int64_t interval_us)
 {
     return mono_sub(refilled_at, now) <= (burst - 1) * interval_us;
+}
+
+/* Applies the rate limits to one line, and counts it if it is dropped. Requires the lock. */
+static bool admit(struct change_log *log, const struct election_event *event, struct mono now)
+{
+    uint64_t election = election_hash(event->kind, event->election, log->seed);
+    struct mono *election_refilled_at = &log->election_refilled_at[election % ELECTION_SLOTS];
+    if (has_budget(log->total_refilled_at, now, TOTAL_BURST, TOTAL_INTERVAL_US) &&
+        has_budget(*election_refilled_at, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
+        log->total_refilled_at = mono_add_us(mono_max(log->total_refilled_at, now), TOTAL_INTERVAL_US);
+        *election_refilled_at = mono_add_us(mono_max(*election_refilled_at, now), ELECTION_INTERVAL_US);
+        return true;
+    }
+    if (log->omitted++ == 0) {
+        log->summary_due = mono_add_ms(now, SUMMARY_MS);
+    }
+    return false;
 }
 
 /* --- Causes: the calls that changed a leader. These functions require the lock. --- */
@@ -127,22 +148,28 @@ static bool is_pending(const struct change_log *log, uint64_t key)
 
 /* --- Writing --- */
 
-static void write_line(const struct election_event *event, const struct change_log_cause *cause)
+static void write_line(const struct election_event *event, const struct change_log_cause *cause,
+                       enum election_action previous_end)
 {
     bool starts = starts_lease(event->action);
-    const struct log_field fields[] = {
+    struct log_field fields[10] = {
         LOG_STR("kind", event->kind),
         LOG_STR("election", event->election),
         LOG_TEXT("reason", election_action_name(event->action)),
         LOG_STR("leader", starts ? event->leader : STR("")),
         LOG_STR("previous", starts ? event->previous : event->leader),
         LOG_UINT("token", event->token),
-        LOG_STR("method", cause->method != NULL ? cause->method->name : STR("")),
-        LOG_TEXT("caller", cause->caller),
-        LOG_TEXT("client", cause->client),
     };
-    log_write(LOG_INFO, "election", "leader changed", fields,
-              ARRAY_LENGTH(fields) - (cause->method != NULL ? 0 : 3));
+    size_t n = 6;
+    if (previous_end != ACTION_COUNT) {
+        fields[n++] = LOG_TEXT("previous_reason", election_action_name(previous_end));
+    }
+    if (cause->method != NULL) {
+        fields[n++] = LOG_STR("method", cause->method->name);
+        fields[n++] = LOG_TEXT("caller", cause->caller);
+        fields[n++] = LOG_TEXT("client", cause->client);
+    }
+    log_write(LOG_INFO, "election", "leader changed", fields, n);
 }
 
 /*
@@ -166,9 +193,14 @@ static struct mono write_due(struct change_log *log, struct mono now)
             cause = *found;
             drop_cause(log, found);
         }
-        pthread_mutex_unlock(&log->lock);
-        write_line(&line->event, &cause);
-        pthread_mutex_lock(&log->lock);
+        enum election_action previous_end = ACTION_COUNT;
+        if (!log->only_own || (own_changes_select(&log->elections, &line->event, cause.method != NULL,
+                                                  line->due, &previous_end) &&
+                               admit(log, &line->event, line->due))) {
+            pthread_mutex_unlock(&log->lock);
+            write_line(&line->event, &cause, previous_end);
+            pthread_mutex_lock(&log->lock);
+        }
         at = at->next;
         list_remove(&line->link);
         mem_free(line);
@@ -181,7 +213,8 @@ static struct mono write_due(struct change_log *log, struct mono now)
     }
     pthread_mutex_unlock(&log->lock);
     if (omitted > 0) {
-        log_info("election", "too many leader changes; some were not logged", LOG_UINT("omitted", omitted));
+        log_write(LOG_INFO, "election", "too many leader changes; some were not logged",
+                  &LOG_UINT("omitted", omitted), 1);
     }
     return next;
 }
@@ -223,26 +256,22 @@ static struct change_log_line *line_new(const struct election_event *event, uint
 
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now)
 {
-    if (!log_enabled(LOG_INFO)) {
+    if (!log->only_own && !log_enabled(LOG_INFO)) {
         return;
     }
     uint64_t election = election_hash(event->kind, event->election, log->seed);
-    struct mono *election_refilled_at = &log->election_refilled_at[election % ELECTION_SLOTS];
     bool must_wake = false;
     pthread_mutex_lock(&log->lock);
     if (log->closed) {
         pthread_mutex_unlock(&log->lock);
         return;
     }
-    if (has_budget(log->total_refilled_at, now, TOTAL_BURST, TOTAL_INTERVAL_US) &&
-        has_budget(*election_refilled_at, now, ELECTION_BURST, ELECTION_INTERVAL_US)) {
-        log->total_refilled_at = mono_add_us(mono_max(log->total_refilled_at, now), TOTAL_INTERVAL_US);
-        *election_refilled_at = mono_add_us(mono_max(*election_refilled_at, now), ELECTION_INTERVAL_US);
+    /* With only_own, most events are discarded later, so they must not count against the rate limits. */
+    if (log->only_own || admit(log, event, now)) {
         must_wake = list_is_empty(&log->lines);
         list_insert(&log->lines, &line_new(event, election, now)->link);
-    } else if (log->omitted++ == 0) {
-        log->summary_due = mono_add_ms(now, SUMMARY_MS);
-        must_wake = true;
+    } else {
+        must_wake = log->omitted == 1;
     }
     if (must_wake && !log->posted) {
         log->posted = true;
@@ -251,10 +280,21 @@ void change_log_event(struct change_log *log, const struct election_event *event
     pthread_mutex_unlock(&log->lock);
 }
 
+void change_log_checkpoint(struct change_log *log, const struct election_request *request)
+{
+    struct str text = request->op == OP_SET_CHECKPOINT ? request->checkpoint : request->info.checkpoint;
+    struct job_record record;
+    if (log->only_own && job_record_parse(text, &record)) {
+        pthread_mutex_lock(&log->lock);
+        own_changes_mark_job(&log->elections, request->kind, request->election);
+        pthread_mutex_unlock(&log->lock);
+    }
+}
+
 void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request)
 {
-    if (!log_enabled(LOG_INFO)) {
+    if (!log->only_own && !log_enabled(LOG_INFO)) {
         return;
     }
     struct mono now = loop_now(call->worker->loop);
@@ -285,13 +325,15 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
 
 /* --- Lifecycle --- */
 
-struct change_log *change_log_new(struct loop *loop)
+struct change_log *change_log_new(struct loop *loop, bool only_own)
 {
     struct change_log *log = mem_zalloc(sizeof *log);
     log->loop = loop;
     log->message.deliver = on_message;
     log->timer.fire = on_timer;
     log->seed = rng_next(loop_rng(loop));
+    log->only_own = only_own;
+    election_map_init(&log->elections, log->seed);
     pthread_mutex_init(&log->lock, NULL);
     list_init(&log->lines);
     list_init(&log->causes);
@@ -311,6 +353,8 @@ void change_log_free(struct change_log *log)
 {
     if (log != NULL) {
         trim_causes(log, MONO_NEVER, 0);
+        own_changes_clear(&log->elections);
+        election_map_fini(&log->elections);
         pthread_mutex_destroy(&log->lock);
         mem_free(log);
     }

@@ -13,8 +13,11 @@
 struct api_call;
 struct change_log;
 
-/* The log lines are written on the thread of `loop`. */
-struct change_log *change_log_new(struct loop *loop);
+/*
+ * The log lines are written on the thread of `loop`. With `only_own`, the changes that own_changes.h selects are
+ * logged, whatever the log level.
+ */
+struct change_log *change_log_new(struct loop *loop, bool only_own);
 /*
  * Writes all queued lines and stops logging changes. This function must run on the thread of the log's loop.
  */
@@ -24,6 +27,9 @@ void change_log_free(struct change_log *log);
 
 /* Queues a log line for a leader change. Thread-safe. */
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
+
+/* Reports a checkpoint that a client has read or written, which shows whether the election is a job. Thread-safe. */
+void change_log_checkpoint(struct change_log *log, const struct election_request *request);
 
 /*
  * Records `call` as the cause of a leader change. `request` is the campaign, handover or resignation that

@@ -3,6 +3,7 @@
  * are kept when the leader changes.
  */
 #include "api/codec/pb.h"
+#include "api/observe/change_log.h"
 #include "api/service/control.h"
 #include "api/service/election.h"
 #include "api/service/handlers.h"
@@ -25,6 +26,10 @@ static struct str failure_text(const struct election_request *request)
 static void on_done(struct election_request *request)
 {
     struct api_call *call = request->user;
+    struct change_log *log = call->worker->api->options.change_log;
+    if (request->err == EA_OK && request->op != OP_SET_OPTIONS && log != NULL) {
+        change_log_checkpoint(log, request);
+    }
     if (request->err != EA_OK) {
         call_fail(call, request->err == EA_FULL ? EA_EXHAUSTED : request->err, failure_text(request));
     } else if (request->op == OP_GET_CHECKPOINT) {

@@ -56,8 +56,8 @@ class Replica(Program):
 
     @property
     def agent_log(self):
-        """Omits the stalls that a busy machine causes."""
-        return "".join(line for line in self.log_file.read_text().splitlines(keepends=True) if "event loop stalled" not in line)
+        """Omits leader changes, and the stalls that a busy machine causes."""
+        return "".join(line for line in self.log_file.read_text().splitlines(keepends=True) if not re.search("event loop stalled|leader changed", line))
 
     def get(self):
         """Returns the body of the service's response."""

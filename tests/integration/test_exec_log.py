@@ -1,0 +1,48 @@
+"""The leader changes that the private agent of `election-agent exec` logs."""
+import json
+
+import pytest
+
+from harness.pairs import postgres_for
+from test_exec import ELECTCTL, run, start  # noqa: F401
+
+SHARDS = [f"orders.{i}-of-64" for i in range(64)]
+
+
+def changes(lines):
+    rows = [json.loads(line) for line in list(lines) if "leader changed" in line]
+    return [(row["election"].partition(".")[0], row["reason"], row["leader"], row.get("previous_reason")) for row in rows]
+
+
+def take(command, elections, name):
+    for election in elections:
+        assert json.loads(command.call("POST", f"/election/{election}", {"candidate": name, "term": 15000})[1])["elected"]
+
+
+@pytest.mark.parametrize("store", ["postgres", "redis"])
+def test_agent_logs_its_own_leases_and_why_the_previous_one_ended(request, store, start, clock):  # noqa: F811
+    url = postgres_for(request).url() if store == "postgres" else request.getfixturevalue("redis").url
+    first, second = (start(f"--store={url}", "--log_format=json", env=clock.environment()) for _ in range(2))
+
+    def are_ready():
+        """Also wakes the agents. They have closed the descriptor through which the clock does that."""
+        return all(command.call("GET", "/readyz")[0] == 200 for command in (first, second))
+
+    clock.wait_for(are_ready, "the store")
+    take(first, ["job", *SHARDS], "a")
+    clock.wait_for(lambda: are_ready() and changes(first.log), "the first line")
+    assert (changes(first.log), changes(second.log)) == ([("job", "elected", "a", None)], [])
+    clock.advance(17, each=are_ready)
+    take(second, ["job", *SHARDS], "b")
+    for election in *SHARDS, "job":
+        assert second.call("DELETE", f"/election/{election}", {"leader": "b"})[0] == 200
+    clock.wait_for(lambda: are_ready() and len(changes(second.log)) >= 3, "the resignation")
+    assert changes(second.log) == [("job", "elected", "b", "expired"), ("orders", "elected", "b", "expired"), ("job", "resigned", "", None)]
+    assert sorted(changes(first.log)[1:]) == [("job", "expired", "", None), ("orders", "expired", "", None)]
+
+
+@pytest.mark.parametrize("flags, mode, lines", [([], [], 2), ([], ["--once-per=1h"], 0), (["--log_level=warning"], [], 0),
+                                                (["--log_level=info"], ["--once-per=1h"], 2)])
+def test_healthy_jobs_and_an_explicit_level(flags, mode, lines):
+    result = run("--store=memory", "--log_format=json", *flags, "--", ELECTCTL, "run", "job", *mode, "--", "true")
+    assert result.returncode == 0 and len(changes(result.stderr.splitlines())) == lines, result.stderr
