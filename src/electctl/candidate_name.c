@@ -12,6 +12,8 @@
  * exits.
  */
 #define LIVE_S 25
+/* Two candidates that were seen within this time are taken to run side by side. */
+#define CONCURRENT_US 1000000
 
 struct str candidate_name_stem(const char *candidate)
 {
@@ -71,6 +73,25 @@ static bool has_active_match(const json_t *info, const char *name, struct wall n
     return false;
 }
 
+/*
+ * True if another process of the same name was seen later. After a restart, the previous process stays listed
+ * as live, but it was last seen before its replacement started.
+ */
+static bool is_superseded(const json_t *info, const json_t *candidate, const char *name)
+{
+    struct wall seen = object_time(candidate, "last_seen");
+    size_t i;
+    json_t *other;
+    json_array_foreach(json_object_get(info, "candidates"), i, other)
+    {
+        if (candidate_name_matches(object_text(other, "name"), name) && !is_former_leader(info, other) &&
+            object_time(other, "last_seen").us > seen.us + CONCURRENT_US) {
+            return seen.us != 0;
+        }
+    }
+    return false;
+}
+
 static void add_name(struct buf *list, const char *name)
 {
     buf_add_str(list, list->n > 0 ? STR(", ") : STR(""));
@@ -91,7 +112,8 @@ const char *candidate_name_resolve(const json_t *info, const char *name, struct 
     json_array_foreach(json_object_get(info, "candidates"), i, candidate)
     {
         exact = exact || strcmp(object_text(candidate, "name"), name) == 0;
-        if (skips_former_leaders && is_former_leader(info, candidate)) {
+        if (skips_former_leaders &&
+            (is_former_leader(info, candidate) || is_superseded(info, candidate, name))) {
             continue;
         }
         if (is_live(candidate, now) && candidate_name_matches(object_text(candidate, "name"), name)) {

@@ -7,6 +7,17 @@
 
 #include "electctl/output.h"
 #include "electctl/session.h"
+#include "electctl/standby.h"
+#include "electctl/target.h"
+
+struct control_options {
+    char *name;
+};
+
+const struct option options_control[] = {OPTION(TEXT, struct control_options, name, 0, "name", "NAME",
+                                                "election-agent", "With --store, the agents' name (EA_NAME)",
+                                                .high = 128),
+                                         OPTION_END(struct control_options)};
 
 static void print_status(const struct ctl_response *response)
 {
@@ -26,6 +37,7 @@ static void print_status(const struct ctl_response *response)
         output_table_add(&table, STYLE_FAINT, "store ID");
         output_table_add(&table, STYLE_PLAIN, store_id);
     }
+    standby_add_rows(&table, response);
     output_table_print(&table, stdout);
 }
 
@@ -39,8 +51,78 @@ static int finish_status(struct ctl_session *session, enum outcome outcome)
     return session_close(session, outcome);
 }
 
+/* --- the stored state, with --store --- */
+
+static bool selects_stored_state(const struct invocation *invocation)
+{
+    return target_is_store(invocation) || invocation->options[OPTIONS_COMMAND].given != 0;
+}
+
+static enum err check_stored_state(const struct invocation *invocation, struct error *error)
+{
+    const struct control_options *options = invocation->command_options;
+    char *const *args = invocation->args;
+    if (!target_is_store(invocation)) {
+        return error_set(error, EA_CONFIG, "--name: requires --store; an agent uses its own name");
+    }
+    if (invocation->n_args > 0 && strcmp(args[0], "active") != 0 && strcmp(args[0], "standby") != 0) {
+        return error_set(error, EA_CONFIG, "state: must be active or standby");
+    }
+    if (invocation->n_args > 1 && strcmp(args[1], "normal") != 0) {
+        return error_set(error, EA_CONFIG, "mode: must be normal or omitted; zones are not supported");
+    }
+    return name_check("--name", str_of(options->name), error);
+}
+
+static void read_stored_state(struct ctl_session *session, const char *name)
+{
+    char id[STORE_ID_BYTES];
+    (void)direct_store_id(session->direct, id);
+    direct_list_standby(session->direct, &session->response);
+    const json_t *names = json_object_get(session->response.json, "standby");
+    const char *state = "active";
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        if (strcmp(json_string_value(json_array_get(names, i)), name) == 0) {
+            state = "standby";
+        }
+    }
+    if (names != NULL) {
+        (void)json_object_update_new(session->response.json, json_pack("{s:s,s:s,s:s}", "state", state,
+                                                                       "mode", "normal", "store_id", id));
+    }
+}
+
+/* Stores the state in the first argument, if there is one, and prints the stored state. */
+static int run_on_store(const struct invocation *invocation)
+{
+    const struct control_options *options = invocation->command_options;
+    const char *state = invocation->args[0];
+    struct ctl_session session;
+    struct error error;
+    if (check_stored_state(invocation, &error) != EA_OK) {
+        return command_fail(&error);
+    }
+    session_open_for(&session, invocation, 0, state != NULL ? DIRECT_CHANGE : DIRECT_READ);
+    if (session.direct != NULL && state != NULL) {
+        direct_set_standby(session.direct, options->name, state, &session.response);
+    }
+    if (session.direct != NULL && session.response.result == EA_OK) {
+        read_stored_state(&session, options->name);
+        if (direct_is_missing(session.direct)) {
+            return session_close(
+                &session, output_error(EA_NOT_FOUND, STR("store not found"), invocation->global->output));
+        }
+    }
+    return finish_status(&session, output_failure(&session.response, invocation->global->output));
+}
+
+/* --- control status and set-status --- */
+
 int command_status(const struct invocation *invocation)
 {
+    if (selects_stored_state(invocation)) {
+        return run_on_store(invocation);
+    }
     struct ctl_session session;
     session_open(&session, invocation, 0);
     return finish_status(&session, session_send(&session, "GET", "/status", NULL));
@@ -48,6 +130,9 @@ int command_status(const struct invocation *invocation)
 
 int command_set_status(const struct invocation *invocation)
 {
+    if (selects_stored_state(invocation)) {
+        return run_on_store(invocation);
+    }
     struct ctl_session session;
     session_open(&session, invocation, 0);
     json_t *body = json_pack("{s:s,s:s}", "state", invocation->args[0], "mode",

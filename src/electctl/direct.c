@@ -1,16 +1,14 @@
 #include "electctl/direct.h"
 
-#include <inttypes.h>
-
+#include "base/hlc.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "client/settings.h"
-#include "core/checkpoint_page.h"
-#include "core/lease.h"
 #include "core/peer_message.h"
+#include "electctl/direct_json.h"
 #include "electctl/output.h"
+#include "electctl/standby.h"
 #include "electctl/target.h"
-#include "jobs/record.h"
 
 #define CONNECT_MS      5000
 #define CONNECT_POLL_MS 2
@@ -30,96 +28,14 @@ struct direct {
     struct election_request request; /* the last request; its strings are invalid once it has completed */
     struct ctl_response *response;
     bool done;
+    bool needs_tables;
+    bool has_found_data; /* a Redis store of an earlier release has data, but no store ID */
+    bool has_reported_missing;
+    json_t *standby_states; /* during direct_list_standby() */
+    struct direct_observer *observer;
 };
 
-/* --- converting results to the agent's JSON --- */
-
-static void set_text(json_t *object, const char *key, struct str text)
-{
-    (void)json_object_set_new(object, key, output_json_string(text));
-}
-
-static void set_time(json_t *object, const char *key, struct wall at)
-{
-    (void)json_object_set_new(object, key, output_json_time(at));
-}
-
-static json_t *new_leader(struct str name, uint64_t token)
-{
-    return json_pack("{s:o,s:o}", "leader", output_json_string(name), "token",
-                     json_sprintf("%" PRIu64, token));
-}
-
-static void add_info(json_t *out, const struct election_request *request)
-{
-    const struct election_info *info = &request->info;
-    json_t *candidates = json_array();
-    json_t *events = json_array();
-    for (size_t i = 0; i < info->n_candidates; i++) {
-        const struct election_candidate *from = &info->candidates[i];
-        json_t *to = json_pack("{s:o,s:i,s:b}", "name", output_json_string(from->name), "priority",
-                               from->priority, "leading", from->leading);
-        set_time(to, "last_seen", from->last_seen);
-        (void)json_array_append_new(candidates, to);
-    }
-    for (size_t i = 0; i < info->n_events; i++) {
-        const struct election_event *from = &info->events[i];
-        json_t *to = new_leader(from->leader, from->token);
-        set_time(to, "at", from->at);
-        set_text(to, "action", str_of(election_action_name(from->action)));
-        set_text(to, "previous", from->previous);
-        (void)json_array_append_new(events, to);
-    }
-    set_text(out, "kind", request->kind);
-    set_text(out, "election", request->election);
-    set_time(out, "elected_at", request->lease.elected_at);
-    set_time(out, "renewed_at", request->lease.renewed_at);
-    (void)json_object_update_new(
-        out, json_pack("{s:i,s:o,s:o,s:i,s:i,s:i}", "term", request->lease.term_ms, "candidates", candidates,
-                       "events", events, "fail_back_delay", info->options.fail_back_delay_ms, "min_tenure",
-                       info->options.min_tenure_ms, "lock_delay", info->options.lock_delay_ms));
-}
-
-static json_t *new_job(const struct election_leader *row, const struct job_record *record, struct wall now)
-{
-    const struct job_attempt *from = &record->attempt;
-    json_t *success = json_object();
-    json_t *attempt = json_object();
-    json_t *job = json_object();
-    set_time(success, "at", record->success.finished);
-    set_text(success, "host", str_of(record->success.host));
-    set_time(attempt, "at", from->started);
-    set_text(attempt, "result", str_of(job_result_name(job_attempt_result(record, row->leader.n > 0, now))));
-    set_text(attempt, "host", str_of(from->host));
-    (void)json_object_update_new(attempt,
-                                 json_pack("{s:I,s:I,s:i}", "duration", (json_int_t)from->duration_ms,
-                                           "attempts", (json_int_t)from->number, "status", from->status));
-    set_text(job, "kind", row->kind);
-    set_text(job, "election", row->election);
-    set_text(job, "state", str_of(job_state_name(job_state(record, row->leader.n > 0, now))));
-    set_text(job, "leader", row->leader);
-    set_text(job, "schedule", str_of(record->schedule));
-    set_time(job, "due_at", record->due);
-    (void)json_object_update_new(job,
-                                 json_pack("{s:o,s:o}", "last_success", success, "last_attempt", attempt));
-    return job;
-}
-
-static json_t *new_jobs(const struct election_request *request, struct wall now)
-{
-    const struct election_list *list = &request->list;
-    struct job_record record;
-    json_t *jobs = json_array();
-    for (size_t i = 0; i < list->n; i++) {
-        if (job_record_parse(list->leaders[i].checkpoint, &record) && !record.forgotten) {
-            (void)json_array_append_new(jobs, new_job(&list->leaders[i], &record, now));
-        }
-    }
-    json_t *out = json_pack("{s:o}", "jobs", jobs);
-    set_text(out, "next_page_token",
-             list->more ? checkpoint_page_cursor(&list->leaders[list->n - 1], request->arena) : STR(""));
-    return out;
-}
+/* --- results --- */
 
 static void fail(struct direct *direct, enum err err, const char *reason)
 {
@@ -130,47 +46,40 @@ static void fail(struct direct *direct, enum err err, const char *reason)
     direct->response->json = output_json_error(err, str_of(text));
 }
 
+static void fail_unavailable(struct direct *direct, const char *cause)
+{
+    char reason[ELECTION_TEXT_BYTES];
+    (void)snprintf(reason, sizeof reason, "store unavailable: %s", cause);
+    fail(direct, direct->status.permanent ? EA_INVALID : EA_UNAVAILABLE, reason);
+}
+
+static const char *missing_message(enum election_op op)
+{
+    return op == OP_RESIGN
+               ? "cannot resign: the candidate is not the leader, or the fencing token does not match"
+           : op == OP_INFO ? "election not found"
+                           : "the election has no leader";
+}
+
 static void on_done(struct election_request *request)
 {
     struct direct *direct = request->user;
-    const struct election_lease *lease = &request->lease;
     direct->done = true;
     loop_stop(direct->loop);
     bool is_explained = request->op == OP_INFO && request->blocked != BLOCK_NONE;
     if (request->err != EA_OK && !is_explained) {
         fail(
             direct, request->err,
-            request->err == EA_NOT_FOUND ? "the election has no leader"
+            request->err == EA_NOT_FOUND ? missing_message(request->op)
             : request->reason.n > 0
                 ? arena_format(request->arena, "%s: %.*s", err_text(request->err), STR_ARG(request->reason)).p
                 : err_text(request->err));
         return;
     }
     response_fini(direct->response);
-    if (request->op == OP_LIST_CHECKPOINTS) {
-        direct->response->json = new_jobs(request, loop_wall(direct->loop));
-        return;
-    }
-    json_t *out = new_leader(lease->leader, lease->token);
-    if (request->blocked != BLOCK_NONE) {
-        set_text(out, "blocked", str_of(election_block_name(request->blocked)));
-        (void)json_object_set_new(
-            out, "blocked_for", json_integer(lease_left_ms(request->blocked_until, loop_now(direct->loop))));
-    }
-    if (request->op == OP_CAMPAIGN) {
-        (void)json_object_set_new(out, "elected", json_boolean(request->elected));
-    }
-    (void)json_object_set_new(out, "expires_in",
-                              json_integer(lease_left_ms(lease->expires, loop_now(direct->loop))));
-    if (lease->metadata.n > 0) {
-        set_text(out, "metadata", lease->metadata);
-    }
-    if (request->op == OP_INFO) {
-        add_info(out, request);
-    } else if (request->op == OP_GET_CHECKPOINT) {
-        set_text(out, "value", request->info.checkpoint);
-    }
-    direct->response->json = out;
+    direct->response->json = direct_json_result(request, loop_now(direct->loop), loop_wall(direct->loop));
+    direct->has_found_data =
+        direct->has_found_data || !election_op_is_paged(request->op) || request->list.n > 0;
 }
 
 /* --- requests --- */
@@ -250,10 +159,12 @@ static void drain(struct direct *direct, const struct election_request *handover
                                               .by_handover = true};
     bool conditional = handover->from.n > 0 || handover->token != 0;
     enum err err = submit(direct, &campaign, OP_INFO);
+    if (direct->request.blocked == BLOCK_HOLD_OFF) {
+        fail(direct, EA_UNAVAILABLE,
+             "handover rejected: the election is in its hold-off; see electctl elect info");
+        return;
+    }
     if (err != EA_OK && err != EA_NOT_FOUND) {
-        if (direct->request.blocked == BLOCK_HOLD_OFF) {
-            fail(direct, err, "handover rejected: the election is in its hold-off; see electctl elect info");
-        }
         return;
     }
     if ((handover->from.n > 0 && !is_leader(direct, handover->from)) ||
@@ -310,17 +221,51 @@ static enum err check_handover(const struct election_request *request, struct er
     return err;
 }
 
+static enum err check_request(const struct election_request *request, struct error *error)
+{
+    if (request->token >= HLC_LIMIT) {
+        return error_set(error, EA_INVALID, "token: must be below 2^53");
+    }
+    switch (request->op) {
+    case OP_HANDOVER:
+        return check_handover(request, error);
+    case OP_RESIGN:
+        return name_check("leader", request->candidate, error);
+    case OP_LIST:
+        return name_check_kind(request->kind, error);
+    default:
+        return EA_OK;
+    }
+}
+
+bool direct_is_missing(const struct direct *direct)
+{
+    return direct->status.state == STORE_UP && direct->status.reason[0] != '\0' && !direct->has_found_data;
+}
+
+/* Returns false and sets the response if the store is unavailable, or if it must exist and does not. */
+static bool check_store(struct direct *direct, bool must_exist)
+{
+    if (direct->status.state != STORE_UP) {
+        fail_unavailable(direct, direct->status.reason);
+        return false;
+    }
+    if (must_exist && direct_is_missing(direct)) {
+        fail(direct, EA_NOT_FOUND, "store not found");
+        return false;
+    }
+    return true;
+}
+
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct agent_request_fields *fields, struct ctl_response *response)
 {
     struct error error;
     direct->response = response;
-    if (request->op == OP_HANDOVER && check_handover(request, &error) != EA_OK) {
+    if (check_request(request, &error) != EA_OK) {
         fail(direct, EA_INVALID, error.text);
-    } else if (direct->status.state != STORE_UP) {
-        char reason[ELECTION_TEXT_BYTES];
-        (void)snprintf(reason, sizeof reason, "store unavailable: %s", direct->status.reason);
-        fail(direct, direct->status.permanent ? EA_INVALID : EA_UNAVAILABLE, reason);
+    } else if (!check_store(direct, direct->needs_tables)) {
+        return;
     } else if (request->op == OP_HANDOVER && fields->drain_ms > 0) {
         drain(direct, request, fields->drain_ms);
     } else if (submit(direct, request, request->op) == EA_OK && request->op == OP_HANDOVER) {
@@ -328,57 +273,179 @@ void direct_election(struct direct *direct, const struct election_request *reque
     }
 }
 
+/* --- the standby state --- */
+
+static void on_standby_row(void *user, struct str name, struct str text, uint64_t version)
+{
+    struct direct *direct = user;
+    direct->has_found_data = true;
+    standby_record(direct->standby_states, name, text, version);
+}
+
+static void on_standby_done(struct standby_state_request *request)
+{
+    struct direct *direct = request->user;
+    direct->done = true;
+    loop_stop(direct->loop);
+}
+
+static bool sync_standby_state(struct direct *direct, struct standby_state_request *request)
+{
+    if (!check_store(direct, request->write)) {
+        return false;
+    }
+    request->done = on_standby_done;
+    request->user = direct;
+    direct->done = false;
+    store_sync_standby_state(direct->store, request);
+    while (!direct->done) {
+        run_for(direct->loop, REQUEST_MS);
+    }
+    response_fini(direct->response);
+    if (request->err != EA_OK) {
+        fail_unavailable(direct, request->reason);
+    }
+    return request->err == EA_OK;
+}
+
+void direct_list_standby(struct direct *direct, struct ctl_response *response)
+{
+    direct->response = response;
+    direct->standby_states = json_object();
+    if (sync_standby_state(direct, &(struct standby_state_request){.row = on_standby_row})) {
+        response->json = json_pack("{s:o}", "standby", standby_names(direct->standby_states));
+    }
+    json_decref(direct->standby_states);
+}
+
+void direct_set_standby(struct direct *direct, const char *name, const char *state,
+                        struct ctl_response *response)
+{
+    struct standby_state_request request = {.name = name};
+    direct->response = response;
+    /* On Redis, the write must have a higher version than the stored state, even if this host's clock is behind. */
+    if (sync_standby_state(direct, &request)) {
+        direct->has_found_data = direct->has_found_data || request.text[0] != '\0';
+        request.write = true;
+        (void)snprintf(request.text, sizeof request.text, "%s", state);
+        (void)sync_standby_state(direct, &request);
+    }
+}
+
+/* --- events --- */
+
+static void on_event(void *user, unsigned worker, const struct election_event *event)
+{
+    const struct direct *direct = user;
+    if (direct->observer != NULL) {
+        direct->observer->on_event(direct->observer, event);
+    }
+}
+
+static void on_lagged(void *user, struct str kind, struct str election)
+{
+    const struct direct *direct = user;
+    if (direct->observer != NULL) {
+        direct->observer->on_lagged(direct->observer, kind, election);
+    }
+}
+
+void direct_observe(struct direct *direct, struct direct_observer *observer)
+{
+    direct->observer = observer;
+    if (observer != NULL) {
+        store_subscribe(direct->store, STORE_EVENTS | STORE_MESSAGES);
+    }
+}
+
+bool direct_wait(struct direct *direct, int64_t ms)
+{
+    run_for(direct->loop, ms);
+    store_status(direct->store, &direct->status);
+    return direct->status.state == STORE_UP;
+}
+
 /* --- opening and closing --- */
+
+/* Waits briefly until the store has reported its ID, or that it does not exist. */
+static void wait_for_id(struct direct *direct)
+{
+    struct mono deadline = mono_add_ms(loop_refresh(direct->loop), STORE_ID_MS);
+    while (direct->status.state == STORE_UP && direct->status.id[0] == '\0' &&
+           direct->status.reason[0] == '\0' && mono_before(loop_now(direct->loop), deadline)) {
+        (void)direct_wait(direct, CONNECT_POLL_MS);
+    }
+}
+
+static enum err connect_store(struct direct *direct, bool read_only, struct error *error)
+{
+    const struct store_options options = {.workers = &direct->loop,
+                                          .n_workers = 1,
+                                          .clock = &clock_system,
+                                          .max_term_ms = TERM_MAX_MS,
+                                          .read_only = read_only,
+                                          .on_event = on_event,
+                                          .on_lagged = on_lagged,
+                                          .user = direct};
+    enum err err = drivers_open(&direct->store, &direct->settings, options, error);
+    struct mono deadline = mono_add_ms(loop_refresh(direct->loop), CONNECT_MS);
+    while (err == EA_OK && !direct_wait(direct, CONNECT_POLL_MS) && !direct->status.permanent &&
+           mono_before(loop_now(direct->loop), deadline)) {
+    }
+    return err;
+}
 
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access, struct error *error)
 {
     struct direct *direct = mem_zalloc(sizeof *direct);
+    struct election_config scope = *config;
     direct->invocation = invocation;
-    log_set_level(LOG_ERROR); /* each request reports its own failure, so hide warnings */
-    enum err err = settings_load(&direct->settings, config, error);
+    log_set_level(LOG_ERROR);        /* each request reports its own failure, so hide warnings */
+    if (access == DIRECT_READ_ALL) { /* the arguments name no election, and the kind can be "*" */
+        scope.project = "electctl";
+        scope.kind = KIND_DEFAULT;
+    }
+    enum err err = settings_load(&direct->settings, &scope, error);
     if (err == EA_OK) {
         err = loop_new(&direct->loop, &(struct loop_options){0}, error);
     }
     if (err == EA_OK) {
-        struct store_options options = {.workers = &direct->loop,
-                                        .n_workers = 1,
-                                        .clock = &clock_system,
-                                        .max_term_ms = TERM_MAX_MS,
-                                        .read_only = access != DIRECT_WRITE};
         direct->settings.redis.other_prefix = NULL;
         if (access == DIRECT_READ_ALL) {
             direct->settings.postgres.election = STR("");
         }
-        err = drivers_open(&direct->store, &direct->settings, options, error);
+        err = connect_store(direct, access != DIRECT_WRITE, error);
+    }
+    if (err == EA_OK && direct->settings.driver != &store_postgres_ops) {
+        wait_for_id(direct);
+    } else if (err == EA_OK && access == DIRECT_CHANGE) {
+        direct->needs_tables = true;
+        if (direct->status.state == STORE_UP && !direct_is_missing(direct)) {
+            store_close(direct->store);
+            direct->store = NULL;
+            err = connect_store(direct, false, error);
+        }
     }
     if (err != EA_OK) {
         direct_close(direct);
         return err;
     }
-    struct mono deadline = mono_add_ms(loop_refresh(direct->loop), CONNECT_MS);
-    do {
-        run_for(direct->loop, CONNECT_POLL_MS);
-        store_status(direct->store, &direct->status);
-    } while (direct->status.state != STORE_UP && !direct->status.permanent &&
-             mono_before(loop_now(direct->loop), deadline));
-    if (direct->status.state == STORE_UP && direct->status.reason[0] != '\0') {
-        char text[ELECTION_TEXT_BYTES];
-        target_translate(invocation, text, sizeof text, direct->status.reason);
-        (void)fprintf(stderr, "electctl: %s\n", text);
-    }
     *out = direct;
     return EA_OK;
 }
 
+void direct_warn_if_missing(struct direct *direct)
+{
+    if (direct_is_missing(direct) && !direct->has_reported_missing) {
+        (void)fprintf(stderr, "electctl: %s\n", direct->status.reason);
+    }
+    direct->has_reported_missing = true;
+}
+
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES])
 {
-    struct mono deadline = mono_add_ms(loop_refresh(direct->loop), STORE_ID_MS);
-    while (direct->status.state == STORE_UP && direct->status.id[0] == '\0' &&
-           mono_before(loop_now(direct->loop), deadline)) {
-        run_for(direct->loop, CONNECT_POLL_MS);
-        store_status(direct->store, &direct->status);
-    }
+    wait_for_id(direct);
     memcpy(out, direct->status.id, STORE_ID_BYTES);
     return direct->status.state == STORE_UP;
 }

@@ -13,6 +13,7 @@ struct direct;
 /* How a command uses the store. Only DIRECT_WRITE initializes a store that is still empty. */
 enum direct_access {
     DIRECT_WRITE,
+    DIRECT_CHANGE, /* writes to an existing store */
     DIRECT_READ,
     DIRECT_READ_ALL /* reads any number of elections; DIRECT_READ reads only one */
 };
@@ -26,6 +27,11 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
                      struct error *error) EA_MUST_CHECK;
 void direct_close(struct direct *direct);
 
+/* True if nothing is stored at this URL and key prefix. Call it after the requests, which can disprove that. */
+bool direct_is_missing(const struct direct *direct);
+/* Explains a missing store on standard error, at most once. */
+void direct_warn_if_missing(struct direct *direct);
+
 /* Waits briefly for the store's ID. Returns false if the store is unavailable. The ID is empty if the store has none yet. */
 bool direct_store_id(struct direct *direct, char out[STORE_ID_BYTES]);
 
@@ -34,8 +40,24 @@ void direct_server_ids(struct direct *direct, uint64_t out[STORE_SERVERS_MAX]);
 
 /*
  * Executes an election request directly on the store. This is the counterpart of request_election(), which
- * sends the request to an agent. All members of `fields` except drain_ms are ignored. OP_LIST_CHECKPOINTS
- * returns a page in the format of the ListJobs API.
+ * sends the request to an agent. All members of `fields` except drain_ms are ignored.
  */
 void direct_election(struct direct *direct, const struct election_request *request,
                      const struct agent_request_fields *fields, struct ctl_response *response);
+
+/* The response is {"standby": [NAME, ...]}, with the agent names whose stored state is standby. */
+void direct_list_standby(struct direct *direct, struct ctl_response *response);
+/* Stores "active" or "standby" for the agents with this name. */
+void direct_set_standby(struct direct *direct, const char *name, const char *state,
+                        struct ctl_response *response);
+
+/* The callbacks of struct store_options. They run during requests and direct_wait(). */
+struct direct_observer {
+    void (*on_event)(struct direct_observer *observer, const struct election_event *event);
+    void (*on_lagged)(struct direct_observer *observer, struct str kind, struct str election);
+};
+
+/* Sets the observer, or removes it if NULL. */
+void direct_observe(struct direct *direct, struct direct_observer *observer);
+/* Lets the store work for `ms`, and returns whether it is available. */
+bool direct_wait(struct direct *direct, int64_t ms);

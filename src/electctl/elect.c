@@ -230,7 +230,7 @@ int command_resign(const struct invocation *invocation)
     if (!parse_token("--token", options->token, &request.token)) {
         return OUTCOME_USAGE_ERROR;
     }
-    session_open(&session, invocation, 0);
+    session_open_for(&session, invocation, 0, DIRECT_CHANGE);
     enum outcome outcome = submit_or_report(&session, request);
     if (outcome == OUTCOME_SUCCESS && options->token == NULL) {
         warn_of_overlap("electctl elect step-down stops it first");
@@ -256,8 +256,10 @@ int command_handover(const struct invocation *invocation)
         !parse_token("--token", options->token, &request.token)) {
         return OUTCOME_USAGE_ERROR;
     }
-    session_open(&session, invocation,
-                 options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0);
+    bool expects_leader = options->drain_us > 0 || options->from != NULL || options->token != NULL;
+    session_open_for(&session, invocation,
+                     options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0,
+                     expects_leader ? DIRECT_CHANGE : DIRECT_WRITE);
     (void)session_submit(&session, (struct election_request){.op = OP_INFO});
     /*
      * Give up if the OP_INFO request got no response. An error response is harmless, because OP_INFO is
@@ -317,7 +319,7 @@ int command_step_down(const struct invocation *invocation)
 {
     const struct lease_options *options = invocation->command_options;
     struct ctl_session session;
-    session_open(&session, invocation, options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS);
+    session_open_for(&session, invocation, options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS, DIRECT_CHANGE);
     enum outcome outcome = submit_or_report(&session, (struct election_request){.op = OP_GET});
     if (outcome != OUTCOME_SUCCESS) {
         return session_close(&session, outcome);
@@ -369,28 +371,20 @@ int command_leader(const struct invocation *invocation)
 }
 
 /*
- * Adds the response's leaders to `all`, and sets `path` to the next page. Returns false after the last page.
- * Also returns false if the next page would be the same as this one, which happens behind a cache that
- * ignores the query string.
+ * Adds the response's leaders to `all`, and sets `token` to the next page. Returns false after the last page.
+ * Also returns false if this page repeats the previous one, which happens behind a cache that ignores the query
+ * string.
  */
-static bool collect_page(const struct ctl_session *session, json_t *all, struct buf *path)
+static bool collect_page(const struct ctl_session *session, json_t *all, struct buf *token)
 {
-    struct buf next = BUF_EMPTY;
-    const char *token = response_text(&session->response, "next_page_token");
-    agent_request_path(&next, "elections", str_of(session->kind), STR(""));
-    buf_format(&next, "?page_size=%d", PAGE_SIZE);
-    if (token[0] != '\0') {
-        buf_format(&next, "&page_token=");
-        buf_add_url_component(&next, str_of(token));
+    struct str next = str_of(response_text(&session->response, "next_page_token"));
+    if (next.n > 0 && str_eq(next, buf_str(token))) {
+        return false;
     }
-    buf_add(&next, "", 1);
-    bool is_repeated = token[0] != '\0' && path->p != NULL && str_eq(buf_str(&next), buf_str(path));
-    if (!is_repeated) {
-        (void)json_array_extend(all, json_object_get(session->response.json, "leaders"));
-    }
-    buf_fini(path);
-    *path = next;
-    return token[0] != '\0' && !is_repeated;
+    (void)json_array_extend(all, json_object_get(session->response.json, "leaders"));
+    buf_clear(token);
+    buf_add_str(token, next);
+    return next.n > 0;
 }
 
 static void print_leaders(const json_t *all)
@@ -418,23 +412,22 @@ static void print_leaders(const json_t *all)
 int command_leaders(const struct invocation *invocation)
 {
     struct ctl_session session;
-    struct buf path = BUF_EMPTY;
+    struct buf token = BUF_EMPTY;
     json_t *all = json_array();
     enum outcome outcome;
-    session_open(&session, invocation, 0);
+    session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
     if (invocation->n_args > 0) { /* the argument overrides --kind */
         session.kind = invocation->args[0];
     }
-    (void)collect_page(&session, all, &path);
     do {
-        outcome = session_send(&session, "GET", path.p, NULL);
-    } while (outcome == OUTCOME_SUCCESS && collect_page(&session, all, &path));
+        outcome = session_list_leaders(&session, STR(""), buf_str(&token), PAGE_SIZE);
+    } while (outcome == OUTCOME_SUCCESS && collect_page(&session, all, &token));
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {
         output_json_new(json_pack("{s:s,s:O}", "kind", session.kind, "leaders", all));
     } else if (outcome == OUTCOME_SUCCESS) {
         print_leaders(all);
     }
     json_decref(all);
-    buf_fini(&path);
+    buf_fini(&token);
     return session_close(&session, outcome);
 }

@@ -7,6 +7,7 @@
 #include "electctl/jobs.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
+#include "electctl/standby.h"
 
 /* --- info --- */
 
@@ -108,6 +109,7 @@ static void print_summary(const struct ctl_response *response)
     }
     char blocked[BLOCK_TEXT_BYTES];
     add_text(&table, "blocked by", describe_block(response, blocked));
+    standby_add_rows(&table, response);
     add_text(&table, "metadata", response_text(response, "metadata"));
     add_options(&table, response);
     add_job(&table, response->json);
@@ -156,6 +158,30 @@ static void print_events(const json_t *events)
     output_table_print(&table, stdout);
 }
 
+static void set_vacant(const struct ctl_session *session, struct ctl_response *info)
+{
+    response_fini(info);
+    info->json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election", session->invocation->args[0],
+                           "leader", "");
+}
+
+/*
+ * Adds the names of the agents in standby. Their candidates leave no trace in the store, so this also explains an
+ * election that was not found.
+ */
+static void add_standby(struct ctl_session *session)
+{
+    struct ctl_response listing = {.json = NULL};
+    direct_list_standby(session->direct, &listing);
+    if (json_array_size(json_object_get(listing.json, "standby")) > 0) {
+        if (session->response.result == EA_NOT_FOUND) {
+            set_vacant(session, &session->response);
+        }
+        (void)json_object_update(session->response.json, listing.json);
+    }
+    response_fini(&listing);
+}
+
 /*
  * If the election is a scheduled job, adds the job's record to the response. The store keeps the record
  * longer than the lease and the events. A record can therefore exist even if OP_INFO returned EA_NOT_FOUND.
@@ -178,9 +204,7 @@ static void add_job_record(struct ctl_session *session)
     struct job_record record;
     bool is_job = job_record_parse(str_of(response_text(&session->response, "value")), &record);
     if (is_job && info.result == EA_NOT_FOUND) {
-        response_fini(&info);
-        info.json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election",
-                              session->invocation->args[0], "leader", "");
+        set_vacant(session, &info);
     }
     if (is_job) {
         jobs_add_record(info.json, &record);
@@ -196,6 +220,15 @@ int command_info(const struct invocation *invocation)
     enum err err = session_submit(&session, (struct election_request){.op = OP_INFO});
     if (err == EA_OK || err == EA_NOT_FOUND) {
         add_job_record(&session);
+        if (session.direct != NULL) {
+            add_standby(&session);
+        }
+    }
+    if (session.response.result == EA_NOT_FOUND && invocation->global->output != OUTPUT_JSON) {
+        (void)json_object_set_new(
+            session.response.json, "message",
+            json_string("election not found; check the name and --kind, or use electctl "
+                        "elect shards for a shard group"));
     }
     enum outcome outcome = output_failure(&session.response, invocation->global->output);
     if (outcome == OUTCOME_SUCCESS && invocation->global->output == OUTPUT_JSON) {

@@ -260,6 +260,6 @@ int command_jobs(const struct invocation *invocation)
     struct invocation named = *invocation;
     named.args++;
     named.n_args--;
-    session_open(&session, &named, 0);
+    session_open_for(&session, &named, 0, DIRECT_CHANGE);
     return session_close(&session, forget(&session));
 }

@@ -14,8 +14,8 @@
 
 #define JOBS_PAGE_SIZE 250
 
-static void open_session(struct ctl_session *session, const struct invocation *invocation,
-                         int64_t extra_timeout_ms, enum direct_access access)
+void session_open_for(struct ctl_session *session, const struct invocation *invocation,
+                      int64_t extra_timeout_ms, enum direct_access access)
 {
     struct error error = ERROR_NONE;
     *session = (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind};
@@ -35,12 +35,12 @@ static void open_session(struct ctl_session *session, const struct invocation *i
 
 void session_open(struct ctl_session *session, const struct invocation *invocation, int64_t extra_timeout_ms)
 {
-    open_session(session, invocation, extra_timeout_ms, DIRECT_WRITE);
+    session_open_for(session, invocation, extra_timeout_ms, DIRECT_WRITE);
 }
 
 void session_open_read_only(struct ctl_session *session, const struct invocation *invocation)
 {
-    open_session(session, invocation, 0, DIRECT_READ);
+    session_open_for(session, invocation, 0, DIRECT_READ);
 }
 
 static void read_jobs(struct ctl_session *session, struct str page_token)
@@ -62,7 +62,7 @@ enum err session_open_jobs(struct ctl_session *session, const struct invocation 
 {
     json_t *jobs = json_array();
     char *token = mem_text(STR(""));
-    open_session(session, invocation, 0, DIRECT_READ_ALL);
+    session_open_for(session, invocation, 0, DIRECT_READ_ALL);
     do {
         read_jobs(session, str_of(token));
         const char *next = response_text(&session->response, "next_page_token");
@@ -131,6 +131,7 @@ int session_close(struct ctl_session *session, enum outcome outcome)
     response_fini(&session->response);
     request_close(&session->agent);
     if (session->direct != NULL) {
+        direct_warn_if_missing(session->direct);
         direct_close(session->direct);
     }
     return (int)outcome;
@@ -144,14 +145,54 @@ enum outcome session_send(struct ctl_session *session, const char *method, const
     return output_failure(&session->response, session->invocation->global->output);
 }
 
+enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
+                                  uint32_t page_size)
+{
+    if (session->direct != NULL) {
+        const struct election_request request = {
+            .op = OP_LIST, .kind = str_of(session->kind), .after = page_token, .page_size = page_size};
+        direct_election(session->direct, &request, &session->fields, &session->response);
+        return output_failure(&session->response, session->invocation->global->output);
+    }
+    struct buf path = BUF_EMPTY;
+    agent_request_path(&path, "elections", str_of(session->kind), STR(""));
+    buf_format(&path, "?page_size=%u", page_size);
+    if (prefix.n > 0) {
+        buf_format(&path, "&prefix=");
+        buf_add_url_component(&path, prefix);
+    }
+    if (page_token.n > 0) {
+        buf_format(&path, "&page_token=");
+        buf_add_url_component(&path, page_token);
+    }
+    buf_add(&path, "", 1);
+    enum outcome outcome = session_send(session, "GET", path.p, NULL);
+    buf_fini(&path);
+    return outcome;
+}
+
 enum err session_submit(struct ctl_session *session, struct election_request request)
 {
     request.kind = str_of(session->kind);
-    request.election = str_of(session->invocation->args[0]);
+    if (request.election.n == 0) {
+        request.election = str_of(session->invocation->args[0]);
+    }
     if (session->direct != NULL) {
         direct_election(session->direct, &request, &session->fields, &session->response);
     } else if (session->agent.loop != NULL) {
         request_election(&session->agent, &request, &session->fields, &session->response);
     }
     return session->response.result;
+}
+
+enum outcome session_watch_store(const struct invocation *invocation, struct election_name topic,
+                                 direct_emit *emit, void *user)
+{
+    struct ctl_session session;
+    session_open_for(&session, invocation, 0, topic.election.n > 0 ? DIRECT_READ : DIRECT_READ_ALL);
+    if (session.direct != NULL) {
+        direct_watch(session.direct, topic, emit, user, &session.response);
+    }
+    return (enum outcome)session_close(&session,
+                                       output_failure(&session.response, invocation->global->output));
 }

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "electctl/direct.h"
+#include "electctl/direct_watch.h"
 #include "electctl/output.h"
 
 struct ctl_session {
@@ -22,6 +22,10 @@ struct ctl_session {
  */
 void session_open(struct ctl_session *session, const struct invocation *invocation, int64_t extra_timeout_ms);
 
+/* Like session_open(), with the given access to a store. */
+void session_open_for(struct ctl_session *session, const struct invocation *invocation,
+                      int64_t extra_timeout_ms, enum direct_access access);
+
 /* Like session_open(), for a command that only reads and so must not initialize an empty store. */
 void session_open_read_only(struct ctl_session *session, const struct invocation *invocation);
 
@@ -38,13 +42,20 @@ enum err session_open_jobs(struct ctl_session *session, const struct invocation 
 #define BLOCK_TEXT_BYTES 200
 const char *describe_block(const struct ctl_response *response, char out[BLOCK_TEXT_BYTES]);
 
+/*
+ * Reads a page of ListLeaders, and prints the error if that fails. `prefix` narrows the permission that an agent
+ * requires, and the page can also contain other names. `page_token` must not point into the last response.
+ */
+enum outcome session_list_leaders(struct ctl_session *session, struct str prefix, struct str page_token,
+                                  uint32_t page_size);
+
 /* Sends an HTTP request to the agent, and prints the error if it fails. `body` may be NULL. */
 enum outcome session_send(struct ctl_session *session, const char *method, const char *path,
                           const char *body);
 
 /*
- * Submits a request to the agent or the store, for the election named by the command's first argument. Prints
- * nothing.
+ * Submits a request to the agent or the store, by default for the election named by the command's first
+ * argument. Prints nothing.
  */
 enum err session_submit(struct ctl_session *session, struct election_request request);
 
@@ -53,5 +64,9 @@ enum err session_submit(struct ctl_session *session, struct election_request req
  * auth.bind_candidate has rejected that name, the message states the required role.
  */
 enum outcome session_fail_as(const struct ctl_session *session, const char *candidate);
+
+/* Runs direct_watch() in a session of its own, and prints the error if it fails. */
+enum outcome session_watch_store(const struct invocation *invocation, struct election_name topic,
+                                 direct_emit *emit, void *user);
 
 int session_close(struct ctl_session *session, enum outcome outcome);

@@ -9,7 +9,8 @@
 #include "agent_client/agent_client.h"
 #include "base/mem.h"
 #include "core/shards/plan.h"
-#include "electctl/output.h"
+#include "electctl/session.h"
+#include "electctl/target.h"
 
 #define SNAPSHOT_TIMEOUT_MS 30000
 
@@ -36,7 +37,9 @@ static void finish(struct group_listing *listing, enum outcome outcome)
 {
     listing->is_done = true;
     listing->outcome = outcome;
-    loop_stop(listing->loop);
+    if (listing->loop != NULL) {
+        loop_stop(listing->loop);
+    }
 }
 
 static void fail(struct group_listing *listing, const char *message)
@@ -68,13 +71,9 @@ static void add_lease(struct group_listing *listing, const json_t *event)
     listing->leases[listing->n++] = (struct group_lease){str_from(row.election.p, name.group.n), row};
 }
 
-static void on_event(struct agent_watch *stream, struct str json)
+static bool handle_event(void *user, const json_t *event)
 {
-    struct group_listing *listing = stream->user;
-    if (listing->is_done) {
-        return;
-    }
-    json_t *event = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
+    struct group_listing *listing = user;
     const char *action = object_text(event, "action");
     if (strcmp(action, "leads") == 0) {
         add_lease(listing, event);
@@ -85,7 +84,17 @@ static void on_event(struct agent_watch *stream, struct str json)
     } else if (strcmp(action, "error") == 0) {
         fail(listing, object_text(event, "message"));
     }
-    json_decref(event);
+    return !listing->is_done;
+}
+
+static void on_event(struct agent_watch *stream, struct str json)
+{
+    struct group_listing *listing = stream->user;
+    if (!listing->is_done) {
+        json_t *event = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
+        (void)handle_event(listing, event);
+        json_decref(event);
+    }
 }
 
 static void on_broken(struct agent_watch *stream, const struct http_request *request)
@@ -230,9 +239,13 @@ int shard_groups_list(const struct invocation *invocation)
     struct error error = ERROR_NONE;
     struct group_listing listing = {.invocation = invocation, .timeout = {.fire = on_timeout}};
     arena_init(&listing.arena, NULL, 0);
-    int code = read_snapshot(&listing, &error) != EA_OK ? command_fail(&error)
-               : listing.outcome == OUTCOME_SUCCESS     ? (int)show(&listing)
-                                                        : (int)listing.outcome;
+    if (target_is_store(invocation)) {
+        listing.outcome = session_watch_store(invocation, (struct election_name){STR("*"), STR("")},
+                                              handle_event, &listing);
+    } else if (read_snapshot(&listing, &error) != EA_OK) {
+        listing.outcome = (enum outcome)command_fail(&error);
+    }
+    int code = (int)(listing.outcome == OUTCOME_SUCCESS ? show(&listing) : listing.outcome);
     mem_free(listing.leases);
     arena_fini(&listing.arena);
     return code;

@@ -27,16 +27,9 @@ static enum outcome list_group(struct ctl_session *session, struct str group, js
                                struct arena *arena)
 {
     struct str after = shard_group_next_page(group, STR(""), arena);
+    struct str prefix = arena_format(arena, "%.*s.", STR_ARG(group));
     while (after.n > 0) {
-        struct buf path = BUF_EMPTY;
-        agent_request_path(&path, "elections", str_of(session->kind), STR(""));
-        buf_format(&path, "?prefix=");
-        buf_add_url_component(&path, group);
-        buf_format(&path, ".&page_size=%d&page_token=", PAGE_SIZE);
-        buf_add_url_component(&path, after);
-        buf_add(&path, "", 1);
-        enum outcome outcome = session_send(session, "GET", path.p, NULL);
-        buf_fini(&path);
+        enum outcome outcome = session_list_leaders(session, prefix, after, PAGE_SIZE);
         if (outcome != OUTCOME_SUCCESS) {
             return outcome;
         }
@@ -141,9 +134,8 @@ static struct wall granted_at(struct ctl_session *session, const struct shard_na
     if (session->response.result != EA_OK && session->response.result != EA_NOT_FOUND) {
         return (struct wall){0}; /* an earlier request failed, and hundreds more could time out */
     }
-    const struct election_request request = {
-        .op = OP_INFO, .kind = str_of(session->kind), .election = shard_name_format(shard, arena)};
-    request_election(&session->agent, &request, &session->fields, &session->response);
+    (void)session_submit(
+        session, (struct election_request){.op = OP_INFO, .election = shard_name_format(shard, arena)});
     return object_time(session->response.json, "elected_at");
 }
 
@@ -262,7 +254,7 @@ int command_shards(const struct invocation *invocation)
     struct arena arena;
     json_t *leaders = json_array();
     arena_init(&arena, NULL, 0);
-    session_open_read_only(&session, invocation);
+    session_open_for(&session, invocation, 0, DIRECT_READ_ALL);
     enum outcome outcome = list_group(&session, group, leaders, &arena);
     if (outcome == OUTCOME_SUCCESS) {
         outcome = show(&session, group, leaders, &arena);

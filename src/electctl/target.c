@@ -118,6 +118,12 @@ static void warn_about_url(const char *store)
     }
 }
 
+bool target_is_store(const struct invocation *invocation)
+{
+    enum option_source store = source_of(invocation, uses_alias(invocation) ? "redis" : "store");
+    return store == OPTION_ARGUMENT || store > option_source(&invocation->options[OPTIONS_GLOBAL], "host");
+}
+
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
                        struct error *error)
 {

@@ -26,3 +26,6 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
 
 /* Like command_fail(), but first translates the message with target_translate(). */
 int target_fail(const struct invocation *invocation, const struct error *error);
+
+/* For commands other than `run`: true if target_select() selects the store, or reports a conflict with it. */
+bool target_is_store(const struct invocation *invocation);

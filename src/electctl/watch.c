@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
+#include "electctl/target.h"
 
 struct watch_command {
     const struct invocation *invocation;
@@ -100,10 +101,10 @@ static void report_break(struct watch_command *watch, const char *reason)
     buf_fini(&text);
 }
 
-static void on_event(struct agent_watch *stream, struct str json)
+/* Returns false if the output is closed. */
+static bool handle_event(void *user, const json_t *value)
 {
-    struct watch_command *watch = stream->user;
-    json_t *value = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
+    struct watch_command *watch = user;
     if (strcmp(object_text(value, "action"), "error") == 0) {
         report_break(watch, object_text(value, "message"));
     } else if (watch->broken) {
@@ -116,13 +117,23 @@ static void on_event(struct agent_watch *stream, struct str json)
     } else if (json_is_object(value)) {
         print_event(watch, value);
     }
-    json_decref(value);
     if (fflush(stdout) != 0) {
         if (errno == EPIPE) { /* A closed pipe, as with `| head`, is not an error. */
             clearerr(stdout);
         }
+        return false;
+    }
+    return true;
+}
+
+static void on_event(struct agent_watch *stream, struct str json)
+{
+    struct watch_command *watch = stream->user;
+    json_t *value = json_loadb(json.n > 0 ? json.p : "", json.n, 0, NULL);
+    if (!handle_event(watch, value)) {
         loop_stop(watch->loop);
     }
+    json_decref(value);
 }
 
 static void on_broken(struct agent_watch *stream, const struct http_request *request)
@@ -149,6 +160,10 @@ int command_watch(const struct invocation *invocation)
                                  .raw = on_event,
                                  .broken = on_broken,
                                  .user = &watch};
+    if (target_is_store(invocation)) {
+        return (int)session_watch_store(invocation, (struct election_name){stream.kind, stream.election},
+                                        handle_event, &watch);
+    }
     struct tls_options tls;
     struct agent_client *client;
     if (loop_new(&watch.loop, &(struct loop_options){0}, &error) != EA_OK) {

@@ -44,7 +44,7 @@ struct store_status {
     enum store_state state;
     /*
      * Printable text that explains the state. It is empty while the store is up, except that a store opened
-     * with `read_only` may leave an informational message here.
+     * with `read_only` reports here that it does not exist yet.
      */
     char reason[STORE_REASON_BYTES];
     /*
@@ -73,7 +73,8 @@ struct store_options {
     int64_t max_term_ms; /* The longest term that a request may specify (the setting lease.max_term). */
     /*
      * The caller only reads. A store that does not exist yet is not created, and appears empty until another
-     * process creates it. On PostgreSQL nothing is written, so the SELECT privilege is enough.
+     * process creates it. On PostgreSQL nothing is written, so the SELECT privilege is enough. On Redis, only
+     * the creation of the store ID is omitted.
      */
     bool read_only;
     /*
@@ -116,6 +117,7 @@ struct store_options {
  * 0.
  */
 #define STORE_STANDBY_STATE_BYTES 32
+typedef void standby_state_row(void *user, struct str name, struct str text, uint64_t version);
 struct standby_state_request {
     const char *name; /* EA_NAME. Agents with the same name share one standby state. */
     bool write;
@@ -131,6 +133,11 @@ struct standby_state_request {
     /* The result: EA_OK or EA_UNAVAILABLE. After EA_UNAVAILABLE, a write may or may not have taken effect. */
     enum err err;
     char reason[STORE_REASON_BYTES];
+    /*
+     * Optional, for PostgreSQL and Redis. If set, the request reads the states of all names instead, and passes
+     * each to this function. If a name is reported several times, the highest version is current.
+     */
+    standby_state_row *row;
     void (*done)(struct standby_state_request *standby_state);
     void *user;
 };

@@ -153,6 +153,17 @@ def test_handover_back_ignores_the_name_of_an_earlier_leadership(pair, ending):
         assert leader_of(agent, "job") == leader
 
 
+def test_handover_after_a_restart_selects_the_new_process(pair, clock):
+    agent = pair[0]
+    assert campaign(agent, "job", "web-2", LONG)[1]["elected"]
+    for name in "web-1.aaaaaaaaaaaa", "web-1.bbbbbbbbbbbb":
+        clock.advance(2)
+        assert not campaign(agent, "job", name, LONG)[1]["elected"]
+        eventually(lambda: name in candidates(info(agent)), "the new name")
+    assert Electctl(agent).run("elect", "handover", "job", "web-1", "10m")[::2] == (YES, "")
+    assert leader_of(agent, "job") == "web-1.bbbbbbbbbbbb"
+
+
 def test_former_leader_that_campaigns_again_is_still_ambiguous(agent, clock):
     assert campaign(agent, "job", "web-1.aaaaaaaaaaaa", LONG)[1]["elected"]
     assert Electctl(agent).run("elect", "handover", "job", "web-2", "10m")[0] == YES
@@ -210,7 +221,7 @@ def test_ignored_variable_is_reported_before_the_default_agent_is_used(name, adv
 
 def test_empty_and_unusable_store_variables_are_reported():
     assert "ELECTCTL_STORE and using the agent at localhost:8080: it is empty" in warnings(*RUN, ELECTCTL_STORE="")
-    assert any(line.endswith("elect shards requires an agent; set ELECTCTL_HOST") for line in warnings("elect", "shards", "a/b", ELECTCTL_STORE=SECRET_URL))
+    assert any(line.endswith("elect pods requires an agent; set ELECTCTL_HOST") for line in warnings("elect", "pods", "web", ELECTCTL_STORE=SECRET_URL))
     assert not any("EA_STORE" in line for line in warnings(*RUN, EA_STORE="embedded"))
 
 

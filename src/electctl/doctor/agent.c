@@ -137,6 +137,13 @@ static bool check_metrics(struct agent_check *check, char version[SAMPLE_LABEL_B
         report(check, GRADE_WRONG, "%.0f of %.0f file descriptors in use; raise the limit (ulimit -n)", files,
                files_max);
     }
+    double wait_s = sum_of(&check->response, "election_agent_store_wait_seconds");
+    if (wait_s > 0) {
+        report(
+            check, GRADE_NOTE,
+            "hold-off for about %.0f s more: the store may have lost leases, so new leaders can be delayed",
+            wait_s);
+    }
     bool standby = sum_of(&check->response, "election_agent_standby") > 0;
     if (standby) {
         report(check, GRADE_NOTE,
@@ -155,6 +162,7 @@ struct event_test {
     unsigned n_events;
     bool is_waiting;
     bool has_ended;
+    struct ctl_response response; /* set when the stream has ended */
 };
 
 static void wake_waiter(struct event_test *test)
@@ -179,6 +187,7 @@ static void on_done(struct http_request *request)
 {
     struct event_test *test = request->user;
     test->has_ended = true;
+    response_init(&test->response, request);
     wake_waiter(test);
 }
 
@@ -226,6 +235,10 @@ static bool submit(struct agent_check *check, enum election_op op)
     request_election(&check->agent, &request, &(struct agent_request_fields){0}, &check->response);
     if (op == OP_CAMPAIGN && check->response.status == 403) {
         report_denied(check);
+    } else if (op == OP_CAMPAIGN && check->response.status == 405) {
+        report(check, GRADE_NOTE,
+               "test election skipped: this port is read-only, so campaigns and event delivery were not "
+               "checked");
     } else if (op == OP_CAMPAIGN && check->response.result != EA_OK) {
         report(check, GRADE_WRONG, "test election failed: %s",
                check->response.err != EA_OK ? check->response.error.text
@@ -283,13 +296,16 @@ static void check_event_delivery(struct agent_check *check)
     } else if (test.has_ended && test.events.status == 403) {
         report_denied(check);
     } else if (test.has_ended) {
-        report(check, GRADE_WRONG, "event stream rejected with HTTP %d%s", test.events.status,
-               test.events.status == 401 ? "; check --bearer" : "");
+        const char *cause =
+            test.events.status == 401 ? "check --bearer" : response_text(&test.response, "message");
+        report(check, GRADE_WRONG, "event stream rejected with HTTP %d%s%s", test.events.status,
+               cause[0] != '\0' ? "; " : "", cause);
     } else if (!delivered && (!opened || check->can_elect)) {
         report(check, GRADE_WRONG,
                "no event received within 3 s; if a proxy is in the path, disable response buffering (nginx: "
                "proxy_buffering off, and no proxy_ignore_headers X-Accel-Buffering)");
     }
+    response_fini(&test.response);
 }
 
 /* --- checking and comparing agents --- */

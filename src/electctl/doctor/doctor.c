@@ -11,6 +11,7 @@
 #include "client/settings.h"
 #include "electctl/direct.h"
 #include "electctl/output.h"
+#include "electctl/standby.h"
 #include "electctl/target.h"
 #include "net/loop.h"
 #include "store/redis/doctor/examine.h"
@@ -72,6 +73,12 @@ static void on_finding(void *user, enum redis_grade grade, const char *server, c
     doctor_report(examination->doctor, grade_of[grade], server != NULL ? server : "redis", text);
 }
 
+static void on_redis_standby(void *user, struct str name, struct str text, uint64_t version)
+{
+    const struct redis_check *examination = user;
+    standby_record(examination->doctor->standby_states, name, text, version);
+}
+
 static void on_done(void *user)
 {
     const struct redis_check *examination = user;
@@ -91,6 +98,7 @@ static enum err examine_redis(struct doctor *doctor, const struct election_setti
         .loop = examination.loop,
         .redis = settings->redis,
         .on_finding = on_finding,
+        .on_standby_state = on_redis_standby,
         .done = on_done,
         .user = &examination,
     };
@@ -112,19 +120,39 @@ static void on_postgres_finding(void *user, enum postgres_grade grade, const cha
     doctor_report(user, grade_of[grade], "postgres", text);
 }
 
+static void on_postgres_standby(void *user, struct str name, struct str text, uint64_t version)
+{
+    const struct doctor *doctor = user;
+    standby_record(doctor->standby_states, name, text, version);
+}
+
 /* --- the command --- */
+
+/* Standby is only a note, because it is the normal state of a second site. */
+static void report_standby(struct doctor *doctor)
+{
+    char text[STANDBY_TEXT_BYTES];
+    json_t *names = standby_names(doctor->standby_states);
+    for (size_t i = 0; i < json_array_size(names); i++) {
+        doctor_report(doctor, GRADE_NOTE, "agents", standby_describe(json_array_get(names, i), text));
+    }
+    json_decref(names);
+}
 
 static enum err examine_store(struct doctor *doctor, const struct election_config *config,
                               struct error *error)
 {
     struct election_settings settings;
+    doctor->standby_states = json_object();
     enum err err = settings_load(&settings, config, error);
     if (err == EA_OK && settings.driver == &store_postgres_ops) {
         log_set_level(LOG_ERROR); /* the warnings about the URL become findings */
-        err = postgres_examine(&settings.postgres, on_postgres_finding, doctor, error);
+        err = postgres_examine(&settings.postgres, on_postgres_finding, on_postgres_standby, doctor, error);
     } else if (err == EA_OK) {
         err = examine_redis(doctor, &settings, error);
     }
+    report_standby(doctor);
+    json_decref(doctor->standby_states);
     settings_fini(&settings);
     return err;
 }

@@ -15,6 +15,7 @@ struct doctor {
     json_t *findings;        /* array of {"grade", "about", "text"} objects */
     bool healthy;            /* no finding has GRADE_WRONG */
     bool is_quorum_complete; /* every agent reports all of its store nodes as up */
+    json_t *standby_states;  /* while the store is examined; see standby.h */
     json_t *versions;        /* object whose keys are the agents' versions */
     json_t *store_ids;       /* maps an agent's address to the store ID that it reports */
     json_t *server_ids;      /* maps an agent's address to an object whose keys are its store's server IDs */

@@ -121,7 +121,7 @@ static const char lone_primary_sql[] =
     "  WHERE (patroni OR slot) AND current_setting('synchronous_standby_names') = '' AND NOT EXISTS (SELECT FROM pg_stat_replication)";
 
 /*
- * Checks the size of the records table, the number of checkpoints and the epoch.
+ * Checks the size of the records table, the number of checkpoints, the epoch and the standby states.
  *
  * The table is reported as bloated only at 20 times the size of its rows, plus 16 MB. Even a healthy table
  * takes about three times the size of its rows. It also holds the old row versions that have accumulated
@@ -136,10 +136,12 @@ static const char tables_sql[] =
     "  $r, pg_size_pretty(live), $r) FROM t WHERE total > 16 * 1024 * 1024 + 20 * live"
     " UNION ALL SELECT CASE WHEN kept >= 20000 THEN 'wrong' ELSE 'note' END, format('%s elections have a checkpoint, and agents reject"
     " new elections at 20000; delete the rows of unused ones, or use another key prefix', kept) FROM t WHERE kept >= 16000"
-    " UNION ALL SELECT 'note', format('a crash, failover or restore was detected %s s ago; elections are held off for one term after it',"
+    " UNION ALL SELECT 'note', format('a crash, failover or restore was detected %s s ago; the hold-off after it lasts one term, or store.holdoff if longer',"
     "  " PG_AGE_US("began") " / 1000000) FROM $E e WHERE " PG_EPOCH_IS_VALID " AND began > now() - interval '1 h'"
     " UNION ALL SELECT 'note', 'the database crashed, failed over or was restored; a hold-off begins when the next client connects'"
     "  WHERE NOT EXISTS (SELECT FROM $E e WHERE " PG_EPOCH_IS_VALID ") AND NOT row_security_active($e)"
+    " UNION ALL SELECT 'standby', substr(key, length('" PG_STANDBY_STATE_PREFIX "') + 1) FROM $R"
+    "  WHERE key LIKE '" PG_STANDBY_STATE_PREFIX "%' AND value = 'standby'"
     " UNION ALL SELECT 'term', min(nullif(substring(value FROM '\"term\":([0-9]{1,9}),'), '0')::int)::text FROM $R WHERE key LIKE 'election/%'";
 
 /* The start of another role's transaction is hidden, so its locks may be brief, and get only a note. */
@@ -155,6 +157,7 @@ struct pg_examination {
     struct pg_connection connection;
     struct pg_sql sql;
     postgres_finding *report;
+    standby_state_row *on_standby_state;
     void *user;
 
     /* The next three fields belong to the connection attempt or query in progress. */
@@ -265,6 +268,10 @@ static void handle_findings(struct pg_examination *x, PGresult *const *results, 
         struct str text = pg_field(results[0], row, 1);
         if (str_eq(grade, STR("term"))) {
             (void)!str_to_i64(text, &x->term_ms);
+        } else if (str_eq(grade, STR("standby"))) {
+            struct buf name = BUF_EMPTY;
+            x->on_standby_state(x->user, pg_unescape(text, &name), grade, 1);
+            buf_fini(&name);
         } else {
             x->report(x->user,
                       str_eq(grade, STR("ok"))     ? POSTGRES_OK
@@ -471,10 +478,11 @@ static void examine_url(struct pg_examination *x)
     }
 }
 
-enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
-                          struct error *error)
+enum err postgres_examine(const struct postgres_options *options, postgres_finding *report,
+                          standby_state_row *on_standby_state, void *user, struct error *error)
 {
-    struct pg_examination x = {.report = report, .user = user, .term_ms = DEFAULT_TERM_MS};
+    struct pg_examination x = {
+        .report = report, .on_standby_state = on_standby_state, .user = user, .term_ms = DEFAULT_TERM_MS};
     x.connection = (struct pg_connection){.target = &x.target,
                                           .connect_ms = CONNECT_MS,
                                           .response_ms = RESPONSE_MS,

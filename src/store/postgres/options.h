@@ -37,5 +37,5 @@ typedef void postgres_finding(void *user, enum postgres_grade grade, const char 
  * Checks every host of the URL without writing, and blocks for up to several seconds per host. Returns
  * EA_CONFIG for invalid options.
  */
-enum err postgres_examine(const struct postgres_options *options, postgres_finding *report, void *user,
-                          struct error *error) EA_MUST_CHECK;
+enum err postgres_examine(const struct postgres_options *options, postgres_finding *report,
+                          standby_state_row *on_standby_state, void *user, struct error *error) EA_MUST_CHECK;

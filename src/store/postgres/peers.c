@@ -304,9 +304,39 @@ static void on_standby_state(struct postgres *pg, struct pg_op *op)
     standby_state->done(standby_state);
 }
 
+static void on_standby_states(struct postgres *pg, struct pg_op *op)
+{
+    struct standby_state_request *request = op->user;
+    struct buf name = BUF_EMPTY;
+    for (int row = op->first_row; row < op->first_row + op->n_rows; row++) {
+        struct str key = pg_field(op->rows, row, PG_KEY);
+        if (key.n > op->read_bytes) {
+            request->row(request->user, pg_unescape(str_of(key.p + op->read_bytes), &name),
+                         pg_field(op->rows, row, PG_VALUE), 1);
+        }
+    }
+    buf_fini(&name);
+    request->err = op->outcome == CAS_DONE ? EA_OK : EA_UNAVAILABLE;
+    (void)snprintf(request->reason, sizeof request->reason, "%s", op->reason != NULL ? op->reason : "");
+    request->done(request);
+}
+
+static void list_standby_states(struct postgres *pg, struct standby_state_request *request)
+{
+    struct pg_op *op = pg_op_queue(pg, PG_NO_WRITE, false);
+    buf_add_str(&op->key, STR(PG_STANDBY_STATE_PREFIX "*"));
+    op->read_bytes = op->key.n - 1;
+    op->done = on_standby_states;
+    op->user = request;
+}
+
 void pg_standby_state(struct store *store, struct standby_state_request *standby_state)
 {
     struct postgres *pg = postgres_of(store);
+    if (standby_state->row != NULL) {
+        list_standby_states(pg, standby_state);
+        return;
+    }
     standby_state->poll_ms = STANDBY_STATE_POLL_MS;
     if (!standby_state->write && pg->polled && pg->standby_state.is_current &&
         pg->standby_state.name_hash == str_hash(str_of(standby_state->name), 0)) {

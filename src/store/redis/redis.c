@@ -90,7 +90,7 @@ static bool shard_is_up(struct store *store, unsigned index, struct str kind, st
 static void status(struct store *store, struct store_status *out)
 {
     health_status(redis_of(store), out);
-    redis_store_id_get(redis_of(store), out->id);
+    redis_store_id_get(redis_of(store), out);
 }
 
 static void count(struct store *store, void (*row)(void *arg, struct str kind, uint64_t elections), void *arg)

@@ -17,6 +17,7 @@
 #include "store/redis/doctor/findings.h"
 #include "store/redis/doctor/seeds.h"
 #include "store/redis/doctor/sentinels.h"
+#include "store/redis/metadata/metadata.h"
 #include "store/redis/schema/wire.h"
 #include "store/redis/worker/deployment.h"
 
@@ -76,14 +77,15 @@ enum {
     STEP_PROBE = STEP_TIME + EXAMINE_CLOCK_SAMPLES,
     STEP_LAYOUT,
     STEP_NODE,
+    STEP_STANDBY,
     STEP_MIN_REPLICAS,
     STEP_PAUSE,
     STEP_TIME_AGAIN,
     STEP_COUNT = STEP_TIME_AGAIN + EXAMINE_CLOCK_SAMPLES
 };
 
-static const char *const step_commands[STEP_PAUSE] = {"INFO",    "TIME", "TIME", "TIME",
-                                                      "EVALSHA", "EVAL", "EVAL", "CONFIG GET"};
+static const char *const step_commands[STEP_PAUSE] = {"INFO", "TIME", "TIME",    "TIME",      "EVALSHA",
+                                                      "EVAL", "EVAL", "HGETALL", "CONFIG GET"};
 
 static bool is_cluster(const struct examined_server *server)
 {
@@ -176,6 +178,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
     }
     struct examined_server *server = user;
     struct server_facts *facts = server->facts;
+    const struct redis_examine_options *options = &server->examination->options;
     unsigned step = server->step++;
     if (step == STEP_MIN_REPLICAS) { /* errors are ignored, because many hosted services block CONFIG */
         (void)(value->type == RESP_ARRAY && value->n == 2 &&
@@ -190,6 +193,8 @@ static enum err on_reply(void *user, const struct resp_value *value)
         facts->layout = layout_parse(value->str);
     } else if (step == STEP_NODE) {
         read_node(server, value);
+    } else if (step == STEP_STANDBY && options->on_standby_state != NULL) {
+        redis_standby_states_parse(value, options->on_standby_state, options->user);
     } else if (step > STEP_PAUSE) {
         read_time(server, &facts->later, value);
     } else if (step >= STEP_TIME && step < STEP_PROBE) {
@@ -202,7 +207,7 @@ static enum err on_reply(void *user, const struct resp_value *value)
 static void send_step(struct examined_server *server)
 {
     const struct redis_deployment *deployment = &server->examination->deployment;
-    if (server->step == STEP_LAYOUT && server->slot != 0) { /* both steps read slot 0 */
+    if (server->step == STEP_LAYOUT && server->slot != 0) { /* these steps read slot 0 */
         server->step = STEP_MIN_REPLICAS;
     }
     if (server->step == STEP_MIN_REPLICAS && !server->facts->limits_writes) {
@@ -225,6 +230,10 @@ static void send_step(struct examined_server *server)
         struct wire_node node;
         wire_node_init(&node, server->conn.edition, &server->conn.hello, deployment_slot_tag(deployment, 0));
         (void)wire_write(&wire, &node, &node_read, out);
+    } else if (server->step == STEP_STANDBY) {
+        char key[REDIS_KEY_BYTES_MAX];
+        size_t n = redis_key_write_node(&deployment->keys, deployment_slot_tag(deployment, 0), key);
+        resp_command(out, RESP_ARGV(STR("HGETALL"), str_from(key, n)));
     } else {
         resp_command(out, RESP_ARGV(STR("TIME")));
     }

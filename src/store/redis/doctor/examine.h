@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "net/loop.h"
 #include "store/redis/options.h"
+#include "store/store.h"
 
 struct redis_examination;
 
@@ -24,6 +25,7 @@ struct redis_examine_options {
      * strings are printable, and valid only during the call.
      */
     void (*on_finding)(void *user, enum redis_grade grade, const char *server, const char *text);
+    standby_state_row *on_standby_state; /* optional; called for each state that a server holds */
     /* Called once, after the last finding has been reported. An examination takes a few seconds. */
     void (*done)(void *user);
     void *user;

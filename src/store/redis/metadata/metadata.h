@@ -107,6 +107,9 @@ void redis_register_submit(struct redis_group *group, struct election_request *r
 /* Implements store_sync_standby_state(). */
 void redis_standby_state(struct store *store, struct standby_state_request *request);
 
+/* Reports the standby states in the reply to HGETALL of the node key. */
+void redis_standby_states_parse(const struct resp_value *fields, standby_state_row *row, void *user);
+
 /* The caller frees the result with mem_free(), after the store's connections have closed. */
 struct redis_store_id *redis_store_id_new(struct redis_store *store);
 
@@ -117,5 +120,5 @@ struct redis_store_id *redis_store_id_new(struct redis_store *store);
 void redis_store_id_start(struct redis_store *store);
 void redis_store_id_stop(struct redis_store *store);
 
-/* Copies the ID, which is empty until it is known. Any thread may call this. */
-void redis_store_id_get(struct redis_store *store, char out[STORE_ID_BYTES]);
+/* Adds the ID to `status`, or the reason why a read-only store has none. Any thread may call this. */
+void redis_store_id_get(struct redis_store *store, struct store_status *status);

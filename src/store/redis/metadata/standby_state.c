@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/versioned_field.h"
+#include "store/redis/worker/broadcast.h"
 
 #define FIELD_PREFIX "status "
 #define POLL_MS      1000 /* how often the agent checks whether another agent has changed the state */
@@ -36,9 +37,58 @@ static void on_exchanged(void *user, bool ok)
     request->done(request);
 }
 
+void redis_standby_states_parse(const struct resp_value *fields, standby_state_row *row, void *user)
+{
+    size_t skipped = strlen(FIELD_PREFIX);
+    for (size_t i = 0; fields->type == RESP_ARRAY && i + 1 < fields->n; i += 2) {
+        struct str name = fields->items[i].str;
+        struct str text = fields->items[i + 1].str;
+        struct str digits;
+        uint64_t version;
+        if (str_starts(name, STR(FIELD_PREFIX)) && str_split(&text, ' ', &digits) &&
+            str_to_u64(digits, &version)) {
+            row(user, str_from(name.p + skipped, name.n - skipped), text, version);
+        }
+    }
+}
+
+static void on_node_fields(void *user, const struct resp_value *fields)
+{
+    const struct standby_state_request *request = user;
+    redis_standby_states_parse(fields, request->row, request->user);
+}
+
+static void on_listed(void *user, const char *failure)
+{
+    struct standby_state_request *request = user;
+    request->err = failure == NULL ? EA_OK : EA_UNAVAILABLE;
+    (void)snprintf(request->reason, sizeof request->reason, "%s", failure != NULL ? failure : "");
+    request->done(request);
+}
+
+static void list_states(struct redis_store *store, struct standby_state_request *request)
+{
+    if (!store->workers[0].open) {
+        on_listed(request, "not connected to Redis");
+        return;
+    }
+    char key[REDIS_KEY_BYTES_MAX];
+    size_t n = redis_key_write_node(&store->deployment.keys, deployment_slot_tag(&store->deployment, 0), key);
+    const struct broadcast broadcast = {.group = store->workers[0].groups[0],
+                                        .deadline = MONO_NEVER,
+                                        .reply = on_node_fields,
+                                        .done = on_listed,
+                                        .user = request};
+    broadcast_send(&broadcast, RESP_ARGV(STR("HGETALL"), str_from(key, n)));
+}
+
 void redis_standby_state(struct store *store, struct standby_state_request *request)
 {
     struct redis_store *redis = CONTAINER_OF(store, struct redis_store, store);
+    if (request->row != NULL) {
+        list_states(redis, request);
+        return;
+    }
     if (redis->standby_state == NULL) {
         redis->standby_state = mem_zalloc(sizeof *redis->standby_state);
         redis->standby_state->field =

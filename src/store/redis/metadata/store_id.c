@@ -5,6 +5,7 @@
  * version number is. All processes therefore converge on the oldest ID. If Redis loses its data, a running
  * process restores that ID.
  */
+#include <stdio.h>
 #include <string.h>
 
 #include "base/log.h"
@@ -28,6 +29,7 @@ struct redis_store_id {
     struct loop_timer timer;
     unsigned confirmations;    /* how many consecutive synchronizations have returned the ID in `text` */
     char text[STORE_ID_BYTES]; /* guarded by the store's lock */
+    _Atomic bool is_missing;   /* a read-only store has found no ID */
 };
 
 static void schedule(struct redis_store *store, int64_t ms)
@@ -111,9 +113,10 @@ static void on_exchanged(void *user, bool ok)
         store_id_generate(id->field.text);
         schedule(store, 0);
     } else {
+        id->is_missing = id->field.version == 0;
         publish(store, str_of(id->field.text));
         check_other_prefix(store);
-        schedule(store, id->confirmations == 0 ? RECHECK_MS : REFRESH_MS);
+        schedule(store, id->confirmations == 0 || id->is_missing ? RECHECK_MS : REFRESH_MS);
     }
 }
 
@@ -135,9 +138,15 @@ void redis_store_id_stop(struct redis_store *store)
     loop_timer_stop(store->workers[0].loop, &store->id->timer);
 }
 
-void redis_store_id_get(struct redis_store *store, char out[STORE_ID_BYTES])
+void redis_store_id_get(struct redis_store *store, struct store_status *status)
 {
     uv_mutex_lock(&store->lock);
-    memcpy(out, store->id->text, STORE_ID_BYTES);
+    memcpy(status->id, store->id->text, STORE_ID_BYTES);
     uv_mutex_unlock(&store->lock);
+    if (status->state == STORE_UP && store->id->is_missing) {
+        (void)snprintf(
+            status->reason, sizeof status->reason,
+            "nothing is stored under key prefix \"%.*s\"; use the same URL and key prefix as the application",
+            STR_ARG(store->deployment.keys.prefix));
+    }
 }
