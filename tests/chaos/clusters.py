@@ -210,7 +210,8 @@ class PatroniNode(postgres.Server):
         self.write("patroni.yml", json.dumps({
             "scope": "test", "name": self.member, "restapi": {"listen": api, "connect_address": api}, "etcd3": {"host": f"127.0.0.1:{etcd_port}"},
             "watchdog": {"mode": "off"},
-            "bootstrap": {"dcs": {"synchronous_mode": True, "postgresql": {"use_pg_rewind": True}}, "initdb": ["no-sync", "no-locale"]},
+            "bootstrap": {"dcs": {"synchronous_mode": True, "synchronous_mode_strict": True, "postgresql": {"use_pg_rewind": True}},
+                          "initdb": ["no-sync", "no-locale"]},
             "postgresql": {
                 "listen": address, "connect_address": address, "data_dir": str(self.directory / "data"), "pgpass": str(self.directory / "pgpass"),
                 "bin_dir": os.path.dirname(postgres.program("postgres")), "basebackup": {"checkpoint": "fast"},
@@ -221,6 +222,12 @@ class PatroniNode(postgres.Server):
 
     def start(self):
         return self.serve(" INFO: ", postgres.program("patroni"), "patroni.yml", HOME=self.directory, PATH="/usr/bin:/bin")
+
+    def fail_to_start(self):
+        """Patroni rewrites and reloads the running server's configuration, and then exits because its API port is in use."""
+        done = subprocess.run([*postgres.UNPRIVILEGED, postgres.program("patroni"), "patroni.yml"], cwd=self.directory, capture_output=True, text=True,
+                              env={"HOME": self.directory, "PATH": "/usr/bin:/bin", "PATRONI_RESTAPI_LISTEN": f"127.0.0.1:{self.port}"}, timeout=PATIENCE_S)
+        assert "Address already in use" in done.stderr, done.stderr
 
     def request(self, path, body=None, timeout=3):
         with urllib.request.urlopen(f"http://127.0.0.1:{self.api_port}{path}", body and json.dumps(body).encode(), timeout) as response:
@@ -257,7 +264,9 @@ class PatroniNode(postgres.Server):
 
 
 class Patroni(PostgresCluster):
-    """Two nodes in synchronous mode, reached by a list of hosts, through HAProxy, and through PgBouncer in front of HAProxy."""
+    """Three nodes in strict synchronous mode, reached by a list of hosts, through HAProxy, and through PgBouncer in front of HAProxy.
+
+    Without strict mode, a starting Patroni empties synchronous_standby_names, so a former primary commits until it is demoted."""
 
     def __init__(self, directory, stack):
         super().__init__(stack)
@@ -269,10 +278,10 @@ class Patroni(PostgresCluster):
         self.programs["etcd"] = etcd
         self.primary = self.add("patroni-0", PatroniNode(port)).start()
         poll(lambda: self.primary.has_role("primary"), "Patroni to initialize the cluster")
+        self.nodes = nodes = [self.primary, *(self.add(f"patroni-{i}", PatroniNode(port)).start() for i in (1, 2))]
+        self.wait_until_healthy()
         self.primary.tool("psql", "-Xq", self.primary.url("postgres", "postgres"),
                           stdin=f"CREATE ROLE app LOGIN PASSWORD '{postgres.PASSWORD}'; CREATE DATABASE app OWNER app;")
-        self.standby = self.add("patroni-1", PatroniNode(port)).start()
-        nodes = [self.primary, self.standby]
         # The checks of the haproxy.cfg that Patroni ships.
         haproxy = self.add("haproxy", HAProxy(directory, [
             "timeout check 5s", "option httpchk", "http-check expect status 200", "default-server inter 3s fall 3 rise 2 on-marked-down shutdown-sessions"],
@@ -281,7 +290,9 @@ class Patroni(PostgresCluster):
         self.routes = {"hosts": postgres_url(*(node.port for node in nodes)), **{name: postgres_url(port) for name, port in self.ports.items()}}
 
     def wait_until_healthy(self):
-        poll(lambda: self.primary.has_role("primary") and self.standby.has_role("synchronous"), "a synchronous standby")
+        streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming' AND application_name LIKE 'node-%'"
+        poll(lambda: self.primary.has_role("primary") and self.primary.sql(streaming, "postgres") == "2", "two standbys")
+        self.standby = poll(lambda: next((node for node in self.nodes if node.has_role("synchronous")), None), "a synchronous standby")
 
     def switch_over(self):
         with contextlib.suppress(OSError):  # it responds with 503 if the promotion takes longer than 20 s
@@ -296,7 +307,7 @@ class Patroni(PostgresCluster):
 
     def wait_for_promotion(self):
         poll(lambda: self.standby.has_role("primary"), "Patroni to promote the standby")
-        self.former, self.primary, self.standby = self.primary, self.standby, self.primary
+        self.former, self.primary = self.primary, self.standby
 
     def accepts_writes(self, route):
         return self.writes_to_primary(self.ports.get(route, self.primary.port))
@@ -308,6 +319,8 @@ class Patroni(PostgresCluster):
         for pid in self.frozen[1:]:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGCONT)
+        self.former.fail_to_start()
+        assert not INTERRUPTED.wait(self.term / 2), "interrupted"  # new candidates start meanwhile, and have not seen the new primary
         self.former.start()
 
     def repair(self):
