@@ -117,6 +117,55 @@ static void s03_elected_by_a_handover_that_fails(struct stage *stage)
     EXPECT(stage, stage_stands(stage, A, won->result.token) == 3);
 }
 
+/*
+ * A renewal at agent 1 commits the reservation of a campaign at agent 0, but only on node 0. All other claims are
+ * held. Returns the campaign.
+ */
+static const struct ask *start_competing_claims(struct stage *stage)
+{
+    const struct ask *campaign = stage_campaign(stage, 0, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold_all(stage, 0);
+    (void)stage_extend(stage, 1, A, LONG_MS, 0);
+    stage_run_half(stage);
+    stage_hold(stage, 1, 1);
+    stage_hold(stage, 1, 2);
+    stage_run(stage, 5);
+    EXPECT(stage, node_tenure(stage->sim, 0, 0) != NULL && node_tenure(stage->sim, 1, 0) == NULL);
+    return campaign;
+}
+
+static void s03_higher_token_on_the_fastest_node(struct stage *stage)
+{
+    const struct ask *won = start_competing_claims(stage);
+    stage_release(stage, 0);
+    stage_release(stage, 1);
+    EXPECT(stage, stage_elected(won) && stage_stands(stage, A, won->result.token) == 2);
+    struct question get = stage_question(2, OP_GET, NOBODY);
+    const struct ask *read = stage_put(stage, &get);
+    const struct ask *lost = stage_campaign(stage, 2, B, LONG_MS, 0);
+    stage_run(stage, 50);
+    EXPECT(stage, stage_said(read, EA_OK) && read->result.token == won->result.token);
+    EXPECT(stage, stage_said(lost, EA_OK) && lost->result.token == won->result.token);
+}
+
+static void s03_no_claim_has_a_majority(struct stage *stage)
+{
+    stage_set_lease(stage, 2, B);
+    const struct ask *won = start_competing_claims(stage);
+    for (unsigned node = 0; node < 3; node++) {
+        network_release(stage->sim, 0, node);
+    }
+    for (unsigned i = 0; i < 10; i++) { /* each renewal takes ownership from the campaign */
+        stage_run(stage, 1);
+        (void)stage_extend(stage, 2, A, LONG_MS, 0);
+    }
+    stage_release(stage, 1);
+    stage_delete_lease(stage, 2, B);
+    stage_run(stage, 200);
+    EXPECT(stage, stage_elected(won) && stage_stands(stage, A, won->result.token) == 3);
+}
+
 static void s04_late_extension_elsewhere(struct stage *stage)
 {
     uint64_t token = stage_crown(stage, 0, A, SHORT_MS);
@@ -762,6 +811,8 @@ static const struct scenario scenarios[] = {SCENARIO(s01_slow_undo_hits_the_winn
                                             SCENARIO(s03_handover_from_who_only_stands),
                                             SCENARIO(s03_two_agents_one_name),
                                             SCENARIO(s03_elected_by_a_handover_that_fails),
+                                            SCENARIO(s03_higher_token_on_the_fastest_node),
+                                            SCENARIO(s03_no_claim_has_a_majority),
                                             SCENARIO(s04_late_extension_elsewhere),
                                             SCENARIO(s05_set_on_a_recovering_node),
                                             SCENARIO(s06_five_milliseconds_left),

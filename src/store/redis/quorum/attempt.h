@@ -169,7 +169,7 @@ struct attempt {
      * that lack it.
      */
     bool won;
-    /* true once the attempt has repeated its RENEW or READ round; it gets only one repeat */
+    /* true once the attempt has repeated its RENEW or READ round; a campaign resets it to retry */
     bool repeated_round;
 
     /*

@@ -21,8 +21,6 @@ static const char *const reason_split =
 static const char *const reason_unproven =
     "an earlier lease of this candidate is on a minority of Redis nodes "
     "and may be valid; retry after it expires";
-static const char *const reason_concurrent =
-    "a concurrent request for this candidate is in progress on another agent";
 
 static void fail(struct quorum *q, struct attempt *a, enum err err, const char *reason)
 {
@@ -522,8 +520,10 @@ static void evaluate_renew(struct quorum *q, struct attempt *a, struct attempt_s
         return;
     }
     if (renew_round_saw_newer_owner(q, a)) {
+        /* If both requests gave up, their partial claims would block the election for a term. */
         if (!renew_round_repeat(q, a)) {
-            fail(q, a, EA_UNAVAILABLE, reason_concurrent);
+            a->repeated_round = false;
+            wait_and_retry(q, a);
         }
         return;
     }

@@ -12,6 +12,7 @@
 
 #define STALE_TIMEOUT_DIVISOR 32 /* a reply is stale after redis.operation_timeout divided by this */
 #define STALE_REREADS_MAX     3
+#define SPLIT_REREADS_MAX     3
 
 struct mono leader_expires(const struct quorum *q, const struct attempt *a, const struct attempt_slot *s)
 {
@@ -131,14 +132,24 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
         return LEADER_CONFIRMED;
     }
     /*
+     * A failed claim can leave a higher token on one node for the whole lease. If the fastest nodes keep
+     * disagreeing, only a slower node's reply can decide, and another read would discard it.
+     */
+    bool is_split = max_count + n_uncommitted < q->majority;
+    bool may_be_confirmed = max_count > 0 && max_count + attempt_pending(q, a) >= q->majority;
+    if (is_split && may_be_confirmed && a->rereads >= SPLIT_REREADS_MAX) {
+        *token = 0;
+        return LEADER_PENDING;
+    }
+    /*
      * The result is still open in two cases: the nodes store different tokens and none can have a majority,
      * or an unfinished campaign could have set the lease.
      */
-    if (max_count + n_uncommitted < q->majority || may_be_from_campaign(q, a, s)) {
+    if (is_split || may_be_from_campaign(q, a, s)) {
         return LEADER_UNSETTLED;
     }
     *token = 0;
-    if (max_count > 0 && max_count + attempt_pending(q, a) >= q->majority) {
+    if (may_be_confirmed) {
         return LEADER_PENDING;
     }
     return q->options.has_foreign_agents && n_uncommitted >= q->majority ? LEADER_CONFIRMED
