@@ -130,7 +130,9 @@ static void report_vacancies(struct group *group, const struct shard_plan *plan,
     uint64_t suppressed = 0;
     if (update->reassigned > 0 && log_limit_allow(&group->per_worker->groups->warnings, now, &suppressed)) {
         int shard = update->first_reassigned;
-        log_warning("shards", "shard was not taken by its assignee; offering it to another member",
+        log_warning("shards",
+                    "shard was not taken by its assignee, or is in a hold-off or lock delay; offering it to "
+                    "another member",
                     LOG_STR("kind", group->kind), LOG_STR("group", group->name), LOG_INT("shard", shard),
                     LOG_STR("assignee", plan->slots[plan->shards[shard].assignee].leader),
                     LOG_INT("reassigned", update->reassigned), LOG_UINT("suppressed", suppressed));
