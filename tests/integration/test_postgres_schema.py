@@ -97,6 +97,19 @@ def test_a_typo_or_another_schema_creates_no_second_store(postgres, database):  
     assert schemas(postgres, database) == ["election"]
 
 
+@pytest.mark.parametrize("existing, query, key_prefix", [("election.ela", "", "election.eal"), ("public.ela", "?schema=shop", "ela")], ids=["prefix", "schema"])
+def test_the_creation_of_a_second_store_is_reported(postgres, database, existing, query, key_prefix):  # noqa: F811
+    def warnings(query, key_prefix):
+        done = electctl("run", "--store", postgres.url(database) + query, "--key-prefix", key_prefix, "backup", "--", "true")
+        assert done.returncode == 0, done.stderr
+        return [line for line in done.stderr.splitlines() if "tables created beside another store" in line]
+
+    postgres.sql("CREATE SCHEMA shop; CREATE TABLE medical_records ()", database, "app")
+    assert warnings("", existing) == []
+    (warning,) = warnings(query, key_prefix)
+    assert existing in warning and warnings(query, key_prefix) == []
+
+
 @pytest.mark.parametrize("schema, other, advice", [
     ("election", [], "add the key prefix election.ela"), ("election", ["public.ela"], "add the key prefix election.ela"),
     ("public", ["election.ela"], "move them")], ids=["no prefix", "public", "election"])

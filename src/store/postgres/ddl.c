@@ -18,7 +18,13 @@ static const char lock_sql[] = "SELECT " LOCK(PG_DDL_LOCK) ", " LOCK("'$P_change
 static const char no_conflict_sql[] =
     "SELECT ('another process has created the tables in schema ' || nspname)::int FROM " PG_CONFLICTING_TABLES
     " AND to_regclass($r) IS NULL;";
-static const char is_new_sql[] = "SELECT to_regclass($r) IS NULL;";
+
+/* The second column is the key prefix of another store in this database, preferably one in the same schema. */
+static const char is_new_sql[] =
+    "SELECT to_regclass($r) IS NULL, (SELECT nspname || '.' || left(r.relname, -8)"
+    " FROM pg_class r JOIN pg_namespace n ON n.oid = r.relnamespace"
+    " JOIN pg_class e ON e.relnamespace = n.oid AND e.relname = (left(r.relname, -8) || '_epoch')::name"
+    " WHERE right(r.relname, 8) = '_records' ORDER BY nspname <> $S, r.oid LIMIT 1);";
 /* clang-format on */
 
 void pg_ddl_add(struct postgres *pg, enum pg_message message)
@@ -41,12 +47,21 @@ void pg_ddl_add(struct postgres *pg, enum pg_message message)
 
 void pg_ddl_report_creation(const struct postgres *pg, PGresult *const *results, size_t n)
 {
-    if (pg_is_true(results[n - 1], 0, 0) && !pg_sql_prefix_has_schema(&pg->sql) &&
-        strcmp(pg->sql.schema, "public") == 0) {
+    if (!pg_is_true(results[n - 1], 0, 0)) {
+        return;
+    }
+    struct str existing = pg_field(results[n - 1], 0, 1);
+    if (!pg_sql_prefix_has_schema(&pg->sql) && strcmp(pg->sql.schema, "public") == 0) {
         log_warning("postgres",
                     "tables created in schema public, where migration tools can reject or drop them; "
                     "move them to schema " PG_OWN_SCHEMA,
                     LOG_TEXT("prefix", pg->sql.prefix));
+    } else if (existing.n > 0) {
+        log_warning("postgres",
+                    "tables created beside another store; check the key prefix and the schema, because "
+                    "candidates in different stores cause split brain",
+                    LOG_TEXT("prefix", pg->sql.prefix), LOG_TEXT("schema", pg->sql.schema),
+                    LOG_STR("existing", existing));
     }
 }
 
