@@ -12,6 +12,7 @@ const BLOCKS = { hold_off: 'Hold-off', lock_delay: 'Lock delay', standby: 'Stand
 const ERRORS = { store_error: 'The store fails its campaigns; see the log of the agent', store_full: 'The store is full' };
 
 const WAITING = 12e3; // how long a report of waiting candidates counts: two readings of the metrics
+const FAILURES = 4; // as in the alert ElectionWorkKeepsFailing
 
 export class Elections {
   all = new Map();
@@ -77,7 +78,7 @@ export class Elections {
     }
     this.change(election, event);
     if (BEGINS.has(event.action)) {
-      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', waitingUntil: 0 });
+      Object.assign(election, { leader: event.leader, metadata: event.metadata, token: event.token, since: time, ends: 0, blocked: '', waitingUntil: 0, overdueAt: 0 });
     } else if (ENDS.has(event.action) && election.token === event.token) {
       Object.assign(election, { leader: '', token: '', since: time, ends: 0, read: false });
     }
@@ -103,6 +104,7 @@ export class Elections {
     if (info.blocked === 'hold_off' && !info.leader && info.candidates.length) election.waitingUntil = Date.now() + WAITING;
     Object.assign(election, {
       read: true, leader: info.leader, metadata: info.metadata, token: info.leader ? info.token : '', term: info.term || election.term,
+      overdueAt: info.term && this.now() - Date.parse(info.renewed_at) > info.term ? Date.parse(info.renewed_at) + info.term : 0,
       blocked: info.blocked, blockedUntil: Number(info.blocked_for) ? this.now() + Number(info.blocked_for) : 0,
       since: Date.parse(info.elected_at) || election.changes.at(-1)?.time || (!info.leader && election.since) || 0,
     });
@@ -123,17 +125,33 @@ export class Elections {
     return (BLOCKS[blocked] || blocked) + (left > 0 ? ` until ${clock(blockedUntil)} (${seconds(left)})` : '');
   }
 
-  // Candidates are waiting in vain. The stream does not report that if the election has never had a leader.
-  waiting(kind, name, milliseconds, reason) {
+  // The metrics report no leader for an election that is required or has candidates. The stream may not list it.
+  missing(kind, name, milliseconds, reason) {
     const election = this.at(kind, name);
-    if (election.leader) return;
-    election.since ||= this.now() - milliseconds;
-    Object.assign(election, { waitingUntil: Date.now() + WAITING, error: ERRORS[reason] });
+    if (!election.leader && milliseconds) election.since ||= this.now() - milliseconds;
+    return Object.assign(election, { waitingUntil: Date.now() + WAITING, error: ERRORS[reason] });
   }
 
-  // A missing leader is a problem for a shard, while candidates wait, and for an hour after a lease has expired.
+  // A hold-off keeps the lease of a dead leader. The metrics lag, and clocks can differ, so both signs are needed.
+  isOverdue({ leader, overdueAt, waitingUntil }) {
+    return !!leader && !!overdueAt && waitingUntil > Date.now();
+  }
+
+  keepsFailing({ failedLeases }) {
+    return failedLeases >= FAILURES;
+  }
+
+  // A problem that an election can have despite a lease. Empty if there is none.
+  warning(election) {
+    if (this.isOverdue(election)) return 'Stopped renewing; no successor until the lease expires';
+    return this.keepsFailing(election) ? `Work keeps failing: ${election.failedLeases} times in 15 minutes` : '';
+  }
+
+  // A missing leader is a problem for a shard or required election, while candidates wait, and for an hour after a lease has expired.
   // An election that its leader has resigned, and that has no candidates, is merely unused.
-  lacksLeader({ leader, group, waitingUntil, changes }) {
+  lacksLeader(election) {
+    if (this.isOverdue(election)) return true;
+    const { leader, group, waitingUntil, changes } = election;
     const last = changes.at(-1);
     return !leader && (!!group || waitingUntil > Date.now() || (last?.action === 'expired' && last.time > this.now() - HOUR));
   }

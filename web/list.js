@@ -84,10 +84,12 @@ export class List {
     const metadata = (leader && row.election.metadata) || '';
     const block = this.elections.block(row.election);
     row.classList.toggle('vacant', this.elections.lacksLeader(row.election));
-    if (row.leader === leader && row.metadata === metadata && row.block === block) return;
-    Object.assign(row, { leader, metadata, block });
+    const warning = this.elections.warning(row.election);
+    if (row.leader === leader && row.metadata === metadata && row.block === block && row.warning === warning) return;
+    Object.assign(row, { leader, metadata, block, warning });
     row.cells[1].replaceChildren(dot(leader), h('span', {}, leader || 'No leader'),
-      metadata && h('span', { className: 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block));
+      metadata && h('span', { className: 'metadata', title: metadata }, metadata), block && h('span', { className: 'blocked' }, block),
+      warning && h('span', { className: 'blocked bad' }, warning));
   }
 
   kinds() {

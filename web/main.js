@@ -1,4 +1,4 @@
-import { events, json, metrics, signedIn, signIn } from './api.js';
+import { election as readElection, events, json, metrics, signedIn, signIn } from './api.js';
 import { by, clock, h, say, span } from './dom.js';
 import { Elections } from './elections.js';
 import { Jobs } from './jobs.js';
@@ -17,13 +17,15 @@ let updated = 0; // when the list was last known to be current; 0: never
 let live = false;
 let failure = null; // why the event stream ended
 let standby = false;
+let isMonitor = false;
 let stream = new AbortController();
 
 const FAILURES = { UNAVAILABLE: 'Store unavailable', UNAUTHENTICATED: 'Not signed in', PERMISSION_DENIED: 'Permission denied' };
 
 function touch() {
   let state = live ? 'Live' : 'Connecting';
-  let banner = standby ? 'This agent is in standby. It does not grant or renew leases.' : '';
+  let banner = '';
+  if (standby) banner = isMonitor ? 'The application is in standby. No replica can lead.' : 'This agent is in standby. It does not grant or renew leases.';
   if (failure) {
     state = (FAILURES[failure.code] || 'Disconnected') + (updated ? `. Last updated ${clock(updated)}` : '');
     banner = `Current leaders are unknown: ${failure instanceof TypeError ? 'cannot reach the agent' : failure.message}`;
@@ -123,14 +125,16 @@ let load = []; // figures from the metrics
 function summary() {
   const active = elections.active();
   const vacant = active.filter((e) => elections.lacksLeader(e));
-  const since = vacant.reduce((first, e) => Math.min(first, e.since || Infinity), Infinity);
+  const since = vacant.reduce((first, e) => Math.min(first, (e.leader ? e.overdueAt : e.since) || Infinity), Infinity);
   const longest = since < Infinity ? span(Math.max(1e3, elections.now() - since)) : 'Unknown';
   const troubled = [...elections.jobs.values()].filter(({ state }) => state === 'failed' || state === 'overdue').length;
+  const failing = active.filter((e) => elections.keepsFailing(e));
   by('figures').replaceChildren(
-    figure('With leader', live ? short.format(active.filter((e) => e.leader).length) : 'Unknown'),
+    figure('With leader', live ? short.format(active.filter((e) => e.leader && !elections.isOverdue(e)).length) : 'Unknown'),
     figure('Without leader', live ? short.format(vacant.length) : 'Unknown',
-      'Vacant shards, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
+      'Vacant shards and required elections, and elections with an expired lease or waiting candidates', live && vacant.length > 0),
     ...(live && vacant.length ? [figure('Time without leader', longest, 'The longest current vacancy', true)] : []),
+    ...(live && failing.length ? [figure('Failing work', short.format(failing.length), failing.map((e) => e.key).join(', '), true)] : []),
     ...(elections.jobs.size ? [figure('Failed or overdue jobs', live ? short.format(troubled) : 'Unknown', '', live && troubled > 0)] : []),
     ...load);
 }
@@ -141,12 +145,19 @@ function figures(now) {
   const of = 'election_agent_';
   const requests = rate(`${of}request_duration_seconds_count`);
   const streams = now.found.get(`${of}streams`);
-  load = now.found.size ? [
+  if (now.found.size) isMonitor = sum(now.found.get(`${of}monitor`)) > 0;
+  document.body.classList.toggle('monitor', isMonitor);
+  load = now.found.size && !isMonitor ? [
     figure('Requests', requests === null ? '…' : `${short.format(requests)}/s`),
     figure('Connections', `${short.format(sum(now.found.get(`${of}connections`)))} · ${short.format(sum(streams))} streaming`,
       `${sum(streams, { type: 'hold' })} Hold and ${sum(streams, { type: 'observe' })} Observe streams`)] : [];
-  for (const { labels, value } of now.found.get(`${of}leaderless_seconds`) || []) {
-    elections.waiting(labels.kind, labels.election, value * 1e3, labels.reason);
+  const required = (now.found.get(`${of}has_leader`) || []).filter(({ value }) => !value);
+  for (const { labels, value } of [...required, ...(now.found.get(`${of}leaderless_seconds`) || [])]) {
+    const { leader, kind, name } = elections.missing(labels.kind, labels.election, value * 1e3, labels.reason);
+    if (leader) elections.read(readElection(kind, name)).then(draw, () => { /* retried with the next metrics */ });
+  }
+  for (const { labels, value } of now.found.get(`${of}recent_failed_leases`) || []) {
+    elections.at(labels.kind, labels.election).failedLeases = value;
   }
   // A group without members has no leases, so the stream does not report it.
   const shards = now.found.get(`${of}group_shards`) || [];

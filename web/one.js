@@ -149,6 +149,7 @@ export class One {
     const now = this.elections.now();
     const election = this.elections.at(info.kind, info.election);
     const block = this.elections.block(election);
+    const warning = this.elections.warning(election);
     const elected = Date.parse(info.elected_at);
     const isIdleJob = !info.leader && this.elections.idle(election);
     const isProblem = !isIdleJob && this.elections.lacksLeader(election);
@@ -161,6 +162,7 @@ export class One {
       ...(info.metadata ? [fact('Metadata', info.metadata)] : []),
       ...(block ? [fact('Blocked by', block)] : []),
       ...OPTIONS.filter(([, key]) => info[key]).map(([title, key]) => fact(title, span(info[key])))),
+    warning && h('p', { className: 'bad' }, warning),
     block && election.blocked && h('p', { className: isProblem ? 'bad' : '' }, BLOCKS[election.blocked]));
     const from = Math.min(now - 60e3, election.changes[0]?.time ?? now);
     this.course.replaceChildren(reignBar(this.elections.reigns(election, from), from, now, election.changes.length),

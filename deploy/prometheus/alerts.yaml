@@ -40,7 +40,18 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Election {{ $labels.kind }}/{{ $labels.election }} must always have a leader, but has none"
-          action: "Check that its candidates are running, and search their logs for connection and authentication errors. See docs/operations/monitoring.md#required-elections-and-groups"
+          action: "Run `electctl elect info` to check for a hold-off. Check that its candidates are running, and search their logs for connection and authentication errors. See docs/operations/monitoring.md#required-elections-and-groups"
+      # web/elections.js has the same threshold. ElectionShardKeepsFailing covers the groups that an agent reports.
+      - alert: ElectionWorkKeepsFailing
+        expr: >-
+          max by (job, agent, kind, election) (
+            label_replace(election_agent_recent_failed_leases >= 4, "group", "$1", "election", `(.+)\.\d+-of-\d+|.*`)
+            unless on (job, agent, kind, group) election_agent_group_members)
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The leaders of {{ $labels.kind }}/{{ $labels.election }} keep failing or crashing"
+          action: "Run `electctl elect info` to find the recent leaders, and search their logs for `work failed` or a crash. See docs/operations/monitoring.md#failing-work"
       # An agent reports 0 if the members use other agents, so the rule needs the series of all agents.
       - alert: ElectionGroupHasNoMembers
         expr: >-
@@ -130,11 +141,13 @@ groups:
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
           action: "Check `systemctl status election-agent` and the log. If the agent is running, check the bearer token and CA that Prometheus uses. See docs/operations/troubleshooting.md#the-agent-does-not-start"
+      # A monitor receives no requests that could fail, so the rule also checks the store's state.
       # A hold-off also fails requests. It is an incident only for an election that has no leader.
       - alert: ElectionAgentStoreUnavailable
         expr: >-
-          sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
-          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1)
+          (min by (instance) (election_agent_store_available) == 0
+          or sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
+          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1))
           and on () election_agent:current_alert_names == 1
         for: 3m
         labels: {severity: critical}
@@ -143,8 +156,9 @@ groups:
           action: "Read the cause from /readyz and restore access to the store. See docs/operations/troubleshooting.md#requests-fail-with-412"
       - alert: ElectionAgentCannotDecide
         expr: >-
-          sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
-          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1)
+          (min by (instance) (election_agent_store_available) == 0
+          or sum by (instance) (rate(election_agent_unavailable_total[2m])) > 0
+          unless on (instance) (election_agent_store_wait_seconds > 0 and election_agent_store_available == 1))
           unless on () election_agent:current_alert_names == 1
         for: 3m
         labels: {severity: critical}
@@ -172,8 +186,11 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations: *recovering
+      # A monitor reports the state of its own application. Shared agents can have an active site with another name.
       - alert: ElectionAgentsAllStandBy
-        expr: min by (job) (election_agent_standby) == 1
+        expr: >-
+          min by (job, agent) (election_agent_standby and election_agent_monitor == 1) == 1
+          or on (job) min by (job) (election_agent_standby unless election_agent_monitor == 1) == 1
         for: 5m
         labels: {severity: critical}
         annotations:

@@ -1,5 +1,6 @@
 #include "agent/internal.h"
 
+#include <limits.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
@@ -80,6 +81,7 @@ static void on_event(void *user, unsigned worker, const struct election_event *e
         metrics_groups_lease_ended(metrics_groups(agent->metrics), event->kind, event->election, event->token,
                                    now);
     }
+    required_elections_event(agent->required, event, now);
     change_log_event(agent->change_log, event, now);
     if (agent->api != NULL) { /* The API does not exist yet while the store is opening. */
         api_event(agent->api, event);
@@ -132,6 +134,12 @@ static void on_status(void *user)
             enum log_level level =
                 agent->private_port != NULL && agent->has_logged_outage ? LOG_WARNING : LOG_INFO;
             LOG_AT(level, "store", "store is available");
+            if (agent->is_monitor && status.reason[0] != '\0') {
+                log_warning(
+                    "store",
+                    "store is empty; check store.url and key_prefix if the application has already run",
+                    LOG_TEXT("why", status.reason));
+            }
         }
     } else if (status.state == STORE_DOWN || (status.state == STORE_STARTING && was_up)) {
         /* Redis can report its ID before the start has completed, which is no failure. */
@@ -156,12 +164,11 @@ static void store_nodes(void *arg, void (*row)(void *row_arg, const char *node, 
     store_metrics(agent->store, &(struct store_metrics){.node = row, .arg = row_arg});
 }
 
-static void each_required(void *arg,
-                          void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+static void each_required(void *arg, void (*row)(void *row_arg, const struct metrics_required *required),
                           void *row_arg)
 {
     const struct agent *agent = arg;
-    required_elections_each(agent->required, row, row_arg);
+    required_elections_each(agent->required, clock_mono(&clock_system), row, row_arg);
 }
 
 static bool is_on_redis(const struct agent *agent)
@@ -180,6 +187,7 @@ static void gather(void *user, struct metrics_gauges *gauges)
     gauges->store = store_name(agent->store);
     (void)snprintf(gauges->store_id, sizeof gauges->store_id, "%s", status.id);
     gauges->numbers[METRICS_ID_listing_failed] = inventory_is_failing(agent->inventory);
+    gauges->numbers[METRICS_ID_monitor] = agent->is_monitor;
     count_connections(agent, gauges->connections);
     gauges->numbers[METRICS_ID_refused] = count_refused(agent);
     gauges->numbers[METRICS_ID_tls_expiry] = agent_tls_expiry(agent);
@@ -269,6 +277,7 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
         .n_workers = agent->n_workers,
         .clock = &clock_system,
         .max_term_ms = config->lease_max_term_us / 1000,
+        .read_only = agent->is_monitor,
         .on_event = on_event,
         .on_lagged = on_lagged,
         .on_message = on_message,
@@ -300,9 +309,18 @@ static struct metrics *make_metrics(const struct agent *agent)
     const struct config *config = agent->config;
     struct rng rng;
     rng_seed_system(&rng);
+    /*
+     * The alert rules treat agents with the same label as one deployment, so the monitors of two unnamed
+     * applications need different labels. Both keep the default name, which selects the standby state.
+     */
+    char host[HOST_NAME_MAX + 1] = "";
+    char address[sizeof host + 16];
+    (void)gethostname(host, sizeof host);
+    (void)snprintf(address, sizeof address, "%s:%d", host, config->admin_port);
+    bool is_unnamed_monitor = agent->is_monitor && config->origin[CONFIG_SETTING_name] == NULL;
     return metrics_new(&(struct metrics_options){
         .workers = agent->n_workers,
-        .agent = str_of(config->name),
+        .agent = str_of(is_unnamed_monitor ? address : config->name),
         .zone = str_of(config->zone_name),
         .buckets = config->metric_request_duration_buckets.seconds,
         .n_buckets = config->metric_request_duration_buckets.n,
@@ -380,6 +398,7 @@ enum err agent_new(struct agent **out, const struct agent_options *options, stru
     agent->reload = options->reload;
     agent->reload_user = options->user;
     agent->private_port = options->private_port;
+    agent->is_monitor = options->is_monitor;
     agent->n_workers = options->config->threads;
     agent->workers = mem_zalloc(agent->n_workers * sizeof *agent->workers);
     agent->loops = mem_zalloc(agent->n_workers * sizeof(struct loop *));
@@ -549,6 +568,9 @@ void agent_run(struct agent *agent)
     struct store_status status;
     store_status(agent->store, &status);
     log_store_id(agent, &status);
+    if (agent->private_port == NULL) { /* Many private agents are never scraped, so they wait for a scrape. */
+        required_elections_start(agent->required, agent->store, agent->loops[0]);
+    }
     agent->trim.fire = trim_heap;
     trim_heap(agent->workers[0].loop, &agent->trim);
     agent_watch_auth(agent);

@@ -31,6 +31,7 @@ struct agent_options {
     struct config *(*reload)(void *user, struct error *error);
     void *user;
     struct agent_test_hooks hooks;
+    bool is_monitor; /* For `election-agent monitor`, which opens the store read-only. */
     /* Optional. If set, the agent handles no signals. Must outlive the agent. */
     const struct private_port *private_port;
     struct closing *closing; /* Required with `private_port`. Must outlive the agent. */

@@ -10,7 +10,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "agent/monitor.h"
+#include "agent/preset.h"
+#include "agent/supervisor.h"
 #include "auth/auth.h"
 #include "base/mem.h"
 
@@ -24,42 +25,17 @@
 
 enum err exec_configure(struct config *config, const struct config_io *io, struct error *error)
 {
-    static const enum config_setting ignored[] = {CONFIG_SETTING_grpc_enable, CONFIG_SETTING_grpc_port,
-                                                  CONFIG_SETTING_http_enable, CONFIG_SETTING_http_port};
     char *const *origin = config->origin;
     if (origin[CONFIG_SETTING_driver] == NULL && config->store_urls.n == 0 && config->redis_urls.n == 0) {
         return error_set(error, EA_CONFIG,
                          "exec requires a store that all replicas share; set --store or EA_STORE, such as "
                          "postgres://USER@HOST/DATABASE, or use --store=memory in tests");
     }
-    if (str_starts(str_of(config->bind), STR("unix:"))) {
-        return error_set(error, EA_CONFIG, "%s: exec cannot listen on a Unix socket",
-                         origin[CONFIG_SETTING_bind]);
-    }
-    for (size_t i = 0; i < ARRAY_LENGTH(ignored); i++) {
-        if (origin[ignored[i]] != NULL) {
-            char text[512];
-            (void)snprintf(text, sizeof text,
-                           "%s has no effect with exec; set admin.port for metrics and the status page",
-                           origin[ignored[i]]);
-            io->warn(io->arg, text);
-        }
-    }
     config->grpc_enable = config->http_enable = true;
-    if (origin[CONFIG_SETTING_bind] == NULL) {
-        mem_free(config->bind);
-        config->bind = mem_text(STR("127.0.0.1"));
-    }
-    if (origin[CONFIG_SETTING_threads] == NULL) {
-        config->threads = 1;
-    }
     if (origin[CONFIG_SETTING_log_level] == NULL) {
         config->log_level = LOG_WARNING;
     }
-    if (origin[CONFIG_SETTING_kube_enable] == NULL) {
-        config->kube_enable = false;
-    }
-    return EA_OK;
+    return preset_apply_common(config, io, "exec", error);
 }
 
 static enum err listen_on_loopback(struct private_port *port, struct error *error)
@@ -80,7 +56,7 @@ static enum err start_agent(const struct agent_options *options, struct error *e
     struct exit_watch command;
     enum err err = exit_watch_open(&command, error);
     for (int retries = 0; err == EA_OK; retries++) {
-        err = monitor_start(options, command, error);
+        err = supervisor_start(options, command, error);
         if (err != EA_BUSY || retries == BUSY_RETRIES) {
             break;
         }

@@ -79,6 +79,7 @@ struct agent {
     bool store_is_up;
     bool has_logged_outage;
     bool draining;
+    bool is_monitor;
     struct kube *kube; /* NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache;
     struct api *api;

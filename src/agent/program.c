@@ -7,6 +7,7 @@
 
 #include "agent/exec.h"
 #include "agent/internal.h"
+#include "agent/preset.h"
 #include "agent/version.h"
 #include "base/fd.h"
 #include "base/flight.h"
@@ -28,6 +29,7 @@ struct program_state {
     struct agent_test_hooks hooks;
     struct buf warnings; /* Configuration warnings, one per line, buffered until logging is set up. */
     bool has_log;
+    bool is_monitor;
 };
 
 /* Logs a configuration warning, or buffers it if the log is not set up yet. */
@@ -70,12 +72,27 @@ static int print_output(struct buf *text)
     return failed ? err_exit(EA_IO) : 0;
 }
 
+/* Like config_load(), with the defaults of `monitor` if that is the subcommand. */
+static enum err load(struct config **out, const struct program_state *startup, enum config_action *action,
+                     struct error *error)
+{
+    enum err err = config_load(out, &startup->io, action, error);
+    if (err == EA_OK && *out != NULL && startup->is_monitor) {
+        err = preset_apply_monitor(*out, &startup->io, error);
+    }
+    if (err != EA_OK) {
+        config_free(*out);
+        *out = NULL;
+    }
+    return err;
+}
+
 static struct config *reload(void *user, struct error *error)
 {
     struct program_state *startup = user;
     struct config *config = NULL;
     enum config_action action;
-    return config_load(&config, &startup->io, &action, error) == EA_OK ? config : NULL;
+    return load(&config, startup, &action, error) == EA_OK ? config : NULL;
 }
 
 static void set_up_log(struct program_state *startup, const struct config *config, enum log_level level)
@@ -94,8 +111,11 @@ static int serve(struct config *config, struct program_state *startup)
     agent_before_start();
     log_info("agent", "starting", LOG_TEXT("version", AGENT_VERSION), LOG_TEXT("commit", AGENT_COMMIT),
              LOG_TEXT("driver", config->driver), LOG_UINT("threads", config->threads));
-    struct agent_options options = {
-        .config = config, .reload = reload, .user = startup, .hooks = startup->hooks};
+    struct agent_options options = {.config = config,
+                                    .reload = reload,
+                                    .user = startup,
+                                    .hooks = startup->hooks,
+                                    .is_monitor = startup->is_monitor};
     enum err err = agent_new(&agent, &options, &error);
     if (err != EA_OK) {
         log_error("agent", "cannot start", LOG_TEXT("why", error.text));
@@ -112,9 +132,7 @@ static int serve(struct config *config, struct program_state *startup)
  */
 static char **split_command(struct config_io *io)
 {
-    int argc = --io->argc;
-    io->argv++;
-    io->dotenv = NULL; /* The file in the working directory belongs to the application. */
+    int argc = io->argc;
     for (int i = 1; i < argc; i++) {
         if (strcmp(io->argv[i], "--") == 0) {
             io->argc = i;
@@ -143,8 +161,14 @@ int agent_program(int argc, char **argv, const struct agent_test_hooks *hooks)
     startup.io.warn = warn;
     startup.io.arg = &startup;
     bool is_exec = argc > 1 && strcmp(argv[1], "exec") == 0;
+    startup.is_monitor = argc > 1 && strcmp(argv[1], "monitor") == 0;
+    if (is_exec || startup.is_monitor) {
+        startup.io.argc--;
+        startup.io.argv++;
+        startup.io.dotenv = NULL; /* The file in the working directory belongs to the application. */
+    }
     char **command = is_exec ? split_command(&startup.io) : NULL;
-    enum err err = config_load(&config, &startup.io, &action, &error);
+    enum err err = load(&config, &startup, &action, &error);
     if (is_exec && command == NULL && action == CONFIG_RUN) {
         err = error_set(
             &error, EA_CONFIG,

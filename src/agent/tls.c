@@ -110,8 +110,8 @@ void agent_log_listeners(const struct agent *agent, int grpc_port, int http_port
             continue;
         }
         buf_format(&hosts, "%s%s", hosts.n > 0 ? "," : "", host);
-        /* The only other listener of a private agent is the admin port, which is read-only. */
-        if (!listener_is_local(worker->listeners[i]) && agent->private_port == NULL) {
+        /* A private agent or a monitor exposes only the admin port, which is read-only. */
+        if (!listener_is_local(worker->listeners[i]) && agent->private_port == NULL && !agent->is_monitor) {
             warn_about_exposure(agent, host);
         }
     }

@@ -26,6 +26,8 @@
 #define CONFIG_BUCKETS_MAX 32
 #define CONFIG_NO_PORT     (-1) /* the value of a port that is set to `none` */
 
+#define CONFIG_MONITOR_PORT 9780 /* the default admin.port of `election-agent monitor` */
+
 enum config_env { CONFIG_PRODUCTION, CONFIG_DEVELOPMENT, CONFIG_TEST, CONFIG_ENV_COUNT };
 enum config_sync { CONFIG_SYNC_PROCESS, CONFIG_SYNC_POWER };
 enum config_redis_mode { CONFIG_REDIS_SINGLE, CONFIG_REDIS_SHARDING, CONFIG_REDIS_CLUSTER };

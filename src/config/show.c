@@ -293,9 +293,11 @@ void config_help(const char *program, struct buf *out)
     buf_format(
         out,
         "Usage: %s [--key=value ...]\n"
-        "       %s exec --store=URL [--key=value ...] -- COMMAND [ARGUMENT ...]\n\n"
+        "       %s exec --store=URL [--key=value ...] -- COMMAND [ARGUMENT ...]\n"
+        "       %s monitor --store=URL [--key=value ...]\n\n"
         "Leader election as a service, over gRPC and HTTP. `exec` runs COMMAND with a private agent,\n"
-        "which the client libraries and electctl find through environment variables.\n\n"
+        "which the client libraries and electctl find through environment variables. `monitor` serves\n"
+        "only the read-only status page and metrics of a store, by default on 127.0.0.1:%d.\n\n"
         "  --help, -h       Show this help\n"
         "  --version, -V    Show the version\n"
         "  --check-config   Validate the configuration; exit with status 0 if valid, otherwise 78\n"
@@ -307,11 +309,12 @@ void config_help(const char *program, struct buf *out)
         "  election-agent --env=development\n"
         "  election-agent --store=postgres://app@db/app\n"
         "  election-agent --store=redis://r1,redis://r2,redis://r3\n"
-        "  election-agent exec --store=postgres://app@db/app -- gunicorn app:app\n\n"
+        "  election-agent exec --store=postgres://app@db/app -- gunicorn app:app\n"
+        "  election-agent monitor --store=postgres://app@db/app --metric.required_elections=scheduler\n\n"
         "Each setting is available as a flag, a YAML key and an environment variable. Precedence, from\n"
         "highest to lowest: flags, the YAML file, the environment, .env in the working directory.\n"
         "Durations are written 300ms, 10s, 5m, 1h; lists are separated by commas.\n",
-        program, program);
+        program, program, program, CONFIG_MONITOR_PORT);
     const struct config_group *group = NULL;
     for (size_t i = 0; i < CONFIG_SETTING_COUNT; i++) {
         if (config_group_of(&config_rows[i]) != group) {

@@ -97,6 +97,11 @@ struct election_lease {
     /* When the lease expires on this process's clock, or 0 if the store does not know. */
     struct mono expires;
     int32_t term_ms; /* The term of the last campaign or renewal. */
+    /*
+     * The lease was not renewed within its term, but has not expired, as in a hold-off. Its leader has stopped
+     * working. This is for monitoring only.
+     */
+    bool is_overdue;
     struct wall elected_at;
     struct wall renewed_at;
     struct election_options options; /* The options in force for the election. */

@@ -131,6 +131,14 @@ enum metrics_limit {
 
 extern const char *const metrics_limit_names[METRICS_LIMITS];
 
+/* The state of an election in metric.required_elections. */
+struct metrics_required {
+    struct str kind;
+    struct str election;
+    bool has_leader;
+    uint64_t failed_leases;
+};
+
 /* Values that the caller of metrics_render() collects for each scrape. */
 struct metrics_gauges {
     uint64_t connections[2][2];             /* Indexed by [is HTTP/2][uses TLS]. */
@@ -139,8 +147,7 @@ struct metrics_gauges {
     /* Calls row() with each kind and its number of elections. */
     void (*elections)(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg);
     /* Calls row() with each election in metric.required_elections whose state is known. */
-    void (*required)(void *arg,
-                     void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+    void (*required)(void *arg, void (*row)(void *row_arg, const struct metrics_required *required),
                      void *row_arg);
     void *arg;
     struct mono now;

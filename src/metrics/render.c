@@ -356,10 +356,24 @@ static void samples_leaderless_elections(struct scrape *scrape)
     end_sample(scrape, scrape->leaderless.total);
 }
 
-static void has_leader_sample(void *arg, struct str kind, struct str election, bool has_leader)
+static void failed_leases_sample(void *arg, const struct metrics_required *required)
 {
-    if (begin_named(arg, METRICS_ID_has_leader, kind, election)) {
-        end_sample(arg, has_leader);
+    if (begin_named(arg, METRICS_ID_failed_leases, required->kind, required->election)) {
+        end_sample(arg, required->failed_leases);
+    }
+}
+
+static void samples_failed_leases(struct scrape *scrape)
+{
+    if (scrape->gauges != NULL && scrape->gauges->required != NULL) {
+        scrape->gauges->required(scrape->gauges->arg, failed_leases_sample, scrape);
+    }
+}
+
+static void has_leader_sample(void *arg, const struct metrics_required *required)
+{
+    if (begin_named(arg, METRICS_ID_has_leader, required->kind, required->election)) {
+        end_sample(arg, required->has_leader);
     }
 }
 

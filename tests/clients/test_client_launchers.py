@@ -47,7 +47,7 @@ def stop_launcher(replica):
 
 
 def agent_ends(replica):
-    wait_for(lambda: not replica.helpers(), "the agent and its monitor to exit", STARTUP_S)
+    wait_for(lambda: not replica.helpers(), "the agent and its supervisor to exit", STARTUP_S)
 
 
 def restart_and_abandon(directory, command):

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.agent import wait_for
-from harness.alerts import RULES, Recording
+from harness.alerts import Recording
 from harness.bulk import elect_all, pipeline
 from harness.electctl import NO, YES, Electctl
 from harness.pairs import postgres_for
@@ -255,29 +255,24 @@ def test_shards_that_keep_failing_alert_once_for_their_group(agent, clock, tmp_p
     assert recording.firing() == []
 
 
-def documented_rule(tmp_path):
-    (rule,) = re.findall(r"```yaml\n(groups:.*?)```", (RULES.parents[2] / "docs/operations/monitoring.md").read_text(), re.S)
-    (tmp_path / "required.yaml").write_text(rule)
-    return tmp_path / "required.yaml"
-
-
-def test_a_group_that_has_lost_all_members_alerts(agent, clock, tmp_path):
-    required = documented_rule(tmp_path)
-    start_group(agent, 2)
+def test_a_group_that_has_lost_all_members_alerts(agents, clock, tmp_path):
+    agent = agents(METRIC_REQUIRED_ELECTIONS="orders.0-of-4").start()
+    start_group(agent, 2, shards=4)
+    clock.advance(6)
     recording = Recording(clock, tmp_path, agent)
     recording.repeat(240)
-    assert recording.fired(required) == []
+    assert recording.fired() == []
     clock.jump(TERM_MS / 1000)
     recording.repeat(150)
     assert recording.firing() == ["ElectionGroupHasNoMembers orders"]
 
-    # The agent forgets the group, but the rule from the manual keeps firing until a member is back.
+    # The agent forgets the group, but the alert for the required shard keeps firing until a member is back.
     clock.jump(3600)
     recording.repeat(240)
-    assert recording.firing(required) == ["OrdersGroupMissing orders"]
-    start_group(agent, 1)
-    recording.repeat(15)
-    assert recording.firing(required) == []
+    assert recording.firing() == ["ElectionRequiredLeaderMissing orders.0-of-4"]
+    start_group(agent, 1, shards=4)
+    recording.run(15)
+    assert recording.firing() == []
 
 
 def test_rolling_updates_of_agents_and_members_are_silent(agents, redis, clock, tmp_path):
@@ -305,7 +300,7 @@ def test_rolling_updates_of_agents_and_members_are_silent(agents, redis, clock, 
         rebalance()
     assert {agent.metric("election_agent_shard_repeated_failures_total") for agent in (first, second)} == {0}
     recording.repeat(900)
-    assert recording.fired(documented_rule(tmp_path)) == []
+    assert recording.fired() == []
 
 
 def test_a_group_that_has_moved_to_another_agent_is_silent(agents, redis, clock, tmp_path):

@@ -87,7 +87,7 @@ class Command(Program):
         return request(self.env["ELECTION_ENDPOINTS"] + path, method, body, self.env["ELECTION_BEARER"])
 
     def processes(self, name=None):
-        """The IDs of the command, the monitor and the agent, or of those with this name."""
+        """The IDs of the command, the supervisor and the agent, or of those with this name."""
         found = []
         for process in pathlib.Path("/proc").glob("[0-9]*"):
             try:
@@ -104,7 +104,7 @@ class Command(Program):
     def finish(self):
         self.process.stdin.close()
         status = self.ended()
-        wait_for(lambda: not self.processes(), "the agent and its monitor to exit")
+        wait_for(lambda: not self.processes(), "the agent and its supervisor to exit")
         assert not SANITIZER.search(self.output), self.output
         return status
 
@@ -311,11 +311,11 @@ def test_a_killed_agent_restarts_and_the_leader_keeps_its_lease(start, tmp_path,
     assert len(command.warnings()) == 3 and all("the election agent died; starting it again" in line for line in command.warnings())
 
 
-def test_the_agent_serves_and_stops_without_its_monitor(start):
+def test_the_agent_serves_and_stops_without_its_supervisor(start):
     command = start("--store=memory")
-    [monitor] = command.processes("agent-monitor")
-    os.kill(monitor, signal.SIGKILL)
-    wait_for(lambda: monitor not in command.processes(), "the monitor to exit")
+    [supervisor] = command.processes("agent-monitor")
+    os.kill(supervisor, signal.SIGKILL)
+    wait_for(lambda: supervisor not in command.processes(), "the supervisor to exit")
     assert command.call("POST", "/election/job", LEASE)[0] == 200
     assert command.finish() == 7
 

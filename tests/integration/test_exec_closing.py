@@ -71,7 +71,7 @@ def launch(tmp_path):
 
         yield make
     for launcher in launchers:
-        while pids := launcher.processes():  # the monitor can restart the agent in between
+        while pids := launcher.processes():  # the supervisor can restart the agent in between
             for pid in pids:
                 with contextlib.suppress(ProcessLookupError):
                     os.kill(pid, signal.SIGKILL)

@@ -194,6 +194,34 @@ def test_required_elections_are_read_from_the_store(agents, redis, clock):
     assert invalid.returncode == 78 and "metric.required_elections: election" in invalid.stderr
 
 
+def test_failed_leases_of_a_required_election_count_for_15_minutes(agents, clock):
+    agent = agents(METRIC_REQUIRED_ELECTIONS="job", THREADS=3).start()
+
+    def failures_after(seconds):
+        clock.jump(seconds)
+        return agent.metric("election_agent_recent_failed_leases")
+
+    for priority, failures in (999999, 0), (1000000, 1):
+        assert campaign(agent, "job", "ann", 60000)["elected"]
+        agent.json("POST", "/election/job", {"candidate": "bob", "term": 60000, "priority": priority})
+        assert agent.json("DELETE", "/election/job", {"leader": "ann"})[0] == 200
+        assert failures_after(1) == failures
+    assert campaign(agent, "job", "ann", 60000)["elected"] and campaign(agent, "other", "ann", 60000)["elected"]
+    assert [failures_after(minutes * 60) for minutes in (5, 8, 2, 5)] == [2, 2, 1, 0]
+
+
+def test_a_leader_that_stops_renewing_in_a_hold_off_is_missing(agents, request, clock):
+    server = postgres_for(request)
+    agent = agents(DRIVER=None, STORE=server.url(), STORE_HOLDOFF="5m", METRIC_REQUIRED_ELECTIONS="job").start()
+    lease = {"leader": "ann", "term": 20000, "token": campaign(agent, "job", "ann", 20000)["token"]}
+    server.crash()
+    eventually(lambda: clock.call(agent.json, "PATCH", "/election/job", lease)[0] == 200, "the renewal")
+    eventually(lambda: agent.metric("election_agent_has_leader") == 1, "the restored lease")
+    eventually(lambda: agent.metric("election_agent_has_leader") == 0, "the missed term")
+    eventually(lambda: campaign(agent, "job", "bob", 20000) and agent.metric("election_agent_leaderless_seconds", reason="hold_off"), "the vacancy")
+    assert agent.json("GET", "/election/job")[1]["leader"] == "ann"
+
+
 def test_a_group_is_reported_with_its_failures_and_after_its_last_member(pair):
     first, second = map(subscribed, pair)
     ann = Member(second, "ann", shards=3, term=600000)

@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness.agent import wait_for
-from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium  # noqa: F401
+from harness.browser import BACKSPACE, ENTER, ESCAPE, Page, chromium, red_texts  # noqa: F401
 from harness.bulk import elect_all, pipeline, record_jobs
 from harness.callers import Callers
 from harness.electctl import Electctl
@@ -243,16 +243,6 @@ def test_jobs_are_listed_as_text_and_an_idle_job_is_not_a_vacancy(agent, chromiu
     page.until(lambda: "Last success" in page.text("#one .job") and "Idle" in page.text("#one .now"), "the job's details")
     assert not page.all("#one .actions")[0].is_displayed()
     assert not page.all("main img") and page.words() == []
-
-
-def red_texts(chromium):
-    """The text of every visible element that is drawn in a red hue. An element without text is named by its class."""
-    return chromium.execute_script("""
-        const isRed = (color) => { const [r, g, b, a] = color.match(/[\\d.]+/g).map(Number); return a !== 0 && r > 1.25 * g && r > b; };
-        return [...document.querySelectorAll('body *')].filter((node) => {
-            const { color, backgroundColor } = getComputedStyle(node);
-            return node.checkVisibility() && !node.children.length && (isRed(backgroundColor) || (node.textContent && isRed(color)));
-        }).map((node) => node.textContent || node.className);""")
 
 
 def test_only_problems_are_red(agent, chromium):

@@ -3,7 +3,7 @@
  * application has finished its work. The agent then asks its leaders to stop, elects nobody, and serves until their
  * leases have ended. This module remembers those leases, and decides when the phase is over.
  *
- * The monitor process creates the record of the leases in shared memory, so that it survives a crash of the agent.
+ * The supervisor process creates the record of the leases in shared memory, so that it survives a crash of the agent.
  * Each agent process creates a `struct closing` on top of it, which any of its threads can use. The functions that
  * report to it do nothing if `closing` is NULL, as it is in a shared agent.
  */
@@ -16,7 +16,7 @@ struct closing_leases;
 
 /* Returns NULL if out of memory. The record lasts as long as the process, and is shared with its children. */
 struct closing_leases *closing_leases_new(void);
-/* Returns whether a client may still renew or resign a lease. For the monitor, while no agent is running. */
+/* Returns whether a client may still renew or resign a lease. For the supervisor, while no agent is running. */
 bool closing_leases_need_agent(const struct closing_leases *leases, struct mono now);
 
 struct closing *closing_new(struct closing_leases *leases);

@@ -17,7 +17,7 @@ struct leader_check {
 static void on_leader_checked(struct election_request *request)
 {
     struct leader_check *check = request->user;
-    if (request->err == EA_OK) {
+    if (request->err == EA_OK && !request->lease.is_overdue) {
         metrics_elections_led(metrics_elections(check->api->options.metrics), request->kind,
                               request->election);
     }
@@ -28,7 +28,7 @@ static void on_leader_checked(struct election_request *request)
 
 /*
  * A hold-off rejects campaigns even if the leader has kept its lease, possibly through another agent. Reads the
- * election, and withdraws the recorded vacancy if it has a leader.
+ * election, and withdraws the recorded vacancy if it has a leader that still renews.
  */
 static void check_leader(struct api *api, const struct election_request *campaign, struct mono now)
 {
@@ -79,7 +79,8 @@ void report_attempt(void *user, const struct election_request *request, struct m
     struct api *api = user;
     struct metrics_elections *elections = metrics_elections(api->options.metrics);
     const char *reason = NULL;
-    if (request->err == EA_OK && (request->elected || request->lease.leader.n > 0)) {
+    if (request->err == EA_OK && (request->elected || request->lease.leader.n > 0) &&
+        !request->lease.is_overdue) {
         metrics_elections_led(elections, request->kind, request->election);
         return;
     }

@@ -489,6 +489,8 @@ struct election_lease view_lease(const struct cas_view *view, struct mono now)
         .token = view->token,
         .expires = view->is_permanent ? unknown : view->expires,
         .term_ms = view->term_ms,
+        .is_overdue = !view->is_permanent && view->term_ms > 0 &&
+                      mono_before(mono_add_ms(view->seen, view->term_ms), now),
         .elected_at = view->elected_at,
         .renewed_at = view->renewed_at,
         .options = view->options,

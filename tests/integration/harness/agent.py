@@ -57,6 +57,12 @@ class Agent(Program):
         self.args.insert(0, seam)
         return self
 
+    def as_monitor(self):
+        """Runs `election-agent monitor`, whose admin port takes the place of the HTTP port."""
+        self.args.insert(0, "monitor")
+        self.settings.update(DRIVER=None, GRPC_PORT=None, HTTP_PORT=None, ADMIN_PORT=self.http_port)
+        return self
+
     def spawn(self, *args):
         """Starts the process without waiting for it to be ready."""
         return self.run(BUILD / self.program, *self.args, *args, cwd=self.directory, env=self.environment())

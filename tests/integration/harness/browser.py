@@ -28,17 +28,27 @@ def chromium(tmp_path_factory):
     driver.quit()
 
 
+def red_texts(chromium):
+    """The text of every visible element that is drawn in a red hue. An element without text is named by its class."""
+    return chromium.execute_script("""
+        const isRed = (color) => { const [r, g, b, a] = color.match(/[\\d.]+/g).map(Number); return a !== 0 && r > 1.25 * g && r > b; };
+        return [...document.querySelectorAll('body *')].filter((node) => {
+            const { color, backgroundColor } = getComputedStyle(node);
+            return node.checkVisibility() && !node.children.length && (isRed(backgroundColor) || (node.textContent && isRed(color)));
+        }).map((node) => node.textContent || node.className);""")
+
+
 class Page:
     """What a person finds on it."""
 
-    def __init__(self, driver, url, token=None):
+    def __init__(self, driver, url, token=None, state="Live"):
         self.driver = driver
         driver.get("about:blank")
         driver.get_log("browser")
         driver.get(url)
         if token:
             self.sign_in(token)
-        self.until(lambda: self.text("#touch") == "Live", "the page to be in touch")
+        self.until(lambda: self.text("#touch") == state, f"the page to show {state!r}")
 
     def sign_in(self, token):
         self.until(lambda: self.all("#token")[0].is_displayed(), "the sign-in form")

@@ -36,7 +36,7 @@ def service(language):
 
 
 class Replica(Program):
-    """`log` has the command's output, and `agent_log` has the output of its agent and monitor."""
+    """`log` has the command's output, and `agent_log` has the output of its agent and supervisor."""
 
     name = "the replica"
 
@@ -73,7 +73,7 @@ class Replica(Program):
         return self
 
     def helpers(self):
-        """Returns the parent's ID by process ID for the monitor and the agent. They are detached, but only they write to the log file."""
+        """Returns the parent's ID by process ID for the supervisor and the agent. They are detached, but only they write to the log file."""
         found = {}
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError):
@@ -87,7 +87,7 @@ class Replica(Program):
 
     def has_exited(self):
         status = self.ended(60)
-        wait_for(lambda: not self.helpers(), "the agent and its monitor to exit", STARTUP_S)
+        wait_for(lambda: not self.helpers(), "the agent and its supervisor to exit", STARTUP_S)
         return status
 
     def shut_down(self):

@@ -25,11 +25,10 @@ static void one_node(void *arg, void (*row)(void *row_arg, const char *node, int
     row(row_arg, "embedded", 1);
 }
 
-static void one_required(void *arg,
-                         void (*row)(void *row_arg, struct str kind, struct str election, bool has_leader),
+static void one_required(void *arg, void (*row)(void *row_arg, const struct metrics_required *required),
                          void *row_arg)
 {
-    row(row_arg, STR("default"), STR("scheduler"), false);
+    row(row_arg, &(struct metrics_required){.kind = STR("default"), .election = STR("scheduler")});
 }
 
 static const struct metrics_gauges gauges = {

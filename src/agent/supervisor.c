@@ -1,4 +1,4 @@
-#include "agent/monitor.h"
+#include "agent/supervisor.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -25,7 +25,7 @@
 /* How often the agent checks whether the closing phase is over. */
 #define CLOSING_POLL_MS 20
 
-struct monitor {
+struct supervisor {
     struct agent_options options;
     struct private_port port;
     struct exit_watch command;
@@ -67,18 +67,18 @@ static void watch_command(void *arg)
     loop_post(agent->workers[0].loop, &watcher->closed);
 }
 
-static int run_agent(const struct monitor *monitor)
+static int run_agent(const struct supervisor *supervisor)
 {
     struct error error = ERROR_NONE;
-    struct agent_options options = monitor->options;
-    options.closing = closing_new(monitor->leases);
-    if (exit_watch_wait(&monitor->command, 0)) { /* The previous agent died during the closing phase. */
+    struct agent_options options = supervisor->options;
+    options.closing = closing_new(supervisor->leases);
+    if (exit_watch_wait(&supervisor->command, 0)) { /* The previous agent died during the closing phase. */
         closing_begin(options.closing, clock_mono(&clock_system));
         options.config->admin_port = CONFIG_NO_PORT;
     }
     struct command_watcher watcher = {
         .closing = options.closing,
-        .command = &monitor->command,
+        .command = &supervisor->command,
         .kill_after_s = (unsigned)(options.config->shutdown_timeout_us / CONFIG_SECOND_US) + KILL_MARGIN_S,
     };
     uv_thread_t thread;
@@ -89,10 +89,10 @@ static int run_agent(const struct monitor *monitor)
         agent_free(watcher.agent);
         err = error_set(&error, EA_IO, "cannot start a thread");
     }
-    if (monitor->report_fd >= 0) {
+    if (supervisor->report_fd >= 0) {
         error.code = err;
-        (void)!write(monitor->report_fd, &error, sizeof error);
-        (void)close(monitor->report_fd);
+        (void)!write(supervisor->report_fd, &error, sizeof error);
+        (void)close(supervisor->report_fd);
     } else if (err != EA_OK) {
         log_error("agent", "cannot start", LOG_TEXT("why", error.text));
     }
@@ -105,23 +105,23 @@ static int run_agent(const struct monitor *monitor)
     return err_exit(err);
 }
 
-/* --- the monitor's process --- */
+/* --- the supervisor's process --- */
 
 /* Runs an agent until it exits. Returns its wait status, or 0 if no process could be created. */
-static int run_child(struct monitor *monitor)
+static int run_child(struct supervisor *supervisor)
 {
     int status = 0;
     pid_t child = fork();
     if (child == 0) {
-        exit(run_agent(monitor));
+        exit(run_agent(supervisor));
     }
     if (child < 0) {
         log_error("exec", "cannot create a process for the election agent",
                   LOG_TEXT("why", uv_strerror(-errno)));
     }
-    if (monitor->report_fd >= 0) {
-        (void)close(monitor->report_fd);
-        monitor->report_fd = -1;
+    if (supervisor->report_fd >= 0) {
+        (void)close(supervisor->report_fd);
+        supervisor->report_fd = -1;
     }
     if (child > 0) {
         (void)TEMP_FAILURE_RETRY(waitpid(child, &status, 0));
@@ -129,19 +129,19 @@ static int run_child(struct monitor *monitor)
     return status;
 }
 
-static bool needs_agent(const struct monitor *monitor)
+static bool needs_agent(const struct supervisor *supervisor)
 {
-    return !exit_watch_wait(&monitor->command, 0) ||
-           closing_leases_need_agent(monitor->leases, clock_mono(&clock_system));
+    return !exit_watch_wait(&supervisor->command, 0) ||
+           closing_leases_need_agent(supervisor->leases, clock_mono(&clock_system));
 }
 
-static void run_monitor(struct monitor *monitor)
+static void run_supervisor(struct supervisor *supervisor)
 {
     int delay_ms = 0;
-    for (bool is_first = true; needs_agent(monitor); is_first = false) {
+    for (bool is_first = true; needs_agent(supervisor); is_first = false) {
         struct mono stable_at = mono_add_ms(clock_mono(&clock_system), STABLE_MS);
-        int status = run_child(monitor);
-        if ((is_first && WIFEXITED(status)) || !needs_agent(monitor)) {
+        int status = run_child(supervisor);
+        if ((is_first && WIFEXITED(status)) || !needs_agent(supervisor)) {
             return;
         }
         if (WIFSIGNALED(status)) {
@@ -150,21 +150,21 @@ static void run_monitor(struct monitor *monitor)
         }
         delay_ms = mono_before(clock_mono(&clock_system), stable_at) ? 2 * delay_ms + DELAY_MIN_MS : 0;
         delay_ms = delay_ms < DELAY_MAX_MS ? delay_ms : DELAY_MAX_MS;
-        if (exit_watch_wait(&monitor->command, delay_ms) && needs_agent(monitor)) {
+        if (exit_watch_wait(&supervisor->command, delay_ms) && needs_agent(supervisor)) {
             (void)poll(NULL, 0, delay_ms);
         }
     }
 }
 
 /*
- * Closes everything but stderr and the monitor's own descriptors. Otherwise a pipe, lock or socket that the
+ * Closes everything but stderr and the supervisor's own descriptors. Otherwise a pipe, lock or socket that the
  * command closes would stay open.
  */
-static void close_inherited(const struct monitor *monitor)
+static void close_inherited(const struct supervisor *supervisor)
 {
     int fd = STDERR_FILENO + 1;
-    for (; fd <= monitor->port.fd || fd <= monitor->command.fd || fd <= monitor->report_fd; fd++) {
-        if (fd != monitor->port.fd && fd != monitor->command.fd && fd != monitor->report_fd) {
+    for (; fd <= supervisor->port.fd || fd <= supervisor->command.fd || fd <= supervisor->report_fd; fd++) {
+        if (fd != supervisor->port.fd && fd != supervisor->command.fd && fd != supervisor->report_fd) {
             (void)close(fd);
         }
     }
@@ -178,7 +178,7 @@ static void close_inherited(const struct monitor *monitor)
 }
 
 /* Forks once more, so that the command has no child that it did not start, unless it is PID 1. */
-static _Noreturn void detach(struct monitor *monitor)
+static _Noreturn void detach(struct supervisor *supervisor)
 {
     static const char *const systemd_variables[] = {"NOTIFY_SOCKET", "WATCHDOG_USEC"};
     (void)setsid();
@@ -189,10 +189,10 @@ static _Noreturn void detach(struct monitor *monitor)
         for (size_t i = 0; i < ARRAY_LENGTH(systemd_variables); i++) { /* They are meant for the command. */
             (void)unsetenv(systemd_variables[i]);
         }
-        close_inherited(monitor);
-        monitor->leases = closing_leases_new();
-        if (monitor->leases != NULL) {
-            run_monitor(monitor);
+        close_inherited(supervisor);
+        supervisor->leases = closing_leases_new();
+        if (supervisor->leases != NULL) {
+            run_supervisor(supervisor);
         }
     }
     _exit(0);
@@ -211,20 +211,20 @@ static void block_signals(sigset_t *before)
     (void)pthread_sigmask(SIG_SETMASK, &blocked, before);
 }
 
-enum err monitor_start(const struct agent_options *options, struct exit_watch command, struct error *error)
+enum err supervisor_start(const struct agent_options *options, struct exit_watch command, struct error *error)
 {
     int report[2];
     if (pipe2(report, O_CLOEXEC) != 0) {
         return error_set_errno(error, EA_IO, errno, "cannot create a pipe");
     }
-    struct monitor monitor = {
+    struct supervisor supervisor = {
         .options = *options, .port = *options->private_port, .command = command, .report_fd = report[1]};
-    monitor.options.private_port = &monitor.port;
+    supervisor.options.private_port = &supervisor.port;
     sigset_t before;
     block_signals(&before);
     pid_t child = fork();
     if (child == 0) {
-        detach(&monitor);
+        detach(&supervisor);
     }
     int errnum = errno;
     (void)pthread_sigmask(SIG_SETMASK, &before, NULL);
