@@ -15,6 +15,7 @@ net_lib = static_library(
     'tls/context.c',
     'tls/identity.c',
     'tls/names.c',
+    'tls/system_cas.c',
     'tls/tls.c',
   ),
   include_directories: src_inc,

@@ -7,6 +7,7 @@
 #include <sys/socket.h>
 
 #include "kube/client/internal.h"
+#include "net/tls/system_cas.h"
 
 #define CONNECT_TIMEOUT_MS 5000L
 #define KEEPALIVE_S        15L
@@ -128,6 +129,11 @@ static void set_tls(struct easy_setter *s, const struct kube *kube)
         set_blob(s, CURLOPT_CAINFO_BLOB, &access->ca);
     } else if (access->ca_file != NULL) {
         SET(s, CURLOPT_CAINFO, access->ca_file);
+    } else {
+        const char *system_file = tls_system_ca_file();
+        if (system_file != NULL) {
+            SET(s, CURLOPT_CAINFO, system_file);
+        }
     }
     if (credential->cert.n > 0 || access->cert.n > 0) {
         set_blob(s, CURLOPT_SSLCERT_BLOB, credential->cert.n > 0 ? &credential->cert : &access->cert);

@@ -1,6 +1,7 @@
 /* Creates TLS contexts: loads certificates, keys and CAs, and configures verification and ALPN. */
 #include <assert.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -10,6 +11,7 @@
 #include "base/file.h"
 #include "base/mem.h"
 #include "net/tls/internal.h"
+#include "net/tls/system_cas.h"
 #include "net/tls/tls.h"
 
 /*
@@ -274,6 +276,18 @@ static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsi
     return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
 }
 
+static bool load_system_cas(SSL_CTX *ctx)
+{
+    const char *file = getenv("SSL_CERT_FILE") == NULL ? tls_system_ca_file() : NULL;
+
+    /* Like OpenSSL's default file, this one may be empty, because a directory can provide the CAs. */
+    if (file != NULL && strcmp(file, X509_get_default_cert_file()) != 0 &&
+        SSL_CTX_load_verify_file(ctx, file) != 1) {
+        ERR_clear_error();
+    }
+    return SSL_CTX_set_default_verify_paths(ctx) == 1;
+}
+
 static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, struct error *error)
 {
     int mode = SSL_VERIFY_NONE;
@@ -293,7 +307,7 @@ static enum err load_trust(SSL_CTX *ctx, const struct tls_options *options, stru
             return EA_OK;
         }
         mode = SSL_VERIFY_PEER;
-        if (options->ca_file == NULL && SSL_CTX_set_default_verify_paths(ctx) != 1) {
+        if (options->ca_file == NULL && !load_system_cas(ctx)) {
             return setup_failed(error, "load the system CA certificates");
         }
     } else if (options->ca_file != NULL) {

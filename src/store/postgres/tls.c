@@ -2,28 +2,15 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <openssl/x509.h>
 #include <pwd.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/mem.h"
+#include "net/tls/system_cas.h"
 
 /* libpq sends no client certificate if the file does not exist. An empty sslcert would select the default. */
 #define NO_FILE "/dev/null/none"
-
-/*
- * The CA files of Debian and Alpine, RHEL, Fedora, openSUSE and others. OpenSSL's own default can be wrong,
- * because the library may have been copied from another distribution.
- */
-static const char *const ca_files[] = {
-    "/etc/ssl/certs/ca-certificates.crt",
-    "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-    "/etc/ssl/ca-bundle.pem",
-    "/etc/ssl/cert.pem",
-};
 
 enum presence { ABSENT, DENIED, PRESENT };
 
@@ -59,11 +46,9 @@ static enum err find_system_cas(const char **path, struct error *error)
                    ? EA_OK
                    : error_set_errno(error, EA_CONFIG, errno, "cannot read SSL_CERT_FILE \"%s\"", shown);
     }
-    for (size_t i = 0; i <= ARRAY_LENGTH(ca_files); i++) {
-        *path = i == 0 ? X509_get_default_cert_file() : ca_files[i - 1];
-        if (access(*path, R_OK) == 0) {
-            return EA_OK;
-        }
+    *path = tls_system_ca_file();
+    if (*path != NULL) {
+        return EA_OK;
     }
     return error_set(error, EA_CONFIG,
                      "cannot verify the PostgreSQL server: the system has no CA certificates; install the "
