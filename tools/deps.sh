@@ -30,15 +30,15 @@ all=(
     "${clients[@]}" "${deb[@]}" "${fuzz[@]}" "${lint[@]}"
     wrk zsh fish nghttp2-client prometheus etcd-server etcd-client chromium chromium-driver python3-selenium cmake nftables
     systemd # for systemd-analyze
-    debootstrap
+    debootstrap patchelf iproute2
     # To run the code in docs/clients.
     python3-croniter uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
     libpostgresql-jdbc-java golang-github-lib-pq-dev
 )
 frameworks=("${clients[@]}" maven)
-release=("${clients[@]}" "${deb[@]}" gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
+release=("${clients[@]}" "${deb[@]}" patchelf gcc-aarch64-linux-gnu libc6-dev-arm64-cross)
 qemu=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
-portable=(debootstrap)
+portable=(debootstrap iproute2)
 root=(debootstrap)
 bench=(zookeeper python3-kazoo)
 chaos=(patroni python3-etcd etcd-server)

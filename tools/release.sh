@@ -24,8 +24,9 @@ source=$work/$name
 pack() { tar --sort=name --owner=0 --group=0 --numeric-owner --mode=go=u-w --mtime="@$(git log -1 --format=%ct)" -cz "$@"; }
 
 for architecture in amd64 arm64; do
-    echo "Building the archive for $architecture"
-    tools/archive.sh "$files" $architecture >/dev/null
+    echo "Building the archive and the bundle for $architecture"
+    archive=$(tools/archive.sh "$files" $architecture)
+    tools/bundle.sh "$archive" >/dev/null
 done
 
 echo "Building the Debian packages"

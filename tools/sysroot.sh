@@ -1,13 +1,14 @@
 #!/usr/bin/env bash
-# sysroot.sh DIRECTORY: unpacks Debian's arm64 libraries into DIRECTORY/root, and writes DIRECTORY/cross.ini for Meson.
+# sysroot.sh DIRECTORY [ARCHITECTURE]: unpacks Debian's libraries into DIRECTORY/root, and lists each package's files in
+# DIRECTORY/contents. For arm64, the default, it also writes DIRECTORY/cross.ini for Meson.
 # It reads this machine's apt sources but keeps its own apt state, so it needs no privileges and adds no architecture to dpkg.
 set -euo pipefail
-mkdir -p "${1:?usage: sysroot.sh DIRECTORY}"
+mkdir -p "${1:?usage: sysroot.sh DIRECTORY [ARCHITECTURE]}"
 dir=$(realpath "$1")
-root=$dir/root
+root=$dir/root architecture=${2:-arm64}
 packages=(
     libc6-dev libcmocka-dev libcurl4-openssl-dev libhiredis-dev libjansson-dev liblmdb-dev libnghttp2-dev libpq-dev
-    libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev
+    libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev ca-certificates
 )
 
 mkdir -p "$dir"/apt/{lists,archives}/partial
@@ -15,7 +16,7 @@ mkdir -p "$dir"/apt/{lists,archives}/partial
 cat >"$dir/apt/config" <<END
 #clear APT::Architectures;
 #clear APT::Update;
-APT { Architecture "arm64"; Architectures { "arm64"; }; Sandbox::User "$(id -un)"; };
+APT { Architecture "$architecture"; Architectures { "$architecture"; }; Sandbox::User "$(id -un)"; };
 Acquire { Languages "none"; Retries "3"; };
 Dir { State "$dir/apt"; State::status "$dir/apt/status"; Cache "$dir/apt"; };
 END
@@ -28,9 +29,10 @@ output=$("${apt[@]}" update 2>&1) || tail -n 5 <<<"$output" >&2
 
 unpacked=$(cd "$dir/apt/archives" && echo "$root" ./*.deb)
 if [ "$(cat "$dir/unpacked" 2>/dev/null)" != "$unpacked" ]; then
-    rm -rf "$root" "$dir/unpacked"
+    rm -rf "$root" "$dir/unpacked" "$dir/contents"
+    mkdir "$dir/contents"
     for package in "$dir"/apt/archives/*.deb; do
-        dpkg-deb --extract "$package" "$root"
+        dpkg-deb --vextract "$package" "$root" >"$dir/contents/${package##*/}"
     done
     # An absolute link would lead to this machine's files.
     find "$root" -type l -lname '/*' -print0 | while IFS= read -rd '' link; do
@@ -39,6 +41,7 @@ if [ "$(cat "$dir/unpacked" 2>/dev/null)" != "$unpacked" ]; then
     echo "$unpacked" >"$dir/unpacked"
 fi
 
+[ "$architecture" = arm64 ] || exit 0
 cross="[binaries]
 c = ['aarch64-linux-gnu-gcc', '--sysroot=$root']
 ar = 'aarch64-linux-gnu-ar'
