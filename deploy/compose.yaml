@@ -8,7 +8,7 @@
 name: elections
 
 x-agent: &agent
-  image: election-agent:0.2.0
+  # Without `image`, each agent gets its own tag. Two concurrent builds of one tag can fail.
   build: {context: .., dockerfile: deploy/Dockerfile, target: election-agent} # includes the health check
   restart: unless-stopped
   stop_grace_period: 30s # more than EA_SHUTDOWN_TIMEOUT

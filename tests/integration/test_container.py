@@ -158,7 +158,7 @@ def test_what_compose_starts_has_a_quorum_that_outlives_a_server_and_an_agent(tm
     servers, agents = {}, []
     try:
         for name, service in services.items():
-            if service["image"].startswith("redis:"):
+            if service.get("image", "").startswith("redis:"):
                 program, *options = service["command"]
                 assert program == "redis-server" and service["healthcheck"]["test"][0] == "CMD"
                 (volume,) = service["volumes"]
@@ -171,7 +171,8 @@ def test_what_compose_starts_has_a_quorum_that_outlives_a_server_and_an_agent(tm
                 assert servers[name].client().call("CONFIG", "GET", "protected-mode")[1] == "no"
         assert len(servers) == 3
         for name, service in services.items():
-            if service["image"].startswith("election-agent:"):
+            if "build" in service:
+                assert "image" not in service, "both agents would build the same tag"
                 assert service["build"]["target"] in STAGES and (ROOT / "deploy" / service["build"]["context"] / service["build"]["dockerfile"]).exists()
                 env = {**service["environment"], "PATH": os.environ["PATH"]}
                 # A volume without a name stays behind when containers are removed, and nobody knows whose it was.
@@ -216,7 +217,7 @@ def engine(images):
         (engine.home / "deploy").mkdir()
         shutil.copy(ROOT / "deploy/compose.yaml", engine.home / "deploy")
         engine.start()
-        for name, image in (("agent", f"election-agent:{VERSION}"), ("redis", "redis:7")):
+        for name, image in (("agent", "elections-agent-1"), ("agent", "elections-agent-2"), ("redis", "redis:7")):
             engine.call("podman", "build", "--format=docker", "--network=none", "--build-context=build=build", f"--file={name}.Dockerfile",
                         f"--tag=docker.io/library/{image}", "deploy")
         yield engine
