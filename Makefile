@@ -6,7 +6,7 @@
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
 #   make test-frameworks  Run the manual's recipes on current frameworks from PyPI and Maven Central
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
-#   make test-release  Build a release, and run its archives in new Debian roots and on old libraries (needs root)
+#   make test-release  Build a release, and run its archives and bundles in new roots and on old libraries (needs root)
 #   make test-arm64    Cross-build for arm64, and run the C tests and an election under qemu-user
 #   make lint       Check formatting, module dependencies and generated files; run static analysis
 #   make format     Format all C files with clang-format 19
@@ -22,7 +22,7 @@
 #   make clients    Build the Python, TypeScript, Go and Java packages in build/clients
 #   make deb        Build Debian packages of the last commit in build/deb
 #   make dist       Build a source tarball of the last commit in build/dist
-#   make release    Build the archives, packages, chart and source of the last commit in build/release, on Debian 12
+#   make release    Build the archives, bundles, packages, chart and source of the last commit in build/release, on Debian 12
 #   make clean      Remove build/ and build-*/
 #   make help       Show this list
 
@@ -64,7 +64,8 @@ test-cluster:
 
 test-release: build-tests release
 	@tools/deps.sh portable
-	@EA_TEST_RELEASE=$(BUILD)/release EA_TEST_SUITES="bookworm trixie" $(PYTEST) $(addprefix tests/release/,files.py old_libraries.py roots.py) $(TEST_ARGS)
+	@EA_TEST_RELEASE=$(BUILD)/release EA_TEST_SUITES="bookworm trixie" EA_TEST_ARCHITECTURES="amd64 arm64" \
+		$(PYTEST) $(addprefix tests/release/,files.py old_libraries.py roots.py bundle.py) $(TEST_ARGS)
 
 test-arm64:
 	@tools/archive.sh --check

@@ -29,7 +29,7 @@ if signal.getsignal(signal.SIGINT) == signal.SIG_IGN:
 
 # Nothing in them depends on how our programs were compiled.
 ONCE = {"test_chart", "test_component", "test_checkout", "test_container", "test_dependencies", "test_hangs", "test_history", "test_kubeapi", "test_library_installed", "test_manifests", "test_manuals",
-        "test_exec_image", "test_metrics", "test_operate", "test_real_cluster",
+        "test_metrics", "test_operate", "test_real_cluster",
         "test_redis_scripts", "test_runner", "test_tour", "test_version"}
 # Only these start programs with several threads.
 THREADS = {"test_library_options", "test_clock", "test_agent_leases", "test_agent_pods", "test_chaos", "test_crash", "test_crowd", "test_library", "test_library_examples",

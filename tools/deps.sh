@@ -156,6 +156,16 @@ case $sets in *" test "*) install_npm_packages tests/integration/js ;; esac
 case $sets in *" test "* | *" clients "* | *" release "* | *" lint "*) install_npm_packages clients/typescript ;; esac
 case $sets in *" all "*) install_npm_packages tests/clients/js ;; esac
 
+# Only unpacked, because installing this package would register its emulators with the kernel.
+if [[ $sets == *" portable "* && ! -x .deps/qemu/qemu-aarch64-static ]]; then
+    echo "Downloading qemu-user-static"
+    download=$(mktemp -d)
+    trap 'rm -rf "$download"' EXIT
+    (cd "$download" && apt-get -qq -o APT::Sandbox::User="$(id -un)" download qemu-user-static)
+    dpkg-deb --fsys-tarfile "$download"/*.deb | tar -x -C "$download" ./usr/bin/qemu-aarch64-static
+    install -D -t .deps/qemu "$download/usr/bin/qemu-aarch64-static"
+fi
+
 # What Debian 12 does not have, or not in this version, into this checkout: servers, proxies, Helm, an engine for compose files, Go. Tests that need them
 # are skipped without.
 programs=()

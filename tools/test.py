@@ -274,7 +274,8 @@ def main() -> int:
         # Not in the background: Meson starts a session for each test, and idle priority has no effect between sessions.
         if "release" in wanted and not quick and built["release"].result():
             total += run_pass("long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"}))
-            total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", "tests/release/roots.py"))
+            files = [f"tests/release/{name}.py" for name in ("roots", "bundle", "example_image")]
+            total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", *files))
         if linted:
             total += linted.result()
     finally:

@@ -1,20 +1,18 @@
 # Adds the agent to an application's image. The containers elect a leader through their database.
-# Copy the release archive and the Python client's wheel into this directory, and run:
+# Copy the release's bundle and the Python client's wheel into this directory, and run:
 #
 #     docker build -t app .
 #     docker run -e EA_STORE=postgres://app@db/app -e PGPASSWORD app
 
-# Replace this stage with your application. The agent needs glibc 2.34, OpenSSL 3 and zlib.
+# Replace this stage with your application, on any Linux image.
 FROM python:3.13-slim AS app
 WORKDIR /app
 COPY app.py *.whl ./
 RUN pip install --no-cache-dir ./*.whl
 
 FROM app
-# Only PostgreSQL needs libpq.
-RUN apt-get update && apt-get install -y --no-install-recommends libpq5 && rm -rf /var/lib/apt/lists/*
-ADD election-agent-0.2.0-linux-amd64.tar.gz /opt/
-ENV PATH=/opt/election-agent-0.2.0-linux-amd64/bin:$PATH
+ARG TARGETARCH
+ADD election-agent-0.2.0-bundle-$TARGETARCH.tar.gz /
 USER 65532:65532
 # The command replaces the entry point. It is PID 1, so it must handle SIGTERM.
 ENTRYPOINT ["election-agent", "exec", "--"]

@@ -1,12 +1,18 @@
 """Shared by the tests of a release. Their file names do not begin with test_, so that other test runs do not collect them.
 
-EA_TEST_RELEASE names the output of `make release`. Without it, the archive is built from the last commit.
+EA_TEST_RELEASE names the output of `make release`. Without it, the archive and the bundle are built once from the last commit.
 """
+import atexit
+import functools
 import json
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
+import tempfile
+
+import pytest
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/integration"))
@@ -25,12 +31,30 @@ def run(*command, **options):
     return done.stdout
 
 
-def unpack(architecture, directory):
-    """Returns the top directory of the unpacked archive."""
+@functools.cache
+def archive_file(architecture):
     if RELEASE:
         (archive,) = RELEASE.glob(f"election-agent-*-linux-{architecture}.tar.gz")
-    else:
-        archive = pathlib.Path(run(ROOT / "tools/archive.sh", directory, architecture).strip())
+        return archive
+    check = subprocess.run([ROOT / "tools/archive.sh", "--check"], capture_output=True, text=True)
+    if check.returncode != 0:
+        pytest.skip(check.stderr.strip())
+    directory = tempfile.mkdtemp(prefix="election-archive-")
+    atexit.register(shutil.rmtree, directory)
+    return pathlib.Path(run(ROOT / "tools/archive.sh", directory, architecture).strip())
+
+
+@functools.cache
+def bundle_file(architecture):
+    if RELEASE:
+        (bundle,) = RELEASE.glob(f"election-agent-*-bundle-{architecture}.tar.gz")
+        return bundle
+    return pathlib.Path(run(ROOT / "tools/bundle.sh", archive_file(architecture)).strip())
+
+
+def unpack(architecture, directory):
+    """Returns the top directory of the unpacked archive."""
+    archive = archive_file(architecture)
     run("tar", "-xzf", archive, "-C", directory)
     return directory / archive.name.removesuffix(".tar.gz")
 

@@ -13,6 +13,7 @@ def test_every_file_has_its_checksum():
     assert checked == {file.name for file in RELEASE.iterdir()} - {"SHA256SUMS"}
     assert checked >= {
         *(f"election-agent-{VERSION}{end}" for end in (".tar.gz", ".tgz", "-linux-amd64.tar.gz", "-linux-arm64.tar.gz")),
+        *(f"election-agent-{VERSION}-bundle-{architecture}.tar.gz" for architecture in ("amd64", "arm64")),
         *(f"{package}_{VERSION}-1_amd64.deb" for package in (*PROGRAMS, "libelection0", "libelection-dev")),
         *(f"election-agent-client-{VERSION}{end}" for end in (".tgz", ".jar", ".pom", "-go.tar.gz")),
         f"election_agent_client-{VERSION}-py3-none-any.whl"}

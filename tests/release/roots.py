@@ -43,9 +43,6 @@ def new_directory():
 
 @pytest.fixture(scope="module")
 def archive(tmp_path_factory):
-    check = subprocess.run([ROOT / "tools/archive.sh", "--check"], capture_output=True, text=True)
-    if check.returncode != 0:
-        pytest.skip(check.stderr.strip())
     return unpack("amd64", tmp_path_factory.mktemp("archive"))
 
 

@@ -6,15 +6,13 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-import tarfile
 
 import pytest
 
+from archives import ROOT, bundle_file
 from harness.engine import Engine
-from harness.program import BUILD, wait_for
+from harness.program import wait_for
 from harness.redis import Server
-from harness.version import VERSION
-from test_tour import ROOT
 
 pytestmark = [pytest.mark.thorough, pytest.mark.skipif(os.geteuid() != 0, reason="only root may start the container engine")]
 
@@ -22,15 +20,13 @@ EXAMPLE = ROOT / "examples/exec"
 
 
 def make_application(root):
-    """Creates the result of the stage `app`: a shell, Python, the client and app.py. It has libpq already, and apt-get does nothing."""
+    """Creates the result of the stage `app`: Python, the client and app.py. Its /opt is a symbolic link, as in ostree images."""
     library = pathlib.Path(sysconfig.get_path("stdlib"))
     modules = [*library.glob("lib-dynload/_ssl.*"), *library.glob("lib-dynload/_hashlib.*")]
-    programs = [BUILD / "election-agent", *map(shutil.which, ("sh", "rm", "true")), sys.executable, *modules]
-    subprocess.run([ROOT / "deploy/image-root.sh", root, *programs], check=True)
-    (root / "usr/bin/election-agent").unlink()  # only its libraries belong to the base image
-    (root / "usr/bin/true").rename(root / "usr/bin/apt-get")
+    subprocess.run([ROOT / "deploy/image-root.sh", root, sys.executable, *modules], check=True)
     (root / "usr/bin" / pathlib.Path(sys.executable).name).rename(root / "usr/bin/python")
-    (root / "bin").symlink_to("usr/bin")
+    (root / "var/opt").mkdir()
+    (root / "opt").symlink_to("var/opt")
     shutil.copytree(library, root / "usr/lib" / library.name, ignore=shutil.ignore_patterns("config-*", "test", "site-packages", "__pycache__", "distutils", "ensurepip", "lib2to3"))
     shutil.copytree(ROOT / "clients/python/src", root / "app")
     shutil.copy(EXAMPLE / "app.py", root / "app")
@@ -38,15 +34,14 @@ def make_application(root):
 
 @pytest.fixture
 def engine():
+    bundle = bundle_file("amd64")
     engine = Engine()
     try:
         make_application(engine.home / "app")
-        name = f"election-agent-{VERSION}-linux-amd64"
         (engine.home / "context").mkdir()
-        with tarfile.open(engine.home / f"context/{name}.tar.gz", "w:gz", compresslevel=1) as archive:
-            archive.add(BUILD / "election-agent", f"{name}/bin/election-agent")
+        shutil.copy(bundle, engine.home / "context")
         stage = (EXAMPLE / "Dockerfile").read_text().partition("\nFROM app\n")[2]
-        (engine.home / "context/Dockerfile").write_text(f"FROM scratch\nCOPY --from=app / /\nENV PATH=/usr/bin\nWORKDIR /app\n{stage}")
+        (engine.home / "context/Dockerfile").write_text(f"FROM scratch\nCOPY --from=app / /\nWORKDIR /app\n{stage}")
         (engine.home / "sockets").mkdir()
         engine.start()
         engine.call("podman", "build", "--format=docker", "--network=none", "--build-context=app=app", "--tag=localhost/app", "context")
@@ -74,3 +69,5 @@ def test_a_stopped_container_hands_over_to_another(engine, tmp_path):
         assert int(wait_for(lambda: tokens("second"), "the second container to lead", 30)[0]) > int(token)
     finally:
         redis.stop()
+    script = "import os; print(os.readlink('/opt'))"
+    assert engine.call("podman", "run", "--network=none", "--entrypoint=python", "localhost/app", "-c", script) == "var/opt\n"
