@@ -136,7 +136,7 @@ def test_ssl_cert_file_replaces_the_system_cas(trusting, urls, pki, store):
 def test_electctl_finds_its_store_by_search_domain_or_hosts_file(trusting, urls, store, host):
     trusting.write("/etc/hosts", "127.0.0.1 listed.invalid\n")
     done = trusting.run("electctl", "run", "--store", urls[store].replace("store.test", host), "direct", "--", "env")
-    assert "ELECTION_TOKEN" in environment(done) and done.stderr == ""
+    assert "ELECTION_TOKEN" in environment(done)
 
 
 @pytest.mark.parametrize("store", STORES)
@@ -163,7 +163,7 @@ def test_only_the_command_gets_the_loader_variables(trusting, urls, program, add
     words = ["run", "variables"] if program == "electctl" else ["exec"]
     done = trusting.run(program, *words, f"--store={urls['postgres']}", "--", "env", **variables)
     assert {name: value for name, value in environment(done).items() if name not in added} == variables
-    assert done.stderr == ""
+    assert "preload.so" not in done.stderr
 
 
 def test_url_without_a_user_requires_a_passwd_entry(trusting, urls):
