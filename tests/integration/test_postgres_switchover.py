@@ -40,7 +40,7 @@ def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server
     url = subscribe(server, clock, script + ("" if first_user == "schema script" else f"DELETE FROM {prefix}_epoch"))
     green = on(url)
     if first_user == "command":
-        electctl("jobs", "--store", url, "--key-prefix", prefix)
+        electctl("elect", "resign", "other", "nobody", "--store", url, "--key-prefix", prefix)
     else:
         green.start()
     assert server.sql(f"SELECT count(*) FROM {prefix}_epoch", "green") == "1"
@@ -60,7 +60,7 @@ def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server
 def test_short_lived_process_does_not_wait_for_an_abandoned_inherited_lease(server, prefix, clock):  # noqa: F811
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
     server.sql(f"DELETE FROM {prefix}_epoch")
-    electctl("jobs", "--store", server.url(), "--key-prefix", prefix)
+    electctl("elect", "resign", "other", "nobody", "--store", server.url(), "--key-prefix", prefix)
     clock.jump(660)
     assert job_runs(server.url(), "--key-prefix", prefix, "--once", "--term", "10m")
 
