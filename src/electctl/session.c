@@ -18,7 +18,8 @@ void session_open_for(struct ctl_session *session, const struct invocation *invo
                       int64_t extra_timeout_ms, enum direct_access access)
 {
     struct error error = ERROR_NONE;
-    *session = (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind};
+    *session =
+        (struct ctl_session){.invocation = invocation, .kind = invocation->global->kind, .access = access};
     struct election_config config = {.store = NULL};
     enum err err = invocation->command->store ? target_select(&config, invocation, NULL, &error) : EA_OK;
     if (err == EA_OK) {
@@ -131,6 +132,11 @@ int session_close(struct ctl_session *session, enum outcome outcome)
     response_fini(&session->response);
     request_close(&session->agent);
     if (session->direct != NULL) {
+        /* An empty list from the wrong store must not pass for a healthy one. */
+        if (outcome == OUTCOME_SUCCESS && session->access == DIRECT_READ_ALL &&
+            direct_is_missing(session->direct)) {
+            outcome = OUTCOME_NEGATIVE;
+        }
         direct_warn_if_missing(session->direct);
         direct_close(session->direct);
     }

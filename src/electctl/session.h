@@ -12,6 +12,7 @@ struct ctl_session {
     const char *kind;
     struct request_client agent;
     struct direct *direct; /* if not NULL, requests go to the store instead of `agent` */
+    enum direct_access access;
     struct agent_request_fields fields;
     struct ctl_response response;
 };

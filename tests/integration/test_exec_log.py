@@ -3,6 +3,7 @@ import json
 
 import pytest
 
+from harness.electctl import YES, Electctl
 from harness.pairs import postgres_for
 from test_exec import ELECTCTL, run, start  # noqa: F401
 
@@ -39,6 +40,17 @@ def test_agent_logs_its_own_leases_and_why_the_previous_one_ended(request, store
     clock.wait_for(lambda: are_ready() and len(changes(second.log)) >= 3, "the resignation")
     assert changes(second.log) == [("job", "elected", "b", "expired"), ("orders", "elected", "b", "expired"), ("job", "resigned", "", None)]
     assert sorted(changes(first.log)[1:]) == [("job", "expired", "", None), ("orders", "expired", "", None)]
+
+
+def test_target_of_a_handover_logs_its_lease(redis, start, clock):  # noqa: F811
+    command = start(f"--store={redis.url}", "--log_format=json")
+    command.wait_for(lambda: command.call("GET", "/readyz")[0] == 200, "the store")
+    assert Electctl().run("elect", "handover", "job", "a", "1m", "--store", redis.url)[0] == YES
+    waiting = clock.background(command.call, "POST", "/election/job", {"candidate": "b", "term": 15000, "wait": 30000})
+    command.wait_for(lambda: '"b"' in command.call("GET", "/elections/default/job")[1], "the candidate")
+    assert Electctl().run("elect", "handover", "job", "b", "1m", "--store", redis.url)[0] == YES
+    assert json.loads(waiting.result()[1])["elected"]
+    assert command.wait_for(lambda: changes(command.log), "the line") == [("job", "handed_over", "b", None)]
 
 
 @pytest.mark.parametrize("flags, mode, lines", [([], [], 2), ([], ["--once-per=1h"], 0), (["--log_level=warning"], [], 0),

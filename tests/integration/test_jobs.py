@@ -248,7 +248,9 @@ def test_option_prevents_preemption(job, redis, clock, option):
 @both_ways
 def test_options_are_changed_one_at_a_time(store):  # noqa: F811
     def options(*words):
-        code, result = Electctl().json("elect", "options", "job", *words, *address(store))
+        code, out, err = Electctl().run("elect", "options", "job", *words, *address(store), "-o", "json")
+        assert err == "" or (not words and "nothing is stored" in err), err
+        result = json.loads(out)
         assert code == YES
         return result["fail_back_delay"], result["min_tenure"], result["lock_delay"]
 

@@ -44,8 +44,8 @@ class Store:
     def change(self, *arguments):
         return Electctl().run(*arguments, "--store", self.url)
 
-    def read(self, *arguments, **options):
-        return Electctl().run(*arguments, ELECTCTL_STORE=self.reader_url, **options)
+    def read(self, *arguments):
+        return Electctl().run(*arguments, ELECTCTL_STORE=self.reader_url)
 
     def json(self, *arguments):
         return Electctl().json(*arguments, "--store", self.reader_url)
@@ -102,7 +102,8 @@ def test_invalid_arguments_are_usage_errors(redis):
 def test_missing_store_is_reported_and_not_created(store):
     for command in ("elect resign job a", "elect step-down job", "elect handover job b 10s --from a", "control set-status active", "jobs forget job",
                     "elect leaders", "elect shards", "elect shards orders", "elect info job", "control status", "jobs"):
-        assert store.change(*command.split(), "--key-prefix", "election.ela")[2].count(MISSING) == 1, command
+        code, _, err = store.change(*command.split(), "--key-prefix", "election.ela")
+        assert (code, err.count(MISSING)) == (NO, 1), command
     if store.postgres:
         assert store.postgres.sql("SELECT to_regnamespace('election') IS NULL") == "t"
         store.agent(KEY_PREFIX="election.ela")
@@ -124,6 +125,17 @@ def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(
         assert events(one) == ["vacant", "elected a", "resigned a", "elected b", "expired b"]
         assert events(every) == ["complete", "elected a", "resigned a", "elected b", "elected c", "expired b"]
     assert store.history()[-2:] == [("elected", "b"), ("expired", "b")]
+
+
+@pytest.mark.parametrize("store", ["postgres"], indirect=True)
+def test_watch_reports_an_outage_and_reads_the_leaders_again(store, clock):
+    campaign(store.agent(), "job", "a", LONG)
+    with store.watch() as watch:
+        store.postgres.shut_down()
+        clock.wait_for(lambda: "error" in events(watch), "the outage")
+        store.postgres.start()
+        clock.wait_for(lambda: events(watch).count("complete") == 2, "the second snapshot")
+        assert events(watch) == ["leads a", "complete", "error", "lagged", "leads a", "complete"]
 
 
 def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):

@@ -294,7 +294,9 @@ void change_log_checkpoint(struct change_log *log, const struct election_request
 void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request)
 {
-    if (!log->only_own && !log_enabled(LOG_INFO)) {
+    /* A campaign that renews causes no change, but the target of a handover claims its lease that way. */
+    bool is_renewal = request->op == OP_CAMPAIGN && request->renewed;
+    if (!log->only_own && (is_renewal || !log_enabled(LOG_INFO))) {
         return;
     }
     struct mono now = loop_now(call->worker->loop);

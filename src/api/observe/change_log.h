@@ -32,8 +32,8 @@ void change_log_event(struct change_log *log, const struct election_event *event
 void change_log_checkpoint(struct change_log *log, const struct election_request *request);
 
 /*
- * Records `call` as the cause of a leader change. `request` is the campaign, handover or resignation that
- * changed the leader. This function must run on the worker thread of `call`.
+ * Records `call` as the cause of a leader change. `request` is a successful campaign, handover or
+ * resignation. This function must run on the worker thread of `call`.
  */
 void change_log_cause(struct change_log *log, const struct api_call *call,
                       const struct election_request *request);

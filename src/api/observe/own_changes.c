@@ -61,10 +61,10 @@ bool own_changes_select(struct election_map *elections, const struct election_ev
                         bool is_caused_here, struct mono now, enum election_action *previous_end)
 {
     struct logged_election *entry = entry_for(elections, event->kind, event->election);
-    bool is_grant = event->action == ACTION_ELECTED;
+    bool is_grant = event->action == ACTION_ELECTED || event->action == ACTION_HANDED_OVER;
     bool is_own = is_caused_here || entry->is_held_here;
     *previous_end = is_grant ? entry->end : ACTION_COUNT;
-    entry->end = is_grant || event->action == ACTION_HANDED_OVER ? ACTION_COUNT : event->action;
+    entry->end = is_grant ? ACTION_COUNT : event->action;
     entry->is_held_here = is_grant && is_caused_here;
 
     bool has_expired = event->action == ACTION_EXPIRED || *previous_end == ACTION_EXPIRED;

@@ -109,7 +109,7 @@ void report_result(const struct api_call *call, const struct election_request *r
     bool changed = request->op == OP_HANDOVER || request->op == OP_RESIGN;
     if (request->op == OP_CAMPAIGN) {
         report_attempt(api, request, loop_now(call->worker->loop));
-        changed = request->elected && !request->renewed;
+        changed = request->elected;
     }
     if (changed && request->err == EA_OK && api->options.change_log != NULL) {
         change_log_cause(api->options.change_log, call, request);
