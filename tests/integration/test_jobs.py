@@ -1,4 +1,5 @@
 """electctl run as a job scheduler: mutual exclusion, --once-per, bounded waiting and operator control."""
+import json
 import datetime
 import itertools
 import os
