@@ -1,6 +1,7 @@
 /* The scheduler's invariants, for the unit tests and the session simulation. */
 #pragma once
 
+#include "base/mem.h"
 #include "scheduler/queue.h"
 
 static inline const char *scheduler_check_waiter(const struct waiter *waiter)
