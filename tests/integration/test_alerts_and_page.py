@@ -25,7 +25,7 @@ mode, election = sys.argv[1], Election("job", term=int(sys.argv[2]))
 
 def work(lease):
     print("leads", flush=True)
-    if mode == "failing" and not lease.wait(3):
+    if mode == "failing" and not lease.wait(4):  # longer than the other replica's pause, which is at most a term
         raise TimeoutError("the broker does not respond")
 
 if mode == "short":
@@ -98,7 +98,6 @@ class Deployment:
     def shows_in_red(self, *texts, state="Live"):
         page = self.page(state)
         page.until(lambda: all(any(text in red for red in red_texts(self.browser)) for text in texts), f"{texts} in red")
-        self.browser.save_screenshot(self.directory / "page.png")
         return page
 
     def shows_no_problem(self):
@@ -141,8 +140,8 @@ def test_a_read_only_database_is_critical(clock, deployment):
     deployment.server.configure("default_transaction_read_only", "on")
     deployment.recording.run(90)
     deployment.recording.repeat(195)
-    assert deployment.critical_alerts() == ["ElectionAgentCannotDecide"]
-    deployment.shows_in_red("read-only", state="Store unavailable")
+    assert deployment.critical_alerts() == ["ElectionRequiredLeaderMissing job"]  # the monitor's reads still succeed
+    deployment.shows_in_red("No leader")
 
 
 def test_all_replicas_gone_is_critical(clock, deployment):
@@ -180,8 +179,8 @@ def test_a_dead_leader_in_a_long_hold_off_is_critical(clock, deployment, dies):
 @pytest.mark.parametrize("deployment", [*SETUPS, "monitor-pgbouncer"], indirect=True)
 def test_work_that_fails_slowly_on_every_replica_warns(deployment):
     deployment.start()
-    for _ in range(3):
-        deployment.replica("failing", term_s=5)
+    for _ in range(2):
+        deployment.replica("failing", term_s=3)
     wait_for(lambda: min(value or 0 for value in deployment.metrics("recent_failed_leases")) >= 4, "four failures", 90)
     deployment.recording.repeat(315)
     assert "ElectionWorkKeepsFailing job" in deployment.recording.firing()

@@ -78,6 +78,19 @@ def test_a_monitor_that_starts_first_creates_no_tables(agents, clock, request):
     clock.wait_for(lambda: monitor.metric("election_agent_has_leader") == 1 and monitor.metric("election_agent_store_info"), "the leader")
 
 
+def test_a_failure_counts_although_the_only_other_replica_already_leads(agents, clock, request):
+    url = postgres_for(request).url()
+    agent = agents(DRIVER=None, STORE=url).start()
+    assert campaign(agent, "ann")["elected"] and not campaign(agent, "bob", priority=1000000)["elected"]
+    monitor = agents("monitor", STORE=url, METRIC_REQUIRED_ELECTIONS="job").as_monitor().start()
+    clock.settle()
+    monitor.pause()
+    agent.json("DELETE", "/election/job", {"leader": "ann"})
+    campaign(agent, "bob", priority=1000000)
+    monitor.go_on()
+    clock.wait_for(lambda: monitor.metric("election_agent_recent_failed_leases") == 1, "the failure", 10)
+
+
 @pytest.mark.thorough
 def test_two_applications_neither_cause_nor_mask_each_others_alerts(agents, clock, request, tmp_path):
     server = postgres_for(request)

@@ -104,12 +104,27 @@ static struct cas_entry *entry_for(struct cas_store *store, const struct cas_can
     return entry;
 }
 
+/*
+ * The record has no priority. If another process granted the lease, the leader's priority is known only from
+ * its report as a waiting candidate, which can arrive after the grant.
+ */
+static void learn_leader_priority(struct cas_view *view, const struct cas_candidate *report, struct mono now)
+{
+    const struct recent_candidate recent = {.seen = mono_add_us(now, -report->age_us)};
+    if (view->priority == PRIORITY_DEFAULT && view->confirmed_token != view->token &&
+        str_eq(view_leader(view), report->name) && recent_candidate_is_live(&recent, now)) {
+        view->priority = report->priority;
+    }
+}
+
 void cas_candidate_update(struct cas_store *store, const struct cas_candidate *candidate)
 {
     if (store->synced && !store->closing) {
         struct cas_candidate report = *candidate;
         report.age_us += REPORT_DELAY_US;
-        record_candidate(entry_for(store, candidate), &report);
+        struct cas_entry *entry = entry_for(store, candidate);
+        learn_leader_priority(&entry->view, &report, loop_now(store->loop));
+        record_candidate(entry, &report);
     }
 }
 
