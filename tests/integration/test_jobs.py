@@ -1,7 +1,7 @@
 """electctl run as a job scheduler: mutual exclusion, --once-per, bounded waiting and operator control."""
-import json
 import datetime
 import itertools
+import json
 import os
 import signal
 import socket

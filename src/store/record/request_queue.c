@@ -68,7 +68,8 @@ static void dequeue(struct cas_job *job)
 /* Fails a request. If `reason` is only a symptom, such as a timeout, the message also reports the cause. */
 static void reject(struct cas_job *job, struct str reason)
 {
-    if (job->cause.n > 0 && memmem(reason.p, reason.n, job->cause.p, job->cause.n) == NULL) {
+    if (job->cause.n > 0 &&
+        (reason.n == 0 || memmem(reason.p, reason.n, job->cause.p, job->cause.n) == NULL)) {
         reason =
             arena_format(job->request->arena, "%.*s; last error: %.*s", STR_ARG(reason), STR_ARG(job->cause));
     }
