@@ -1,7 +1,7 @@
 #!/usr/bin/python3
-"""Compares fault-tolerant deployments of the agent with a three-member etcd cluster, and prints the tables of docs/performance.md.
+"""Compares fault-tolerant deployments of the agent with etcd and arloliu/election-agent, and prints the tables of docs/performance.md.
 
-Both products are called through the same gRPC clients. Handovers and renewals are measured in alternating rounds, so that a
+All products are called through the same gRPC clients. Handovers and renewals are measured in alternating rounds, so that a
 machine whose speed drifts favors none of the deployments.
 """
 import argparse
@@ -10,17 +10,20 @@ import contextlib
 import functools
 import itertools
 import json
+import os
 import pathlib
 import statistics
 import subprocess
+import sys
 import threading
 import time
 from collections.abc import Callable, Sequence
+from typing import Any, TypeVar
 
 import grpc
 
-from common import BUILD, CONNECTIONS, memory_mib, percentile, print_table, require_optimized, wrk
-from deployments import LONG_TERM_S, Agents, Deployment, Etcd, OnEmbedded, OnPostgres, OnPostgresWithoutHoldoff, OnRedis, renewal_rate
+from common import BUILD, CONNECTIONS, Agent, cpu_seconds, memory_mib, percentile, print_table, require_optimized, wrk
+from deployments import LONG_TERM_S, Agents, Arloliu, Deployment, Etcd, OnEmbedded, OnPostgres, OnPostgresWithoutHoldoff, OnRedis, renewal_rate
 
 COMPARED: Sequence[type[Deployment]] = (OnRedis, OnPostgres, OnPostgresWithoutHoldoff, Etcd)
 ROUND = 24  # handovers; a multiple of the number of server pairs
@@ -29,11 +32,14 @@ DEFAULT_TERM_S = 15
 RETRY_S = 0.25  # etcd can hold a request for 7 s if its Raft leader has failed
 CLIENTS = 3000
 PAUSE_TITLE = "Pause in granting after a server is killed (ms)"
+NETWORK_NAMESPACE = ["unshare", "--map-root-user", "--net", "sh", "-c", 'ip link set lo up && exec "$@"', "sh"]
+
+T = TypeVar("T")
 
 
-def alternate(rounds: int, measures: Sequence[Callable[[], float]]) -> list[list[float]]:
+def alternate(rounds: int, measures: Sequence[Callable[[], T]]) -> list[list[T]]:
     """Calls each function once per round, and reverses their order after each round. Returns the results of each function."""
-    results: list[list[float]] = [[] for _ in measures]
+    results: list[list[T]] = [[] for _ in measures]
     pairs = list(zip(measures, results))
     for _ in range(rounds):
         for measure, samples in pairs:
@@ -146,20 +152,49 @@ def compare_pauses(options: argparse.Namespace) -> None:
                  ["Range", *(f"{min(each):,.0f} to {max(each):,.0f}" for each in pauses)]])
 
 
+def run_clients(agent: Agent, clients: int, requests: int) -> dict[str, Any]:
+    command = [str(BUILD / "electctl"), "bench", "grpc", "--host", agent.grpc_target, "-c", str(clients), "-i", str(requests), "-o", "json"]
+    done = subprocess.run(command, capture_output=True, text=True, timeout=600)  # failed requests cause exit status 1
+    if not done.stdout:
+        raise SystemExit(done.stderr)
+    return json.loads(done.stdout)
+
+
 def many_clients(options: argparse.Namespace) -> None:
     rows = []
     for threads in 1, 2:
         with OnRedis(count=1, threads=threads) as deployment:
             agent = deployment.agents[0]
-            command = [str(BUILD / "electctl"), "bench", "grpc", "--host", agent.grpc_target, "-c", str(CLIENTS), "-i", str(options.requests),
-                       "-o", "json"]
-            done = subprocess.run(command, capture_output=True, text=True, timeout=600)  # failed requests cause exit status 1
-            if not done.stdout:
-                raise SystemExit(done.stderr)
-            result = json.loads(done.stdout)
+            result = run_clients(agent, CLIENTS, options.requests)
             rows.append([str(threads), f"{round(result['requests_per_second'], -2):,.0f}", f"{result['delay_us']['p99'] / 1000:.0f}", str(result["failed"]),
                          f"{memory_mib(agent.pid, peak=True):.0f}"])
     print_table(["Agent threads", "Requests/s", "p99 latency (ms)", "Failed requests", "Peak agent memory (MiB)"], rows)
+
+
+def cost_of_clients(make: Callable[[], Agents], clients: int, requests: int) -> dict[str, float]:
+    """The deployment is started for each measurement, because the peak memory of a process never falls."""
+    with make() as deployment:
+        agent = deployment.agents[0]
+        before = cpu_seconds(agent.pid)
+        result = run_clients(agent, clients, requests)
+        return {"Requests/s": result["requests_per_second"], "Failed requests": result["failed"],
+                "Agent CPU per request (µs)": (cpu_seconds(agent.pid) - before) / result["requests"] * 1e6,
+                "Peak agent memory (MiB)": memory_mib(agent.pid, peak=True)}
+
+
+def compare_with_arloliu(options: argparse.Namespace) -> None:
+    if not options.isolated:
+        if subprocess.run([*NETWORK_NAMESPACE, sys.executable, *sys.argv, "--isolated", "--only", "arloliu"], timeout=3600).returncode != 0:
+            raise SystemExit("the comparison with arloliu/election-agent failed")
+        return
+    products = functools.partial(OnRedis, count=1, threads=None), functools.partial(Arloliu, options.arloliu)
+    rows = []
+    for clients, requests in (CONNECTIONS, 5 * options.requests), (CLIENTS, options.requests):
+        results = alternate(options.rounds, [functools.partial(cost_of_clients, make, clients, requests) for make in products])
+        for name in results[0][0]:
+            ours, theirs = (statistics.median(result[name] for result in each) for each in results)
+            rows.append([f"{name}, {clients:,} clients", f"{ours:,.0f}", f"{theirs:,.0f}", f"{ours / theirs:.2f}" if theirs else ""])
+    print_table(["", "Election Agent", "arloliu/election-agent", "Ratio"], rows)
 
 
 def renewals_by_grpc(deployment: Agents, seconds: int) -> Callable[[], float]:
@@ -186,9 +221,13 @@ def compare_with_previous(options: argparse.Namespace) -> None:
 
 
 def main() -> None:
-    tables = {"etcd": compare_with_etcd, "pause": compare_pauses, "clients": many_clients, "previous": compare_with_previous}
+    tables = {"etcd": compare_with_etcd, "pause": compare_pauses, "clients": many_clients, "previous": compare_with_previous,
+              "arloliu": compare_with_arloliu}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--previous", type=pathlib.Path, metavar="BUILD", help="also compare the renewal rate with this build directory")
+    parser.add_argument("--arloliu", type=pathlib.Path, metavar="PROGRAM",
+                        help="also compare with this program of arloliu/election-agent, in a new network namespace")
+    parser.add_argument("--isolated", action="store_true", help=argparse.SUPPRESS)  # set for the process in that namespace
     parser.add_argument("--only", nargs="+", choices=tables, help="print only these tables; pause is one row of etcd")
     parser.add_argument("--handovers", type=int, default=300, help="handovers per deployment")
     parser.add_argument("--rounds", type=int, default=5, help="measurements of each renewal rate")
@@ -196,9 +235,12 @@ def main() -> None:
     parser.add_argument("--kills", type=int, default=5, help="server failures per deployment")
     parser.add_argument("--requests", type=int, default=60, help=f"requests of each of the {CLIENTS} clients")
     options = parser.parse_args()
-    wanted = options.only or [name for name in tables if name != "pause" and (name != "previous" or options.previous)]
-    if "previous" in wanted and not options.previous:
-        parser.error("--only previous requires --previous")
+    missing = [name for name in ("previous", "arloliu") if not getattr(options, name)]
+    wanted = options.only or [name for name in tables if name not in ("pause", *missing)]
+    for name in set(wanted).intersection(missing):
+        parser.error(f"--only {name} requires --{name}")
+    if options.arloliu and not (options.arloliu.is_file() and os.access(options.arloliu, os.X_OK)):
+        parser.error(f"--arloliu: {options.arloliu} is not an executable file")
     for build in filter(None, (BUILD, options.previous)):
         require_optimized(build)
     for name in wanted:

@@ -77,7 +77,7 @@ class Deployment(contextlib.ExitStack, abc.ABC):
 class Agents(Deployment):
     product = "agent"
 
-    def __init__(self, build: pathlib.Path = BUILD, count: int = 2, threads: int = 1) -> None:
+    def __init__(self, build: pathlib.Path = BUILD, count: int = 2, threads: int | None = 1) -> None:
         super().__init__()
         self.build, self.count, self.threads = build, count, threads
         self.agents: list[Agent] = []
@@ -141,6 +141,20 @@ class OnRedis(Agents):
 
     def prepare_failure(self) -> tuple[int, Callable[[], object]]:
         return 0, self.servers[0].kill
+
+
+class Arloliu(OnRedis):
+    """One process of arloliu/election-agent. It listens on all addresses, so start it only in a network namespace."""
+
+    def __init__(self, program: pathlib.Path) -> None:
+        super().__init__(count=1)
+        self.program = program
+
+    def start_agents(self, store: str) -> None:
+        agent = Agent(self.directory / "agent", ENV=None, DRIVER=None, REDIS_URLS=store)
+        agent.program = str(self.program.resolve())
+        self.callback(agent.kill)
+        self.agents.append(agent.start())
 
 
 class OnPostgres(Agents):

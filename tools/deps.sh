@@ -40,7 +40,7 @@ release=("${clients[@]}" "${deb[@]}" patchelf gcc-aarch64-linux-gnu libc6-dev-ar
 qemu=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
 portable=(debootstrap iproute2)
 root=(debootstrap)
-bench=(zookeeper python3-kazoo)
+bench=(zookeeper python3-kazoo iproute2)
 chaos=(patroni python3-etcd etcd-server)
 cluster=(git containerd runc containernetworking-plugins etcd-server iptables iproute2 openssl procps tzdata python3-pytest python3-yaml)
 
