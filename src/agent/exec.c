@@ -56,7 +56,7 @@ static enum err start_agent(const struct agent_options *options, struct error *e
     struct exit_watch command;
     enum err err = exit_watch_open(&command, error);
     for (int retries = 0; err == EA_OK; retries++) {
-        err = supervisor_start(options, command, error);
+        err = exec_supervisor_start(options, command, error);
         if (err != EA_BUSY || retries == BUSY_RETRIES) {
             break;
         }

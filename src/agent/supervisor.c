@@ -25,7 +25,7 @@
 /* How often the agent checks whether the closing phase is over. */
 #define CLOSING_POLL_MS 20
 
-struct supervisor {
+struct exec_supervisor {
     struct agent_options options;
     struct private_port port;
     struct exit_watch command;
@@ -67,7 +67,7 @@ static void watch_command(void *arg)
     loop_post(agent->workers[0].loop, &watcher->closed);
 }
 
-static int run_agent(const struct supervisor *supervisor)
+static int run_agent(const struct exec_supervisor *supervisor)
 {
     struct error error = ERROR_NONE;
     struct agent_options options = supervisor->options;
@@ -108,7 +108,7 @@ static int run_agent(const struct supervisor *supervisor)
 /* --- the supervisor's process --- */
 
 /* Runs an agent until it exits. Returns its wait status, or 0 if no process could be created. */
-static int run_child(struct supervisor *supervisor)
+static int run_child(struct exec_supervisor *supervisor)
 {
     int status = 0;
     pid_t child = fork();
@@ -129,13 +129,13 @@ static int run_child(struct supervisor *supervisor)
     return status;
 }
 
-static bool needs_agent(const struct supervisor *supervisor)
+static bool needs_agent(const struct exec_supervisor *supervisor)
 {
     return !exit_watch_wait(&supervisor->command, 0) ||
            closing_leases_need_agent(supervisor->leases, clock_mono(&clock_system));
 }
 
-static void run_supervisor(struct supervisor *supervisor)
+static void run_supervisor(struct exec_supervisor *supervisor)
 {
     int delay_ms = 0;
     for (bool is_first = true; needs_agent(supervisor); is_first = false) {
@@ -160,7 +160,7 @@ static void run_supervisor(struct supervisor *supervisor)
  * Closes everything but stderr and the supervisor's own descriptors. Otherwise a pipe, lock or socket that the
  * command closes would stay open.
  */
-static void close_inherited(const struct supervisor *supervisor)
+static void close_inherited(const struct exec_supervisor *supervisor)
 {
     int fd = STDERR_FILENO + 1;
     for (; fd <= supervisor->port.fd || fd <= supervisor->command.fd || fd <= supervisor->report_fd; fd++) {
@@ -178,7 +178,7 @@ static void close_inherited(const struct supervisor *supervisor)
 }
 
 /* Forks once more, so that the command has no child that it did not start, unless it is PID 1. */
-static _Noreturn void detach(struct supervisor *supervisor)
+static _Noreturn void detach(struct exec_supervisor *supervisor)
 {
     static const char *const systemd_variables[] = {"NOTIFY_SOCKET", "WATCHDOG_USEC"};
     (void)setsid();
@@ -211,13 +211,14 @@ static void block_signals(sigset_t *before)
     (void)pthread_sigmask(SIG_SETMASK, &blocked, before);
 }
 
-enum err supervisor_start(const struct agent_options *options, struct exit_watch command, struct error *error)
+enum err exec_supervisor_start(const struct agent_options *options, struct exit_watch command,
+                               struct error *error)
 {
     int report[2];
     if (pipe2(report, O_CLOEXEC) != 0) {
         return error_set_errno(error, EA_IO, errno, "cannot create a pipe");
     }
-    struct supervisor supervisor = {
+    struct exec_supervisor supervisor = {
         .options = *options, .port = *options->private_port, .command = command, .report_fd = report[1]};
     supervisor.options.private_port = &supervisor.port;
     sigset_t before;

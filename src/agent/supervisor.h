@@ -19,5 +19,5 @@
  * the error of agent_new() if it fails, and the supervisor then exits. The caller must have only one thread, and
  * keeps ownership of the options.
  */
-enum err supervisor_start(const struct agent_options *options, struct exit_watch command,
-                          struct error *error) EA_MUST_CHECK;
+enum err exec_supervisor_start(const struct agent_options *options, struct exit_watch command,
+                               struct error *error) EA_MUST_CHECK;

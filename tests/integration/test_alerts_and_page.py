@@ -49,9 +49,9 @@ class Deployment:
         self.server = start_redis(request, directory / "redis") if self.store == "redis" else postgres_for(request)
         self.url = self.server.url if self.store == "redis" else self.server.url()
         if self.store == "pgbouncer":
-            pooler = PgBouncer(self.server)
-            request.addfinalizer(pooler.stop)
-            self.url = pooler.start().url()
+            self.server = PgBouncer(self.server)
+            request.addfinalizer(self.server.stop)
+            self.url = self.server.start().url()
 
     def start(self, **settings):
         settings.update(DRIVER=None, STORE=self.url, METRIC_REQUIRED_ELECTIONS="job")
@@ -131,6 +131,17 @@ def test_a_store_outage_is_critical_without_any_request(clock, deployment):
     deployment.recording.repeat(195)
     assert deployment.critical_alerts() == ["ElectionAgentCannotDecide"]
     deployment.shows_in_red("Current leaders are unknown", state="Store unavailable")
+
+
+@pytest.mark.parametrize("deployment", ["monitor-pgbouncer", "monitor-redis"], indirect=True)
+def test_a_store_that_stops_responding_is_critical(clock, deployment, request):
+    deployment.start()
+    deployment.elect("ann")
+    deployment.server.pause()
+    request.addfinalizer(deployment.server.go_on)
+    deployment.reports("store_available", 0)
+    deployment.recording.run(210)
+    assert deployment.critical_alerts() == ["ElectionAgentCannotDecide"]
 
 
 @pytest.mark.parametrize("deployment", ["monitor-postgres"], indirect=True)

@@ -78,6 +78,16 @@ def test_a_monitor_that_starts_first_creates_no_tables(agents, clock, request):
     clock.wait_for(lambda: monitor.metric("election_agent_has_leader") == 1 and monitor.metric("election_agent_store_info"), "the leader")
 
 
+def test_the_monitor_learns_a_store_id_that_is_written_after_it_has_connected(agents, clock, request):
+    server = postgres_for(request)
+    (agent,) = identified(agents(DRIVER=None, STORE=server.url()).start())
+    agent.stop()
+    server.sql("DELETE FROM ela_records WHERE key = 'store/id'")
+    monitor = agents("monitor", STORE=server.url()).as_monitor().start()
+    agent.start()
+    clock.wait_for(lambda: monitor.metric("election_agent_store_info"), "the store ID", 10)
+
+
 def test_a_failure_counts_although_the_only_other_replica_already_leads(agents, clock, request):
     url = postgres_for(request).url()
     agent = agents(DRIVER=None, STORE=url).start()

@@ -206,6 +206,19 @@ def test_standby_shows_a_banner(agents, chromium):
     page.until(lambda: "standby" in page.text("#banner"), "the banner")
 
 
+def test_a_monitor_offers_no_writes_and_shows_the_standby_of_its_application(agents, chromium, redis):
+    agent = agents(DRIVER=None, STORE=redis.url).start()
+    page = Page(chromium, agents("monitor", STORE=redis.url).as_monitor().start().url + "/")
+    page.until(lambda: "metric.required_elections" in page.text("#try") and "curl" not in page.text("#try"), "the hint")
+    campaign(agent, "job", "ann")
+    page.shows(job="ann")
+    page.all("#rows a")[0].click()
+    page.until(lambda: "ann" in page.text("#one .now"), "the election")
+    assert "Hand over" not in page.text("#one")
+    agent.json("PUT", "/status", {"state": "standby"})
+    page.until(lambda: "The application is in standby" in page.text("#banner"), "the banner")
+
+
 def test_metadata_is_shown_as_text(agent, chromium):
     agent.json("POST", "/election/job", {"candidate": "ann", "term": 600000, "metadata": "<b>ann:9000</b>"})
     page = Page(chromium, agent.url + "/#default/job")

@@ -65,6 +65,15 @@ def test_observers_learn_what_another_agent_decided(agents, kube, events, clock)
     tells_every_change(agents(kube).start(), agents(kube, THREADS=2).start(), events)
 
 
+def test_a_monitor_reports_a_crashed_leader_and_leaves_its_lease_unchanged(agents, kube, clock):
+    agent, monitor = agents(kube).start(), agents(kube, STORE="kubernetes", METRIC_REQUIRED_ELECTIONS="job").as_monitor().start()
+    assert campaign(agent, "job", "a", TERM)[1]["elected"]
+    agent.kill()
+    clock.wait_for(lambda: monitor.metric("election_agent_has_leader") == 1, "the leader")
+    clock.wait_for(lambda: monitor.metric("election_agent_has_leader") == 0 and monitor.metric("election_agent_recent_failed_leases") == 1, "the expiry")
+    assert spec(kube)["holderIdentity"] == "a"
+
+
 @pytest.mark.parametrize("threads", [1, 3])
 def test_an_election_lives_on_a_lease(agents, kube, threads):
     agent = agents(kube, THREADS=threads).start()

@@ -125,6 +125,8 @@ static void feed_row(struct postgres *pg, const PGresult *rows, int row)
         buf_fini(&text);
     } else if (str_starts(key, STR(PG_STANDBY_STATE_PREFIX))) {
         pg->standby_state.is_current = false;
+    } else if (pg->cas.options.read_only && str_eq(key, STR("store/id"))) {
+        pg_load_store_id(pg); /* The first agent inserts the ID shortly after it has created the tables. */
     }
 }
 
