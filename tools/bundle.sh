@@ -100,7 +100,7 @@ done
 # This file has the effect of LD_PRELOAD, and the loader has no option to ignore it.
 sed -i 's|/etc/ld\.so\.preload\x00|\x00etc/ld.so.preload\x00|' "$top/lib/$loader"
 
-# From the package, because this machine's own file can include private CAs. src/net/tls/system_cas.c has this path.
+# From the package, because this machine's own file can include private CAs. bundle/isolate.c has this path.
 certificates=$root/usr/share/ca-certificates/mozilla/
 awk 1 "$certificates"*.crt >"$top/share/ca-certificates.crt"
 record_package_of "$certificates"

@@ -9,6 +9,9 @@
 
 #include "loader_variables.h"
 
+/* src/net/tls/system_cas.c looks up this symbol, so that only the bundle's programs trust the file. */
+const char election_bundled_ca_file[] = "/opt/election-agent/share/ca-certificates.crt";
+
 __attribute__((constructor)) static void isolate(void)
 {
     loader_variables_rename(environ, SEPARATOR_HIDDEN, SEPARATOR_VISIBLE);

@@ -130,7 +130,7 @@ static void set_tls(struct easy_setter *s, const struct kube *kube)
     } else if (access->ca_file != NULL) {
         SET(s, CURLOPT_CAINFO, access->ca_file);
     } else {
-        const char *system_file = tls_system_ca_file();
+        const char *system_file = tls_ca_file_override();
         if (system_file != NULL) {
             SET(s, CURLOPT_CAINFO, system_file);
         }

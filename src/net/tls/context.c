@@ -278,7 +278,7 @@ static SSL_TICKET_RETURN check_ticket(SSL *ssl, SSL_SESSION *session, const unsi
 
 static bool load_system_cas(SSL_CTX *ctx)
 {
-    const char *file = getenv("SSL_CERT_FILE") == NULL ? tls_system_ca_file() : NULL;
+    const char *file = getenv("SSL_CERT_FILE") == NULL ? tls_ca_file_override() : NULL;
 
     /* Like OpenSSL's default file, this one may be empty, because a directory can provide the CAs. */
     if (file != NULL && strcmp(file, X509_get_default_cert_file()) != 0 &&

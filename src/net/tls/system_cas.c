@@ -1,11 +1,18 @@
 #include "net/tls/system_cas.h"
 
+#include <dlfcn.h>
 #include <errno.h>
 #include <openssl/x509.h>
 #include <stdbool.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+
+/* Returns NULL outside the bundle. tools/bundle/isolate.c defines this symbol. */
+static const char *bundled_file(void)
+{
+    return dlsym(RTLD_DEFAULT, "election_bundled_ca_file");
+}
 
 const char *tls_system_ca_file(void)
 {
@@ -26,6 +33,11 @@ const char *tls_system_ca_file(void)
         has_unreadable_file |= errno == EACCES;
     }
     /* Images such as node:slim have no CA file, because their runtime has its own list. */
-    const char *bundled = "/opt/election-agent/share/ca-certificates.crt";
-    return !has_unreadable_file && access(bundled, R_OK) == 0 ? bundled : NULL;
+    const char *bundled = bundled_file();
+    return bundled != NULL && !has_unreadable_file && access(bundled, R_OK) == 0 ? bundled : NULL;
+}
+
+const char *tls_ca_file_override(void)
+{
+    return bundled_file() != NULL ? tls_system_ca_file() : NULL;
 }
