@@ -11,7 +11,7 @@ packages=(
     libprotobuf-c-dev libssl-dev libuv1-dev libxxhash-dev libyaml-dev zlib1g-dev ca-certificates
 )
 
-mkdir -p "$dir"/apt/{lists,archives}/partial
+mkdir -p "$dir"/apt/{lists,archives,empty}/partial
 : >"$dir/apt/status"
 cat >"$dir/apt/config" <<END
 #clear APT::Architectures;
@@ -24,8 +24,13 @@ apt=(apt-get -qq --config-file "$dir/apt/config")
 # An unrelated repository may fail. If Debian's does, the download reports it.
 output=$("${apt[@]}" update 2>&1) || tail -n 5 <<<"$output" >&2
 # Some of these libraries are linked in, so each run fetches their security updates.
-"${apt[@]}" autoclean
-"${apt[@]}" install --yes --download-only --no-install-recommends "${packages[@]}"
+download=("${apt[@]}" install --yes --download-only --no-install-recommends "${packages[@]}")
+"${download[@]}"
+# autoclean would keep a superseded version that Debian still offers. With an empty cache, apt lists every current file.
+current=$("${download[@]}" --print-uris -o Dir::Cache::archives=empty)
+for package in "$dir"/apt/archives/*.deb; do
+    [[ $current == *" ${package##*/} "* ]] || rm "$package"
+done
 
 unpacked=$(cd "$dir/apt/archives" && echo "$root" ./*.deb)
 if [ "$(cat "$dir/unpacked" 2>/dev/null)" != "$unpacked" ]; then

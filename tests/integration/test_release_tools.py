@@ -2,6 +2,7 @@
 import os
 import pathlib
 import platform
+import re
 import shutil
 import subprocess
 
@@ -106,7 +107,7 @@ def test_release_does_not_replace_other_files(project, tmp_path):
 
 def test_commit_during_the_build_leaves_no_release(project):
     commit = "git -c user.name=a -c user.email=a@b commit --allow-empty -m m"
-    for tool, body in {"archive.sh": commit, "deb.sh": 'mkdir "$1"; touch "$1/a.deb"', "clients.sh": 'mkdir "$1/go"'}.items():
+    for tool, body in {"archive.sh": commit, "bundle.sh": "", "deb.sh": 'mkdir "$1"; touch "$1/a.deb"', "clients.sh": 'mkdir "$1/go"'}.items():
         (project / "tools" / tool).write_text(f"#!/bin/sh\n{body}\n")
         (project / "tools" / tool).chmod(0o755)
     for name in ("LICENSE", "clients/typescript/package.json", "deploy/helm/election-agent/Chart.yaml"):
@@ -116,3 +117,23 @@ def test_commit_during_the_build_leaves_no_release(project):
     refused = run(project / "tools/release.sh", "out")
     assert refused.returncode == 1 and "HEAD changed" in refused.stderr, refused.stderr
     assert not (project / "out").exists()
+
+
+@pytest.mark.thorough
+def test_sysroot_replaces_a_package_that_has_a_security_update(tmp_path):
+    """Debian keeps offering the old version, and its file name can sort after the new one."""
+    script, repository, package = ROOT / "tools/sysroot.sh", tmp_path / "repository", tmp_path / "package"
+    names = re.search(r"^packages=\((.*?)\)", script.read_text(), re.M | re.S)[1].split()
+    for directory in (repository, package / "DEBIAN"):
+        directory.mkdir(mode=0o755, parents=True)
+    (tmp_path / "sources.list").write_text(f"deb [trusted=yes] copy:{repository} ./\n")
+    (tmp_path / "config").write_text(f'Dir::Etc "{tmp_path}";\n')
+    for version in ("1:15.9", "1:15.10"):
+        (package / "DEBIAN/control").write_text(f"Package: libraries\nVersion: {version}\nArchitecture: all\nProvides: {', '.join(names)}\n")
+        (package / "version").write_text(version)
+        run("dpkg-deb", "--build", package, repository, check=True)
+        (repository / "Packages").write_text(run("dpkg-scanpackages", "--multiversion", ".", cwd=repository, check=True).stdout)
+        shutil.rmtree(tmp_path / "sysroot/apt/lists", ignore_errors=True)  # apt compares modification times in seconds
+        done = run(script, tmp_path / "sysroot", "amd64", env={**os.environ, "APT_CONFIG": str(tmp_path / "config")})
+        assert done.returncode == 0, done.stderr
+        assert (tmp_path / "sysroot/root/version").read_text() == version
