@@ -10,7 +10,7 @@ import uuid
 
 import pytest
 
-from archives import ROOT, bundle_file, kubeconfig, run
+from archives import ROOT, bundle_file, kubeconfig, run, unpack
 from harness import certificates
 from harness.ports import free_port
 from harness.postgres import Postgres
@@ -119,6 +119,16 @@ def test_bundled_cas_do_not_replace_an_unreadable_file(image, urls, pki):
     image.write(CA_FILES["rhel"], (pki / "other-ca.crt").read_text()).chmod(0o600)
     image.write(CA_FILES["bundled"], (pki / "ca.crt").read_text())
     check_rejects(image, urls["redis"], UNTRUSTED)
+
+
+@pytest.mark.parametrize("system, store, cause", [
+    ("bundled", "postgres", "the system has no CA certificates"), ("rhel", "redis", UNTRUSTED), ("rhel", "kubernetes", "certificate file")])
+def test_archive_does_not_search_for_cas_as_the_bundle_does(image, urls, pki, tmp_path, system, store, cause):
+    programs = unpack("amd64", tmp_path) / "bin"
+    run(ROOT / "deploy/image-root.sh", image.directory, programs / "election-agent", programs / "electctl")
+    (image.directory / CA_FILES["debian"].lstrip("/")).unlink()
+    image.write(CA_FILES[system], (pki / "ca.crt").read_text())
+    check_rejects(image, urls[store], cause, PATH="/usr/bin:/bin")
 
 
 @pytest.mark.parametrize("store", ["postgres", "redis"])
