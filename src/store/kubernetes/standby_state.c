@@ -156,7 +156,7 @@ static void send_next(struct kubernetes *store)
     struct mono now = loop_now(store->cas.loop);
     bool idle = !standby_state->needs_read && standby_state->request == NULL;
     bool missing = standby_state->lease.version[0] == '\0' && store->cas.synced &&
-                   !mono_before(now, standby_state->next_create_at);
+                   !store->cas.options.read_only && !mono_before(now, standby_state->next_create_at);
     if (standby_state->busy || store->cas.closing || (idle && !missing)) {
         return;
     }

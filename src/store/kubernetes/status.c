@@ -3,7 +3,8 @@
  *
  * The permission check creates a Lease as a dry run. A dry run stores nothing, but needs the same permission
  * as a real grant. The check also detects a missing namespace. The watch cannot, because listing the Leases
- * of a missing namespace succeeds. The store is not ready until the check passes.
+ * of a missing namespace succeeds. The store is not ready until the check passes. A read-only store
+ * reads that Lease instead.
  *
  * The check runs again after any failed call, because a working watch does not prove that other requests
  * work. An open watch survives an expired bearer token and a revoked permission. It also keeps working for up
@@ -39,6 +40,9 @@ void status_report(struct kubernetes *store)
         reason = store->probe.error.text;
     } else if (store->watch_state == STORE_UP && store->check.passed) {
         status.state = STORE_UP;
+        if (store->cas.options.read_only && store->standby_state.lease.version[0] == '\0') {
+            reason = "no agent has used this namespace; use the same kube.lease_namespace as the application";
+        }
     } else {
         return;
     }
@@ -130,7 +134,7 @@ static void on_check_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
     struct permission_check *check = &store->check;
-    if (dry_run_passed(call->err) ||
+    if (dry_run_passed(call->err) || (store->cas.options.read_only && call->err == EA_NOT_FOUND) ||
         (check->is_recheck && !check->was_denied && is_only_throttled(store, call))) {
         check->passed = true;
         check->is_recheck = false;
@@ -163,10 +167,14 @@ static void send_check(struct kubernetes *store)
     memcpy(lease.name, CHECK_LEASE, sizeof CHECK_LEASE);
     memcpy(lease.ns, store->ns, strlen(store->ns) + 1); /* open_kube() has checked the length. */
     call->deadline = mono_add_ms(loop_now(store->cas.loop), CHECK_TIMEOUT_MS);
-    call->dry_run = true;
+    call->dry_run = !store->cas.options.read_only;
     call->done = on_check_response;
     call->user = store;
-    kube_lease_create(store->kube, call, &lease);
+    if (call->dry_run) {
+        kube_lease_create(store->kube, call, &lease);
+    } else {
+        kube_lease_get(store->kube, call, store->ns, CHECK_LEASE);
+    }
 }
 
 void status_open(struct kubernetes *store)
