@@ -21,7 +21,7 @@ const struct option options_none[] = {OPTION_END(struct global_options)};
 
 const struct option options_global[] = {
     OPTION(TEXT, struct global_options, host, 'h', "host", "HOST:PORT", "localhost:8080",
-           "Agent addresses, separated by commas. Use https://HOST:PORT for TLS",
+           "Agent addresses, separated by commas, or none. Use https://HOST:PORT for TLS",
            .variable = "ELECTCTL_HOST"),
     OPTION(TEXT, struct global_options, kind, 'k', "kind", "KIND", "default",
            "Kind (namespace) of the election"),
@@ -290,10 +290,9 @@ static int run(struct invocation *invocation, char **argv, char **env)
     }
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
-    if (err != EA_OK) {
+    if (err != EA_OK || variables_check(invocation, env, &error) != EA_OK) {
         return command_fail(&error);
     }
-    variables_warn(invocation, env);
     return invocation->command->run(invocation);
 }
 

@@ -57,8 +57,7 @@ static const char *missing_message(enum election_op op)
 {
     return op == OP_RESIGN
                ? "cannot resign: the candidate is not the leader, or the fencing token does not match"
-           : op == OP_INFO ? "election not found"
-                           : "the election has no leader";
+               : "the election has no leader";
 }
 
 static void on_done(struct election_request *request)
@@ -395,6 +394,25 @@ static enum err connect_store(struct direct *direct, bool read_only, struct erro
     return err;
 }
 
+/*
+ * A writable PostgreSQL store creates its tables, so it is first opened read-only. If the database contains only
+ * another store, the user has probably forgotten the key prefix, and a write would not reach the application.
+ */
+static enum err reopen_for_writing(struct direct *direct, enum direct_access access, struct error *error)
+{
+    direct->needs_tables = access == DIRECT_CHANGE || (!target_has_prefix(direct->invocation) &&
+                                                       postgres_has_other_store(direct->store));
+    bool is_up = direct->status.state == STORE_UP;
+    /* A writer can repair a store that a reader rejects, such as one without an epoch row. */
+    if (direct->needs_tables ? !is_up || direct_is_missing(direct) : !is_up && !direct->status.permanent) {
+        return EA_OK;
+    }
+    direct_warn_if_missing(direct);
+    store_close(direct->store);
+    direct->store = NULL;
+    return connect_store(direct, false, error);
+}
+
 enum err direct_open(struct direct **out, const struct invocation *invocation,
                      const struct election_config *config, enum direct_access access, struct error *error)
 {
@@ -407,6 +425,7 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
         scope.kind = KIND_DEFAULT;
     }
     enum err err = settings_load(&direct->settings, &scope, error);
+    bool is_postgres = direct->settings.driver == &store_postgres_ops;
     if (err == EA_OK) {
         err = loop_new(&direct->loop, &(struct loop_options){0}, error);
     }
@@ -415,17 +434,12 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
         if (access == DIRECT_READ_ALL) {
             direct->settings.postgres.election = STR("");
         }
-        err = connect_store(direct, access != DIRECT_WRITE, error);
+        err = connect_store(direct, access != DIRECT_WRITE || is_postgres, error);
     }
-    if (err == EA_OK && direct->settings.driver != &store_postgres_ops) {
+    if (err == EA_OK && !is_postgres) {
         wait_for_id(direct);
-    } else if (err == EA_OK && access == DIRECT_CHANGE) {
-        direct->needs_tables = true;
-        if (direct->status.state == STORE_UP && !direct_is_missing(direct)) {
-            store_close(direct->store);
-            direct->store = NULL;
-            err = connect_store(direct, false, error);
-        }
+    } else if (err == EA_OK && (access == DIRECT_CHANGE || access == DIRECT_WRITE)) {
+        err = reopen_for_writing(direct, access, error);
     }
     if (err != EA_OK) {
         direct_close(direct);

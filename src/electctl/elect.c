@@ -256,7 +256,7 @@ int command_handover(const struct invocation *invocation)
         !parse_token("--token", options->token, &request.token)) {
         return OUTCOME_USAGE_ERROR;
     }
-    bool expects_leader = options->drain_us > 0 || options->from != NULL || options->token != NULL;
+    bool expects_leader = options->from != NULL || options->token != NULL;
     session_open_for(&session, invocation,
                      options->drain_us > 0 ? options->drain_us / 1000 + LEASE_EXPIRY_MAX_MS : 0,
                      expects_leader ? DIRECT_CHANGE : DIRECT_WRITE);

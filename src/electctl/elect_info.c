@@ -158,13 +158,6 @@ static void print_events(const json_t *events)
     output_table_print(&table, stdout);
 }
 
-static void set_vacant(const struct ctl_session *session, struct ctl_response *info)
-{
-    response_fini(info);
-    info->json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election", session->invocation->args[0],
-                           "leader", "");
-}
-
 /*
  * Adds the names of the agents in standby. Their candidates leave no trace in the store, so this also explains an
  * election that was not found.
@@ -174,9 +167,6 @@ static void add_standby(struct ctl_session *session)
     struct ctl_response listing = {.json = NULL};
     direct_list_standby(session->direct, &listing);
     if (json_array_size(json_object_get(listing.json, "standby")) > 0) {
-        if (session->response.result == EA_NOT_FOUND) {
-            set_vacant(session, &session->response);
-        }
         (void)json_object_update(session->response.json, listing.json);
     }
     response_fini(&listing);
@@ -204,7 +194,9 @@ static void add_job_record(struct ctl_session *session)
     struct job_record record;
     bool is_job = job_record_parse(str_of(response_text(&session->response, "value")), &record);
     if (is_job && info.result == EA_NOT_FOUND) {
-        set_vacant(session, &info);
+        response_fini(&info);
+        info.json = json_pack("{s:s,s:s,s:s}", "kind", session->kind, "election",
+                              session->invocation->args[0], "leader", "");
     }
     if (is_job) {
         jobs_add_record(info.json, &record);
@@ -225,6 +217,9 @@ int command_info(const struct invocation *invocation)
         }
     }
     if (session.response.result == EA_NOT_FOUND && invocation->global->output != OUTPUT_JSON) {
+        struct output_table table = {.columns = 2};
+        standby_add_rows(&table, &session.response);
+        output_table_print(&table, stdout);
         (void)json_object_set_new(
             session.response.json, "message",
             json_string("election not found; check the name and --kind, or use electctl "

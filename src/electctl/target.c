@@ -118,10 +118,40 @@ static void warn_about_url(const char *store)
     }
 }
 
+bool target_has_prefix(const struct invocation *invocation)
+{
+    return source_of(invocation, "key-prefix") != OPTION_DEFAULT ||
+           source_of(invocation, "redis-prefix") != OPTION_DEFAULT;
+}
+
+bool target_has_host(const struct invocation *invocation)
+{
+    return option_source(&invocation->options[OPTIONS_GLOBAL], "host") != OPTION_DEFAULT &&
+           strcmp(invocation->global->host, TARGET_NO_HOST) != 0;
+}
+
+/* In earlier releases these commands used the default agent despite a store variable, and scripts rely on that. */
+static bool prefers_default_agent(const struct command *command)
+{
+    return command->run == command_leaders || command->run == command_shards ||
+           command->run == command_resign || command->run == command_watch ||
+           command->run == command_status || command->run == command_set_status;
+}
+
+/* The rank of the agent, for comparison with the source of the store. */
+static enum option_source host_rank(const struct invocation *invocation)
+{
+    enum option_source host = option_source(&invocation->options[OPTIONS_GLOBAL], "host");
+    if (host == OPTION_DEFAULT && prefers_default_agent(invocation->command)) {
+        return OPTION_VARIABLE;
+    }
+    return target_has_host(invocation) ? host : OPTION_DEFAULT;
+}
+
 bool target_is_store(const struct invocation *invocation)
 {
     enum option_source store = source_of(invocation, uses_alias(invocation) ? "redis" : "store");
-    return store == OPTION_ARGUMENT || store > option_source(&invocation->options[OPTIONS_GLOBAL], "host");
+    return store == OPTION_ARGUMENT || store > host_rank(invocation);
 }
 
 enum err target_select(struct election_config *config, const struct invocation *invocation, const char *agent,
@@ -129,8 +159,7 @@ enum err target_select(struct election_config *config, const struct invocation *
 {
     enum err err = target_store(config, invocation, error);
     enum option_source store = source_of(invocation, uses_alias(invocation) ? "redis" : "store");
-    enum option_source host =
-        agent != NULL ? OPTION_ARGUMENT : option_source(&invocation->options[OPTIONS_GLOBAL], "host");
+    enum option_source host = agent != NULL ? OPTION_ARGUMENT : host_rank(invocation);
     if (store == OPTION_ARGUMENT && host == OPTION_ARGUMENT) {
         return conflict(url_name(invocation, uses_alias(invocation)), agent != NULL ? "--agent" : "--host",
                         error);

@@ -27,5 +27,12 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
 /* Like command_fail(), but first translates the message with target_translate(). */
 int target_fail(const struct invocation *invocation, const struct error *error);
 
+#define TARGET_NO_HOST "none"
+
+/* True if the user has specified agents, as opposed to the default or TARGET_NO_HOST. */
+bool target_has_host(const struct invocation *invocation);
+/* True if the user has specified a key prefix. */
+bool target_has_prefix(const struct invocation *invocation);
+
 /* For commands other than `run`: true if target_select() selects the store, or reports a conflict with it. */
 bool target_is_store(const struct invocation *invocation);

@@ -5,6 +5,7 @@
 #include "base/mem.h"
 #include "config/store_url.h"
 #include "config/suggest.h"
+#include "electctl/target.h"
 
 #define SHOWN_BYTES 80
 #define TYPOS_MAX   2
@@ -17,16 +18,10 @@ static const char *const equivalents[][2] = {
     {"ELECTION_ENDPOINTS", "ELECTCTL_HOST"},
 };
 
-static bool is_set(const struct invocation *invocation, int table, const char *option)
-{
-    return option_source(&invocation->options[table], option) != OPTION_DEFAULT;
-}
-
 static bool uses_default_host(const struct invocation *invocation)
 {
-    bool has_store = is_set(invocation, OPTIONS_STORE, "store") || is_set(invocation, OPTIONS_STORE, "redis");
-    return !(has_store && invocation->command->store) && !is_set(invocation, OPTIONS_GLOBAL, "host") &&
-           !is_set(invocation, OPTIONS_COMMAND, "agent");
+    return !(invocation->command->store && target_is_store(invocation)) && !target_has_host(invocation) &&
+           option_source(&invocation->options[OPTIONS_COMMAND], "agent") == OPTION_DEFAULT;
 }
 
 static bool needs_target(const struct command *command)
@@ -82,6 +77,10 @@ static void describe(const struct invocation *invocation, struct str name, struc
         return;
     } else if (value.n == 0 && (is_store || str_eq(name, STR("ELECTCTL_HOST")))) {
         buf_format(out, "it is empty");
+    } else if (is_store && invocation->command->store) {
+        buf_format(out,
+                   "to run electctl %s on the store, set ELECTCTL_HOST=" TARGET_NO_HOST " or pass --store",
+                   invocation->command->name);
     } else if (is_store) {
         buf_format(out, "electctl %s requires an agent; set ELECTCTL_HOST", invocation->command->name);
     } else if (equivalent != NULL) {
@@ -92,9 +91,16 @@ static void describe(const struct invocation *invocation, struct str name, struc
     }
 }
 
-void variables_warn(const struct invocation *invocation, char *const *env)
+enum err variables_check(const struct invocation *invocation, char *const *env, struct error *error)
 {
     bool falls_back = uses_default_host(invocation);
+    if (falls_back && needs_target(invocation->command) &&
+        strcmp(invocation->global->host, TARGET_NO_HOST) == 0) {
+        return error_set(error, EA_CONFIG, "the host is " TARGET_NO_HOST ", but electctl %s requires %s",
+                         invocation->command->name,
+                         invocation->command->store ? "a store or an agent; set ELECTCTL_STORE"
+                                                    : "an agent; pass --host");
+    }
     for (; needs_target(invocation->command) && env != NULL && *env != NULL; env++) {
         struct str name;
         struct str value = str_of(option_split(*env, &name));
@@ -109,4 +115,5 @@ void variables_warn(const struct invocation *invocation, char *const *env)
         }
         buf_fini(&reason);
     }
+    return EA_OK;
 }

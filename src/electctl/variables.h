@@ -7,5 +7,9 @@
 
 #include "electctl/command.h"
 
-/* Prints one warning per variable to standard error. Values are never printed, because they can be secret. */
-void variables_warn(const struct invocation *invocation, char *const *env);
+/*
+ * Prints one warning per variable to standard error. Values are never printed, because they can be secret.
+ * Returns EA_CONFIG if the command needs an agent and the host is TARGET_NO_HOST.
+ */
+enum err variables_check(const struct invocation *invocation, char *const *env,
+                         struct error *error) EA_MUST_CHECK;

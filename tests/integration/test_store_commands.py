@@ -45,7 +45,7 @@ class Store:
         return Electctl().run(*arguments, "--store", self.url)
 
     def read(self, *arguments):
-        return Electctl().run(*arguments, ELECTCTL_STORE=self.reader_url)
+        return Electctl().run(*arguments, host="none", ELECTCTL_STORE=self.reader_url)
 
     def json(self, *arguments):
         return Electctl().json(*arguments, "--store", self.reader_url)
@@ -99,6 +99,24 @@ def test_invalid_arguments_are_usage_errors(redis):
         assert Electctl().run(*command, "--store", redis.url)[0] == WRONG_USE, command
 
 
+@pytest.mark.parametrize("command", ["elect leaders", "elect shards", "elect shards orders", "elect resign job a", "watch", "control status",
+                                     "control set-status standby"])
+def test_store_variable_alone_does_not_replace_the_default_agent(command):
+    """Both the bearer token and the URL are invalid, so the error identifies the target, and nothing connects."""
+    invalid = {"ELECTCTL_BEARER": "a b", "ELECTCTL_STORE": "unknown://db"}
+    err = Electctl().run(*command.split(), **invalid)[2]
+    assert "invalid bearer token" in err and "ELECTCTL_HOST=none" in err
+    code, _, err = Electctl().run(*command.split(), host="none", **invalid)
+    assert code == WRONG_USE and err.startswith("electctl: ELECTCTL_STORE")
+
+
+def test_host_none_does_not_fall_back_to_an_agent():
+    for command, store, needed in ("elect leaders", "", "a store or an agent"), ("elect campaign job a 10s", "unknown://db", "an agent"):
+        code, _, err = Electctl().run(*command.split(), host="none", ELECTCTL_STORE=store, ELECTCTL_BEARER="a b")
+        assert code == WRONG_USE and f"requires {needed}" in err
+    assert Electctl().run("store", "schema", "app", host="none")[0] == YES
+
+
 def test_missing_store_is_reported_and_not_created(store):
     for command in ("elect resign job a", "elect step-down job", "elect handover job b 10s --from a", "control set-status active", "jobs forget job",
                     "elect leaders", "elect shards", "elect shards orders", "elect info job", "control status", "jobs"):
@@ -108,6 +126,29 @@ def test_missing_store_is_reported_and_not_created(store):
         assert store.postgres.sql("SELECT to_regnamespace('election') IS NULL") == "t"
         store.agent(KEY_PREFIX="election.ela")
         assert "use the key prefix election.ela" in store.read("jobs", "--key-prefix", "public.ela")[2]
+
+
+@pytest.mark.parametrize("store", ["postgres"], indirect=True)
+def test_forgotten_key_prefix_is_named_and_creates_no_second_store(store):
+    code, _, err = store.change("elect", "handover", "job", "a", "1m", "--drain", "1s", "--key-prefix", "election.shop")
+    assert code == YES and MISSING in err
+    for command in "elect handover job b 1m", "elect handover job b 1m --drain 1s", "elect options job --lock-delay 1s", "elect step-down job", "jobs":
+        code, _, err = store.change(*command.split())
+        assert code == NO and "election.shop" in err, command
+    assert store.postgres.sql("SELECT count(*) FROM pg_tables WHERE schemaname = 'public'") == "0"
+    assert store.change("elect", "handover", "job", "b", "1m", "--key-prefix", "ela")[0] == YES
+
+
+@pytest.mark.parametrize("store", ["postgres"], indirect=True)
+def test_read_only_role_can_read_but_a_read_only_database_is_an_outage(store):
+    campaign(store.agent(), "job", "a", LONG)
+    store.postgres.sql("ALTER ROLE reader SET default_transaction_read_only = on")
+    assert store.history() == [("elected", "a")]
+    code, _, err = Electctl().run("elect", "resign", "job", "a", "--store", store.reader_url, advance=20)
+    assert code == UNREACHABLE and "session is read-only" in err
+    store.postgres.sql("ALTER DATABASE app SET default_transaction_read_only = on")
+    code, _, err = Electctl().run("elect", "leaders", "--store", store.url, advance=20)
+    assert code == UNREACHABLE and "session is read-only" in err
 
 
 def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(store, clock):
@@ -154,6 +195,8 @@ def test_standby_is_reported_and_ended_without_an_agent(store, clock):
     agent.stop()
     for command in ["elect", "info", "job"], ["doctor"], ["control", "status"]:
         assert 'agents named "billing eu" are in standby' in store.read(*command)[1], command
+    code, missing = store.json("elect", "info", "job")
+    assert (code, missing["message"], missing["standby"]) == (NO, "the election has no leader", ["billing eu"])
     assert store.json("control", "status", "--name", "billing eu")[1]["state"] == "standby"
     agent = store.agent("second", NAME="billing eu")
     assert campaign(agent, "job", "a", LONG)[1]["blocked"] == "standby"

@@ -245,8 +245,7 @@ static bool run_checks(struct doctor *doctor, const struct invocation *invocatio
      * Programs that use the store directly need no agent. So with --store, check agents only if --host is
      * also set.
      */
-    if (config.store == NULL ||
-        option_source(&invocation->options[OPTIONS_GLOBAL], "host") != OPTION_DEFAULT) {
+    if (config.store == NULL || target_has_host(invocation)) {
         check_agents(doctor, invocation);
     }
     if (config.store != NULL && examine_store(doctor, &config, error) != EA_OK) {

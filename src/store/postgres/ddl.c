@@ -21,10 +21,7 @@ static const char no_conflict_sql[] =
 
 /* The second column is the key prefix of another store in this database, preferably one in the same schema. */
 static const char is_new_sql[] =
-    "SELECT to_regclass($r) IS NULL, (SELECT nspname || '.' || left(r.relname, -8)"
-    " FROM pg_class r JOIN pg_namespace n ON n.oid = r.relnamespace"
-    " JOIN pg_class e ON e.relnamespace = n.oid AND e.relname = (left(r.relname, -8) || '_epoch')::name"
-    " WHERE right(r.relname, 8) = '_records' ORDER BY nspname <> $S, r.oid LIMIT 1);";
+    "SELECT to_regclass($r) IS NULL, (" PG_STORE_PREFIXES " ORDER BY nspname <> $S, r.oid LIMIT 1);";
 /* clang-format on */
 
 void pg_ddl_add(struct postgres *pg, enum pg_message message)

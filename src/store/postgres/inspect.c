@@ -42,13 +42,14 @@ static const char server_sql[] =
     "SELECT " PG_SERVER_STARTED ", (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
     " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(),"
     " coalesce(current_schema(), CASE WHEN btrim(current_setting('search_path'), '\" ') = '" PG_OWN_SCHEMA "' THEN '" PG_OWN_SCHEMA "' END),"
-    " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE')";
+    " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE'),"
+    " (" PG_STORE_PREFIXES " AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records') ORDER BY r.oid LIMIT 1)";
 
 /*
  * The remaining columns of server_sql. They read catalogs that hardened databases revoke. The server checks
  * privileges before it evaluates any condition, so a denied column has to be left out of the text.
  */
-enum { WAL_SENDERS, ACTIVITY, SETTINGS, SYSTEM_ID, TIMELINE, PUBLICATIONS, N_OPTIONAL };
+enum { WAL_SENDERS, ACTIVITY, SETTINGS, LOGIN_SETTINGS, SYSTEM_ID, TIMELINE, PUBLICATIONS, N_OPTIONAL };
 #define WAL_COLUMNS (1U << SYSTEM_ID | 1U << TIMELINE)
 static const struct {
     const char *name; /* occurs in the error, in any language */
@@ -62,6 +63,9 @@ static const struct {
         " > current_setting('max_connections')::int * 0.9"},
     [SETTINGS] = {"_settings", /* the view pg_settings, or its function pg_show_all_settings */
         ", (SELECT source = 'client' FROM pg_settings WHERE name = 'search_path')"},
+    [LOGIN_SETTINGS] = {"_settings",
+        ", (SELECT source IN ('user', 'database user', 'client') FROM pg_settings"
+        " WHERE current_setting('transaction_read_only')::bool AND name = 'default_transaction_read_only')"},
     [SYSTEM_ID] = {"pg_control_system", ", (pg_control_system()).system_identifier"},
     [TIMELINE] = {"pg_walfile_name", /* a WAL file's name begins with the current timeline */
         ", ('x' || left(pg_walfile_name(CASE WHEN NOT pg_is_in_recovery() THEN '0/1'::pg_lsn END), 8))::bit(32)::int8"},
@@ -93,9 +97,11 @@ enum {
     SERVER_SCHEMA,
     SERVER_LACKS_OWN_SCHEMA,
     SERVER_MAY_CREATE_SCHEMA,
+    SERVER_OTHER_PREFIX,
     SERVER_LACKS_STANDBY,
     SERVER_FEW_SLOTS_FREE,
     SERVER_PATH_FROM_CLIENT,
+    SERVER_READ_ONLY_LOGIN,
     SERVER_SYSTEM_ID,
     SERVER_TIMELINE,
     SERVER_PUBLICATION,
@@ -224,6 +230,8 @@ static void plan_tables(struct pg_sql *sql, const PGresult *tables, const PGresu
         (void)snprintf(server->conflicting_schema, sizeof server->conflicting_schema, "%s",
                        pg_field(tables, conflict, TABLE_QUOTED_SCHEMA).p);
     }
+    (void)str_escape(pg_field(row, 0, SERVER_OTHER_PREFIX), server->other_prefix,
+                     sizeof server->other_prefix);
     server->lacks_schema = is_own && pg_is_true(row, 0, SERVER_LACKS_OWN_SCHEMA);
     server->may_create_schema = pg_is_true(row, 0, SERVER_MAY_CREATE_SCHEMA);
     (void)snprintf(server->publication, sizeof server->publication, "%s",
@@ -244,6 +252,7 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     *server = (struct pg_server){
         .standby = pg_is_true(row, 0, SERVER_STANDBY),
         .read_only = pg_is_true(row, 0, SERVER_READ_ONLY),
+        .has_read_only_login = pg_is_true(row, 0, SERVER_READ_ONLY_LOGIN),
         .lacks_standby = pg_is_true(row, 0, SERVER_LACKS_STANDBY),
         .pooled =
             !str_to_i64(pg_field(row, 0, SERVER_PID), &pid) || pid != libpq.backendPID(connection->conn),
@@ -278,9 +287,10 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
     return true;
 }
 
-bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, struct pg_failure *failure)
+bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, bool only_reads,
+                          struct pg_failure *failure)
 {
-    if (server->read_only) {
+    if (server->standby || (server->read_only && !(only_reads && server->has_read_only_login))) {
         pg_failure_set(
             failure, PG_STANDBY,
             "session is read-only (%s); connect to a writable primary, or list all servers in the URL",

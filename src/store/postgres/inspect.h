@@ -16,14 +16,22 @@
     "pg_class JOIN pg_namespace n ON n.oid = relnamespace WHERE relname = '$P_records'" \
     " AND relpersistence <> 't' AND nspname <> $S AND '" PG_OWN_SCHEMA "' IN (nspname, $S)"
 
+/* Selects the key prefix, with the schema, of every store in the database. */
+#define PG_STORE_PREFIXES                                                                                \
+    "SELECT nspname || '.' || left(r.relname, -8) FROM pg_class r JOIN pg_namespace n ON n.oid = "       \
+    "r.relnamespace"                                                                                     \
+    " JOIN pg_class e ON e.relnamespace = n.oid AND e.relname = (left(r.relname, -8) || '_epoch')::name" \
+    " WHERE right(r.relname, 8) = '_records'"
+
 struct pg_server {
     char started[40]; /* the server's start time; used to recognize one server under several addresses */
     int64_t uptime_ms;
     uint64_t system_id; /* a hash of the system identifier, which a primary shares with its standbys */
     uint32_t timeline;  /* 0 on a standby, or if the server does not reveal it */
     bool standby;
-    bool read_only;     /* the server is a standby, or has default_transaction_read_only set */
-    bool lacks_standby; /* commits wait for a synchronous standby, and none is connected */
+    bool read_only;           /* the server is a standby, or has default_transaction_read_only set */
+    bool has_read_only_login; /* the role or the URL sets default_transaction_read_only, not the server */
+    bool lacks_standby;       /* commits wait for a synchronous standby, and none is connected */
     bool pooled;
     bool few_slots_free;
     bool has_tables;
@@ -39,6 +47,8 @@ struct pg_server {
     bool uses_plain_channel;
     /* a schema whose tables forbid creating new ones (see PG_CONFLICTING_TABLES), as an SQL identifier; or empty */
     char conflicting_schema[PG_SCHEMA_BYTES];
+    /* if no schema has tables with this key prefix, that of another store in the database; or empty */
+    char other_prefix[2 * PG_SCHEMA_BYTES];
     /*
      * Some logical replication publications automatically include new tables. If one would include this
      * store's tables, this is its name. Otherwise the string is empty.
@@ -63,13 +73,13 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
                      size_t n, struct pg_server *server, struct pg_failure *failure) EA_MUST_CHECK;
 /*
  * Returns true if the server is usable as the primary. Otherwise sets `failure` and returns false. A
- * read-only server is always rejected.
+ * read-only server is always rejected. A read-only login is accepted if the caller `only_reads`.
  *
  * A server that seems to lack its synchronous standby is rejected only if `has_alternative` is true, meaning
  * that there is another server to try. If there is none, the server is accepted, and the first write shows
  * whether commits work.
  */
-bool pg_server_is_primary(const struct pg_server *server, bool has_alternative,
+bool pg_server_is_primary(const struct pg_server *server, bool has_alternative, bool only_reads,
                           struct pg_failure *failure) EA_MUST_CHECK;
 /* Returns false and sets `failure` if the tables cannot safely be created. */
 bool pg_server_can_create(const struct pg_server *server, const struct pg_sql *sql,

@@ -26,6 +26,9 @@ extern const struct store_ops store_postgres_ops;
 
 void *postgres_settings(const struct config *config, struct arena *arena);
 
+/* True if a read-only store has no tables, but found some with another key prefix. Call it on worker 0. */
+bool postgres_has_other_store(struct store *store);
+
 /* Appends a script that creates or upgrades the tables and grants `role` access to them. */
 enum err postgres_schema(const char *prefix, const char *role, struct buf *out,
                          struct error *error) EA_MUST_CHECK;

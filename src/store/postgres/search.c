@@ -68,7 +68,7 @@ static void handle_inspection(struct pg_check *check, PGresult *const *results, 
     struct pg_server server;
     struct pg_failure failure;
     if (!pg_inspect_read(&check->sql, &check->connection, results, n, &server, &failure) ||
-        !pg_server_is_primary(&server, true, &failure) ||
+        !pg_server_is_primary(&server, true, pg->cas.options.read_only, &failure) ||
         !pg_timeline_admits(pg, &check->connection, &server, &failure)) {
         end_check(check);
     } else if (pg->message != PG_CONNECT && pg->message != PG_INSPECT &&

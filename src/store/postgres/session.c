@@ -81,6 +81,11 @@ static bool is_up_without_tables(const struct postgres *pg)
     return pg->verified && !pg->server.has_tables;
 }
 
+bool postgres_has_other_store(struct store *store)
+{
+    return postgres_of(store)->server.other_prefix[0] != '\0';
+}
+
 void pg_session_report(struct postgres *pg)
 {
     pg->cas.is_feed_live = pg->failure.text[0] == '\0';
@@ -95,8 +100,10 @@ void pg_session_report(struct postgres *pg)
         (void)snprintf(
             status.reason, sizeof status.reason,
             "nothing is stored under key prefix \"%s\": table %s_records does not exist in this database; "
-            "use the same URL and key prefix as the application",
-            pg->sql.prefix, pg->sql.prefix);
+            "use the same URL and key prefix as the application%s%s",
+            pg->sql.prefix, pg->sql.prefix,
+            pg->server.other_prefix[0] != '\0' ? "; this database has the key prefix " : "",
+            pg->server.other_prefix);
     } else {
         (void)snprintf(status.reason, sizeof status.reason, "%s", pg->failure.text);
     }
@@ -296,7 +303,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
      */
     bool may_yield_slot = pg->scope.n > 0 && pg->was_ever_up && !cas_holds_lease(&pg->cas);
     if (!pg_inspect_read(&pg->sql, &pg->connection, results, n, server, &failure) ||
-        !pg_server_is_primary(server, pg_has_alternative(pg), &failure) ||
+        !pg_server_is_primary(server, pg_has_alternative(pg), read_only, &failure) ||
         !pg_timeline_admits(pg, &pg->connection, server, &failure) ||
         (!server->has_tables && !read_only && !pg_server_can_create(server, &pg->sql, &failure))) {
         pg_fail(&pg->connection, &failure);
