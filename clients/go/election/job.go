@@ -32,6 +32,7 @@ type job struct {
 
 // check does what the record calls for, and sets the time of the next check. ctx cancels a run.
 func (j *job) check(ctx context.Context) {
+	began := j.owner.now()
 	until, err := j.tryCheck(ctx)
 	if errors.Is(err, errNotARecord) || errors.Is(err, errSharedName) {
 		j.health.recordError(err)
@@ -42,7 +43,7 @@ func (j *job) check(ctx context.Context) {
 	} else if err != nil && j.owner.closed.Err() == nil {
 		j.failed(err)
 	}
-	j.checkedAt = j.owner.now()
+	j.checkedAt = max(began, j.owner.now()) // the clock may have been set back after the decision
 	if until == 0 {
 		until = j.checkedAt + j.plan.pause(j.checkedAt)
 	}

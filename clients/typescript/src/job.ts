@@ -63,10 +63,12 @@ export class Job {
 
   /** Does what the record calls for, and sets the time of the next check. One call at a time. */
   async check(): Promise<void> {
+    const began = Date.now()
     const until = await this.#check().catch((error: unknown) => this.#failed(error))
     const now = Date.now()
     const jitter = randomInt(MAX_JITTER_MS + 1)
-    this.#wait = { since: now, until: (until ?? now + this.plan.pause(now)) + jitter }
+    const since = Math.max(began, now) // the clock may have been set back after the decision
+    this.#wait = { since, until: (until ?? now + this.plan.pause(now)) + jitter }
   }
 
   /** Resolves to the time of the next check, or to undefined for a pause. */

@@ -107,7 +107,7 @@ class Job:
 
     def check(self) -> None:
         """Do what the record calls for, and set the time of the next check."""
-        until = None
+        began, until = now_ms(), None
         try:
             until = self._check()
         except Exception as error:
@@ -115,7 +115,8 @@ class Job:
         now = now_ms()
         if until is None:
             until = now + self.plan.pause(now)
-        self._wait = (now, until + random.randint(0, _MAX_JITTER_MS))
+        since = max(began, now)  # the clock may have been set back after the decision
+        self._wait = (since, until + random.randint(0, _MAX_JITTER_MS))
 
     def _check(self) -> int | None:
         """Return the time of the next check, or None for a pause."""

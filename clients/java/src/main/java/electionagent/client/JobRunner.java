@@ -121,6 +121,7 @@ final class JobRunner {
   }
 
   private void check(Runnable onChecked) {
+    long began = clock.millis();
     nextCheck = AFTER_PAUSE;
     try {
       Optional<Lease> lease = setInterruptible(true) ? campaignIfDue() : Optional.empty();
@@ -134,7 +135,8 @@ final class JobRunner {
       failed(e);
     } finally {
       setInterruptible(false);
-      checkedAt = clock.millis();
+      // The clock may have been set back after the decision.
+      checkedAt = Math.max(began, clock.millis());
       nextCheck = nextCheck == AFTER_PAUSE ? checkedAt + plan.pause(checkedAt) : nextCheck;
       nextCheck += ThreadLocalRandom.current().nextLong(MAX_JITTER_MILLIS + 1);
       checker = null;
