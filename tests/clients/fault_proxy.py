@@ -112,6 +112,9 @@ def replace(status, body):
     return lambda exchange: exchange.respond(status, body.encode())
 
 
+unavailable = replace(412, '{"code":"UNAVAILABLE","message":"store unavailable"}')
+
+
 def delay(wait):
     """Forwards the request immediately, and calls wait() before it delivers the response."""
     def fault(exchange):

@@ -12,6 +12,13 @@ Unix time in milliseconds. A RECORD is the text of a checkpoint, and is empty if
     finish NOW RESULT DURATION CANDIDATE    end the run of the latest `run`: `finished RECORD`
     pause NOW                               `pause DURATION`
 
+These commands call the rules for failing work, with NOW as the reading of both clocks.
+
+    supervise NOW TERM election|shards      start over: `ok`
+    began NOW ELECTION                      a call of the work begins: `ok`
+    failed|returned NOW ELECTION            it ends. Prints the pause before the next campaign
+    failures NOW                            COUNT yields|preempts
+
 Rules.java declares the library's package, and rules.mjs imports modules from ./node_modules/election-agent-client/dist. Go's program is
 GO_RULES instead, a test file of the library, whose TestMain reads the commands if its only argument is `rules`.
 
@@ -53,6 +60,8 @@ import time
 
 from harness import sdk
 from harness.agent import wait_for
+from harness.program import Program
+from scenario import go_tests, java_program
 
 HERE = pathlib.Path(__file__).parent / "jobs"
 FILES = {"python": "{}.py", "typescript": "{}.mjs", "go": "{}.go", "java": "{}.java"}
@@ -70,27 +79,30 @@ def languages(program):
     return [language for language in FILES if source(program, language).exists()]
 
 
-def build_go_rules(home):
-    sdk.execute(sdk.go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", home / "main", cwd=GO_RULES.parent)
-
-
 def command(program, language):
     """`language` is a key of FILES, or "asyncio"."""
     if language == "asyncio":
         return [*command(program, "python"), "asyncio=1"]
     if source(program, language) == GO_RULES:
-        return [sdk.cached("go-rules", sdk.library_files("go"), build_go_rules) / "main", "rules"]
+        return [go_tests(), "rules"]
+    if language == "java":
+        return java_program("Replica" if program == "replica" else "electionagent.client.Rules")
     return list(sdk.program(language, source(program, language)))
 
 
-def ask_rules(language, commands, **variables):
-    """Returns the words of the response to each command."""
-    lines = "".join("\t".join(map(str, words)) + "\n" for words in commands)
-    done = subprocess.run(command("rules", language), input=lines, capture_output=True, encoding="utf-8", timeout=240,
-                          env=sdk.environment(**variables))
-    responses = [line.split("\t") for line in done.stdout.split("\n")[:-1]]
-    assert done.returncode == 0 and len(responses) == len(commands), done.stderr
-    return responses
+class Rules(Program):
+    name = "the rules program"
+
+    def __init__(self, language):
+        super().__init__()
+        self.run(*command("rules", language), stdin=subprocess.PIPE, env=sdk.environment(TZ="Asia/Tokyo"))  # the zone must not matter
+
+    def ask(self, commands):
+        """Returns the words of the response to each command."""
+        self.log.clear()
+        self.write_line("\n".join("\t".join(map(str, words)) for words in commands))
+        self.wait_for(lambda: len(self.log) >= len(commands), "the responses", 60)
+        return [line.split("\t") for line in self.log]
 
 
 class Replica(sdk.Adapter):

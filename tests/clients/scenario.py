@@ -35,8 +35,17 @@ def after_a_suspend():
 
 
 def java_program(main):
-    """Returns the command of a class in java/. One run of the compiler builds them all."""
-    return [*sdk.program("java", *sorted(HERE.glob("java/*.java")))[:-1], main]
+    """Returns the command of a class in java/ or jobs/. One run of the compiler builds them all."""
+    return [*sdk.program("java", *sorted(HERE.glob("java/*.java")), *sorted(HERE.glob("jobs/*/*.java")))[:-1], main]
+
+
+def go_tests():
+    """Returns the test binary of the Go library."""
+    def build(home):
+        sdk.execute(sdk.go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", home / "tests", ".", cwd=sdk.ROOT / "clients/go/election")
+
+    sdk.require_toolchain("go")
+    return sdk.cached("go-unit-tests", sdk.library_files("go"), build) / "tests"
 
 
 def ask(adapter, command, event=None):

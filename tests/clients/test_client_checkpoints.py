@@ -13,9 +13,11 @@ def read(adapter):
 
 @with_asyncio
 def test_a_successor_resumes_and_the_former_leader_cannot_write(rig):
-    leader = rig.leader(mode="supervise", on_stop="wait", name="worker", exact_name=1)
+    leader = rig.leader(rig.proxy, rig.proxy, mode="supervise", on_stop="wait", name="worker", exact_name=1)
     assert not read(leader)
+    rig.proxy.faults["PUT"] = [forward, replace(502, "")] * 100  # a rejection is not retried because another endpoint is down
     assert ask(leader, "write_checkpoint " + "x" * 1025, "error")["type"] == "config"
+    rig.proxy.faults.clear()
     ask(leader, "write_checkpoint offset=1", "written")
     ask(leader, "close 0", "on_stop")
     ask(leader, "write_checkpoint offset=é", "written")  # while it is stopping
@@ -49,6 +51,4 @@ def test_checkpoints_fail_over_and_an_outage_is_not_an_empty_checkpoint(rig):
     rig.proxy.faults.update(GET=[replace(404, "no such backend")] * 2, PUT=[replace(404, "no such backend")] * 2)
     ask(leader, "write_checkpoint second", "written")
     assert read(leader) == "second"
-    rig.proxy.faults["PUT"] = [forward, replace(502, "")] * 100  # a rejection is not retried because another endpoint is down
-    assert ask(leader, "write_checkpoint " + "x" * 1025, "error")["type"] == "config"
     rig.keeps_leading(leader)

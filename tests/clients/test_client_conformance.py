@@ -178,8 +178,9 @@ def test_a_renewal_that_arrives_after_its_term_starts_no_work(rig):
     assert not candidate.all("started")
 
 
-@with_asyncio
-@pytest.mark.parametrize("jump", ["0 600000", "600000 -600000"], ids=["suspend", "clock-set-back"])
+@pytest.mark.parametrize("language, jump", [
+    *(pytest.param(one, "0 600000", id=f"suspend-{one}") for one in [*sdk.LANGUAGES, "asyncio"]),
+    *(pytest.param(one, "600000 -600000", id=f"clock-set-back-{one}") for one in sdk.LANGUAGES)])  # it would stall the timers of asyncio
 def test_either_clock_ends_leadership(rig, jump):
     leader = rig.leader()
     assert leader.query("stop_delay 600000")["leader"]

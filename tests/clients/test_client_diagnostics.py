@@ -47,7 +47,10 @@ def test_the_first_error_without_an_endpoint_names_exec(rig):
     status = ask(candidate, "status")
     assert status["running"] and HINT in status["last_error"] and HINT in ask(candidate, "leader", "error")["message"]
 
-    explicit = rig.candidate(command=command, endpoints=None, env={"ELECTION_ENDPOINTS": "localhost:8080"})
+
+@pytest.mark.thorough
+def test_the_hint_is_omitted_if_the_variable_has_the_default_value(rig):
+    explicit = rig.candidate(command=[*empty_network(), *rig.command], endpoints=None, env={"ELECTION_ENDPOINTS": "localhost:8080"})
     explicit.logs("request to agent failed")
     assert HINT not in explicit.output
 
@@ -62,7 +65,7 @@ def test_a_leader_with_the_token_zero_can_be_looked_up(rig):
 
 
 def test_local_warns_about_a_kind_and_a_priority_but_leads(rig):
-    leader = rig.leader(endpoints="local://", env={"TZ": "UTC"}, kind="billing:prod", priority=-1)
+    leader = rig.leader(endpoints="local://", kind="billing:prod", priority=-1)
     ask(leader, "write_checkpoint fine", "written")
     for _ in range(2):
         ask(leader, "write_checkpoint a\0b", "written")

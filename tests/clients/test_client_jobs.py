@@ -5,11 +5,13 @@ import json
 import os
 import signal
 import sys
+import threading
 import time
 
 import pytest
 
 import job_programs
+from fault_proxy import forward, replace, unavailable, violations
 from harness import sdk
 from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
@@ -70,15 +72,18 @@ def listed(agent):
 # --- healthy runs ---
 
 
-@with_asyncio
+@every_language
 def test_each_time_runs_once_and_silently(bare_rig, start):
-    replicas = [start(name) for name in "ab"]
+    replicas = [start("a"), start_replica(bare_rig, "python", "b")]  # saves a second JVM
     later = Slot(3600)
     for replica in replicas:
         replica.add("report", "@every 1s", "checkpoint").add("later", later.schedule)
         assert not replica.ask("status")["store_reached"]
-        replica.supervise()
-    wait_for(lambda: sum(len(replica.times("completed")) for replica in replicas) >= 2 and checkpoint(bare_rig.agent, "later"), "two runs")
+    replicas[0].supervise().expect("completed")
+    has_checked(replicas[1].supervise())
+    shared_from = time.time()
+    wait_for(lambda: any(at > shared_from for replica in replicas for at in replica.times("completed")), "a run for which both compete")
+    wait_for(lambda: checkpoint(bare_rig.agent, "later"), "the registration")
     status = replicas[0].ask("status")
     assert status["running"] and status["jobs"]["later"] == {"next_time": later.at, "last_error": None}
 
@@ -307,15 +312,12 @@ def test_sigterm_waits_for_a_run_that_is_longer_than_a_term_also_through_a_launc
 @with_asyncio
 def test_close_cancels_a_run_only_after_its_timeout(bare_rig, start):
     agent = bare_rig.agent
-    slot = owed(agent, "report", "closes")
+    slot = owed(agent)
     replica = start("a").add("report", slot.schedule, "gate").supervise()
     replica.expect("started")
     began = time.monotonic()
     replica.ask("close 300", "closed")
     assert time.monotonic() - began >= 0.3 and last_attempt(agent) == ("aborted", 75, 1, "a") and is_vacant(agent)
-
-    start("b").add("closes", slot.schedule, "close").supervise()
-    has_result(agent, "succeeded", 0, 1, job="closes")
 
 
 @thorough
@@ -331,6 +333,67 @@ def test_a_waiting_candidate_does_not_preempt_a_run(bare_rig, start):
 
 
 # --- faults of the store ---
+
+
+def altered(**fields):
+    def fault(exchange):
+        status, body = exchange.fetch()
+        exchange.respond(status, json.dumps({**json.loads(body), **fields}).encode())
+    return fault
+
+
+def held_until(event):
+    """Also holds the retries of the request."""
+    return [lambda exchange: event.wait(240) and forward(exchange)] * 100
+
+
+@with_asyncio
+def test_a_fault_at_each_step_of_a_run(bare_rig, start):
+    """Each job has its own fault. They share a replica, because starting one costs more than all of the runs."""
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    set_back, may_close, closed = (threading.Event() for _ in range(3))
+    faults = {
+        "unanswered": {"POST": [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))]},
+        "challenged": {"PATCH": [altered(successor="preferred")] * 100},
+        "unrecorded": {"PUT": [forward, unavailable]},
+        # The grace period begins during the run. If it begins earlier on a busy machine, the next lease is longer.
+        "expiring": {"PATCH": [altered(expires_in=LONG_TERM // 6 + ms) for ms in (500, 2000, 8000)], "PUT": [forward, unavailable]},
+        "resigning": {"DELETE": held_until(set_back)},
+        "closes": {"GET": [forward, *held_until(may_close)], "DELETE": [replace(502, "")] * 1000},
+        "late": {"GET": [forward, *held_until(closed)]},
+    }
+
+    def inject(exchange):
+        pending = faults[exchange.path.split("/")[3]].get(exchange.command)
+        (pending.pop(0) if pending else forward)(exchange)
+
+    def sent(method, job):
+        return sum(request.path.split("/")[3] == job for request in proxy.sent(method))
+
+    proxy.default = inject
+    slot, replica = owed(agent, *faults, seconds=-3600), start("a", proxy.url, exact_name=1)
+    for job in faults:
+        replica.add(job, slot.schedule, {"expiring": "gate", "closes": "close"}.get(job, "checkpoint"), attempts=1)
+    replica.supervise()
+    for job, result in ("challenged", "succeeded"), ("unrecorded", "succeeded"), ("expiring", "aborted"):
+        has_result(agent, result, job=job)
+
+    wait_for(lambda: sent("DELETE", "resigning") and sent("GET", "late") > 1, "the requests that the proxy holds")
+    reads = {job: sent("GET", job) for job in ("challenged", "resigning")}
+    replica.send("skew -1800000")
+    replica.ask("status")
+    set_back.set()
+    for job, before in reads.items():
+        wait_for(lambda: sent("GET", job) > before, f"a check of {job} after the clock was set back")
+    has_result(agent, "succeeded", job="unanswered")
+
+    may_close.set()
+    has_result(agent, "succeeded", job="closes")
+    closed.set()
+    replica.ask("close", "closed")
+    assert checkpoint(agent, "late") == slot.record(), "a run began after close"
+    assert sorted(run["job"] for run in replica.all("completed")) == sorted(faults.keys() - {"expiring", "late"})
+    assert list(violations(list(proxy.requests))) == []
 
 
 @thorough

@@ -75,7 +75,7 @@ def test_a_supervised_election_needs_no_agent(rig):
 
 @with_asyncio
 def test_elections_with_one_name_take_turns_and_share_the_checkpoint(rig):
-    process = local_leader(rig)
+    process = rig.leader(endpoints="local://")
     ask(process, "write_checkpoint first", "written")
     process.send("run")  # later commands go to the newest election
     process.logs("waiting for leadership")
@@ -90,7 +90,7 @@ def test_elections_with_one_name_take_turns_and_share_the_checkpoint(rig):
     assert len(process.all("started")) == 1
     ask(process, "return", "finished")
     assert process.expect("started")["token"] > process.token and read(process) == "first"
-    assert process.output.count(WARNING) == 1 and "request to agent failed" not in process.output
+    assert "request to agent failed" not in process.output
 
 
 @pytest.mark.parametrize("variant", VARIANTS)

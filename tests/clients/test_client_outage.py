@@ -1,7 +1,7 @@
 """An outage of the store interrupts the work for no longer than it lasts. Waiting for a lease to expire would fail each test."""
 import pytest
 
-from fault_proxy import forward, replace
+from fault_proxy import forward, replace, unavailable
 from harness import sdk
 from harness.postgres import Postgres
 from harness.program import BUILD, wait_for
@@ -9,7 +9,6 @@ from harness.shard_workers import VARIANTS, Group
 from scenario import ask, with_asyncio
 
 RETRYING = "request to agent failed; retrying"
-unavailable = replace(412, '{"code":"UNAVAILABLE","message":"store unavailable"}')
 
 
 def outlast(proxy, method, token=None):
@@ -21,7 +20,7 @@ def outlast(proxy, method, token=None):
 @with_asyncio
 def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     leader = rig.leader(mode="supervise")
-    rig.proxy.faults.update(PUT=[unavailable] * 2, GET=[unavailable], DELETE=[unavailable, replace(502, "")] * 2)
+    rig.proxy.faults.update(PUT=[unavailable] * 2, GET=[unavailable], DELETE=[unavailable, replace(502, ""), unavailable])
     ask(leader, "write_checkpoint first", "written")
     assert ask(leader, "read_checkpoint", "checkpoint")["value"] == "first"
     rig.keeps_leading(leader)
@@ -29,6 +28,21 @@ def test_a_checkpoint_and_a_resignation_outlast_an_outage(rig):
     leader.send("fail")
     assert leader.expect("started")["token"] > leader.token
     assert "resignation failed" not in leader.output and "ELECTION_ENDPOINTS" not in leader.output
+
+
+def test_a_run_ends_after_15_seconds_without_the_store_and_immediately_without_an_agent(rig):
+    leader = rig.leader()
+    rig.proxy.faults["DELETE"] = [unavailable] * 1000
+    leader.send("return")
+    leader.logs(RETRYING)
+    leader.advance(15000)
+    leader.expect("finished")
+    assert rig.agent.json("DELETE", rig.PATH, {"leader": rig.lease()["leader"]})[0] == 200
+
+    ask(leader, "run", "started")
+    rig.proxy.faults["DELETE"] = [replace(502, "")] * 2
+    ask(leader, "return", "finished")
+    assert rig.lease(), "the resignation was sent a third time"
 
 
 @pytest.mark.thorough
@@ -59,7 +73,6 @@ def test_a_checkpoint_fails_when_the_lease_does_not_survive(rig):
     assert leader.expect("started")["token"] > leader.token
 
 
-@pytest.mark.thorough
 def test_a_checkpoint_that_alone_keeps_failing_gives_up_after_one_term(rig):
     leader = rig.leader(mode="supervise")
     ask(leader, "job write", "job_started")

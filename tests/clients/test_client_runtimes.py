@@ -6,7 +6,7 @@ import pytest
 
 from harness import sdk, servers
 from harness.program import SEED
-from scenario import after_a_suspend, java_program
+from scenario import after_a_suspend, go_tests, java_program
 
 PRELUDE = """
 import asyncio, contextvars, logging, os, sys, threading, time
@@ -270,12 +270,7 @@ def test_node_has_no_unhandled_rejection_and_exits_by_itself(bare_rig):
 
 
 def test_go(bare_rig):
-    def build(home):
-        sdk.execute(sdk.go(), "test", "-c", "-vet=off", "-ldflags=-s -w", "-o", home / "tests", ".", cwd=sdk.ROOT / "clients/go/election")
-
-    sdk.require_toolchain("go")
-    home = sdk.cached("go-unit-tests", sdk.library_files("go"), build)
-    output = sdk.execute(*after_a_suspend()[0], home / "tests", "-test.v", cwd=home, EA_TEST_AGENT=bare_rig.agent.url)
+    output = sdk.execute(*after_a_suspend()[0], go_tests(), "-test.v", cwd=bare_rig.directory, EA_TEST_AGENT=bare_rig.agent.url)
     assert "--- PASS" in output and "--- SKIP" not in output
 
 

@@ -65,6 +65,16 @@ def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
         while workers:
             group.balanced(*workers)
             workers.pop().leave()
+        for worker in group.workers:
+            an_overridden_delay_of_zero_is_reported(group, worker)
+
+
+def an_overridden_delay_of_zero_is_reported(group, worker):
+    """For an election, 0 means that the option is not set."""
+    for delay_ms in LONG_TERM, 0:
+        group.balanced(worker.join(group="delayed", count=1, term=LONG_TERM, tick=20, fail_back_delay=delay_ms))
+        worker.leave()
+    worker.logs(f"requested_ms=0 stored_ms={LONG_TERM}")
 
 
 def all_stop_and_report(group, workers, error):

@@ -69,6 +69,13 @@ def test_run_fails_if_its_watchdog_fires_although_the_work_returns():
     """)
 
 
+def test_local_keeps_kinds_apart():
+    run("""
+        await new Election('work', { kind: 'a', logger }).run((lease) => lease.writeCheckpoint('of a'))
+        assert.equal(await new Election('work', { kind: 'b', logger }).run((lease) => lease.readCheckpoint()), undefined)
+    """)
+
+
 def test_a_second_close_shortens_the_timeout_and_ends_run_although_a_job_never_settles():
     run("""
         const jobs = new Jobs({ logger, termMs: 1000 }), shutdown = new AbortController()

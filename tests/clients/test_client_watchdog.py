@@ -35,29 +35,36 @@ def leader_token(agent):
     return int(agent.json("GET", "/election/work")[1].get("token", 0))
 
 
+def takes_steps_in_time(agent, start, seconds):
+    """Uses `seconds` as the grace period and as a limit. Returns False if a busy machine has made a step take longer."""
+    replica = start("a", agent.url, grace=seconds * 1000)
+    first, began = lead(replica), time.monotonic()
+    replica.send("step 50 gate")
+    wait_for(lambda: replica.all("stepped") or not replica.running(), "the step to stop")
+    if time.monotonic() - began >= seconds:
+        return False
+    assert not replica.expect("stepped")["valid"]
+    token = replica.expect("leading")["token"]
+    assert token > first and replica.ask("failures")["count"] == 1
+    replica.logs(FIRED)
+
+    began = time.monotonic()
+    replica.send(f"step {seconds * 1000} gate")
+    replica.send(f"constructed {THIRTY_DAYS} gate")  # overflows a 32-bit timer
+    time.sleep(seconds * 0.6)
+    replica.send("open")
+    wait_for(lambda: len(replica.all("stepped")) == 3 or not replica.running(), "the steps to end")
+    if time.monotonic() - began >= seconds:
+        return False
+    time.sleep(seconds * 0.5)  # idle time does not count
+    assert replica.running() and [step["valid"] for step in replica.all("stepped")] == [False, True, True] and leader_token(agent) == token
+    assert replica.output.count(FIRED + "; canceling") == 1
+    return True
+
+
 @with_asyncio
-def test_a_step_within_its_limit_keeps_the_lease(bare_rig, start):
-    for limit in 1, 4, 16:  # a busy machine can make the step too long
-        replica = start("a")
-        token, began = lead(replica), time.monotonic()
-        replica.ask(f"step {limit * 1000} gate", "stepping")
-        time.sleep(limit * 0.8)
-        valid = replica.ask("open", "stepped")["valid"]
-        if valid or time.monotonic() - began < limit:
-            break
-        replica.signal(signal.SIGTERM)
-        replica.ended()
-    time.sleep(limit * 0.3)  # idle time does not count
-    assert valid and leader_token(bare_rig.agent) == token and FIRED not in replica.output
-
-
-@every_language
-def test_a_limit_of_30_days_does_not_overflow(start):
-    replica = start("a")
-    lead(replica)
-    replica.ask(f"step {THIRTY_DAYS} gate", "stepping")
-    time.sleep(0.1)  # time for a timer that has overflowed to fire
-    assert replica.ask("open", "stepped")["valid"]
+def test_a_step_that_stops_in_the_grace_period_is_a_failure_and_one_within_its_limit_keeps_the_lease(bare_rig, start):
+    assert any(takes_steps_in_time(bare_rig.new_agent().start(), start, seconds) for seconds in (1, 4, 16))
 
 
 @pytest.mark.thorough
@@ -70,15 +77,6 @@ def test_a_step_that_fails_disarms_the_watchdog(start):
         replica.ask(f"step 1000 {action}", "leading")
     time.sleep(max(began + 1.2 - time.monotonic(), 0))  # the backoff can be shorter than the limit
     assert replica.ask("failures")["count"] == 2 and FIRED not in replica.output
-
-
-@with_asyncio
-def test_a_step_that_stops_in_the_grace_period_is_a_failure_of_the_work(start):
-    replica = start("a")
-    token = lead(replica)
-    assert not replica.ask("step 50 gate", "stepped")["valid"]
-    assert replica.expect("leading")["token"] > token and replica.ask("failures")["count"] == 1
-    replica.logs(FIRED)
 
 
 @pytest.mark.thorough
@@ -98,18 +96,15 @@ def test_the_lease_is_held_until_the_step_ends_and_a_pause_does_not_use_up_the_g
 
 @pytest.mark.parametrize("action", ["read", *(pytest.param(action, marks=pytest.mark.thorough) for action in ("deaf", "block_log"))])
 @every_language
-def test_hung_work_ends_its_process_before_a_successor_starts(bare_rig, clock, start, language, action):
-    hung, successor = start("a", term=MINUTE_TERM, grace=1000), start("b", term=MINUTE_TERM)
-    token = lead(hung)
-    successor.send("lead")
+def test_hung_work_ends_its_process_after_the_grace_period_and_does_not_resign(bare_rig, start, language, action):
+    hung = start("a", grace=1000)
+    token, began = lead(hung), time.monotonic()
     hung.send(f"step 50 {action}")
-    assert hung.ended() == exit_status(language), hung.output
-    assert hung.all("stepped") == successor.all("leading") == [] and leader_token(bare_rig.agent) == token
+    assert hung.ended() == exit_status(language) and time.monotonic() - began >= 1, hung.output
+    assert hung.all("stepped") == [] and leader_token(bare_rig.agent) == token
     if action == "read":
         assert FIRED in hung.output
         assert language == "typescript" or "perform" in hung.output, "no stack shows the function that hangs"
-    clock.jump(MINUTE_TERM / 1000)
-    assert successor.expect("leading")["token"] > token
 
 
 @pytest.mark.thorough

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 )
 
 // With the argument "rules", the test binary serves the protocol in tests/clients/job_programs.py.
@@ -27,6 +28,8 @@ func TestMain(m *testing.M) {
 type rules struct {
 	plan *plan
 	run  record
+	work *workFailures
+	now  time.Duration
 }
 
 func (r *rules) respond(words []string) (string, error) {
@@ -37,6 +40,7 @@ func (r *rules) respond(words []string) (string, error) {
 		}
 		return value
 	}
+	r.now = time.Duration(number(1)) * time.Millisecond
 	switch now := millis(number(1)); words[0] {
 	case "times":
 		s, err := parseSchedule(words[2], "", number(1))
@@ -69,6 +73,20 @@ func (r *rules) respond(words []string) (string, error) {
 		return "finished\t" + r.plan.finish(r.run, words[2], millis(number(3)), words[4], now).format(), nil
 	case "pause":
 		return fmt.Sprint("pause\t", r.plan.pause(now)), nil
+	case "supervise":
+		clock := func() (time.Duration, time.Duration) { return r.now, r.now }
+		r.work = newWorkFailures(&Options{Term: time.Duration(number(2)) * time.Millisecond, Clock: clock}, words[3] == "shards")
+		return "ok", nil
+	case "began":
+		r.work.began(words[2])
+		return "ok", nil
+	case "failed", "returned":
+		return fmt.Sprint(r.work.ended(words[2], words[0] == "failed").Milliseconds()), nil
+	case "failures":
+		if r.work.yields() {
+			return fmt.Sprint(r.work.count(), "\tyields"), nil
+		}
+		return fmt.Sprint(r.work.count(), "\tpreempts"), nil
 	}
 	return "", fmt.Errorf("unknown command %q", words[0])
 }

@@ -1,7 +1,9 @@
 """Calls the schedule and the decisions of the Python library. job_programs.py has the protocol."""
 import sys
+import time
 
 from election_agent import ElectionError
+from election_agent._failures import WorkFailures
 from election_agent._job_plan import Plan, Run, Wait
 from election_agent._job_record import format_record, parse_record
 from election_agent._schedule import Schedule
@@ -30,8 +32,27 @@ class Commands:
     def pause(self, now):
         return "pause", self.plan.pause(int(now))
 
+    def supervise(self, now, term, kind):
+        self.work = WorkFailures(int(term) / 1000, sharded=kind == "shards")
+        return ["ok"]
+
+    def began(self, now, election):
+        self.work.began(election)
+        return ["ok"]
+
+    def failed(self, now, election):
+        return [self.work.ended(election, failed=True) * 1000]
+
+    def returned(self, now, election):
+        return [self.work.ended(election, failed=False) * 1000]
+
+    def failures(self, now):
+        return self.work.count(), "yields" if self.work.yields() else "preempts"
+
 
 commands = Commands()
+time.monotonic = time.clock_gettime = lambda *_: int(arguments[0]) / 1000
+sys.stdout.reconfigure(line_buffering=True)
 for line in sys.stdin:
     name, *arguments = line.rstrip("\n").split("\t")
     try:
