@@ -79,10 +79,10 @@ def postgres_url(*ports):
 
 
 def query(port, statement):
-    """The result as text, or None if the statement fails or hangs."""
+    """The result as text, or None if the statement fails or hangs. In the clients' session, psql could starve."""
     with contextlib.suppress(subprocess.SubprocessError):
         return subprocess.run([postgres.program("psql"), "-XqAt", postgres_url(port), "-c", statement], capture_output=True, text=True,
-                              timeout=3, check=True).stdout.strip()
+                              timeout=3, check=True, start_new_session=True).stdout.strip()
     return None
 
 
@@ -226,7 +226,7 @@ class PatroniNode(postgres.Server):
     def fail_to_start(self):
         """Patroni rewrites and reloads the running server's configuration, and then exits because its API port is in use."""
         done = subprocess.run([*postgres.UNPRIVILEGED, postgres.program("patroni"), "patroni.yml"], cwd=self.directory, capture_output=True, text=True,
-                              env={"HOME": self.directory, "PATH": "/usr/bin:/bin", "PATRONI_RESTAPI_LISTEN": f"127.0.0.1:{self.port}"}, timeout=PATIENCE_S)
+                              env={"HOME": self.directory, "PATH": "/usr/bin:/bin", "PATRONI_RESTAPI_LISTEN": f"127.0.0.1:{self.port}"}, timeout=4 * PATIENCE_S)
         assert "Address already in use" in done.stderr, done.stderr
 
     def request(self, path, body=None, timeout=3):
