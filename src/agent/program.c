@@ -72,17 +72,13 @@ static int print_output(struct buf *text)
     return failed ? err_exit(EA_IO) : 0;
 }
 
-/* Like config_load(), with the defaults of `monitor` if that is the subcommand. */
+/* Like config_load(), with the defaults of `monitor`. The caller frees *out, even after a failure. */
 static enum err load(struct config **out, const struct program_state *startup, enum config_action *action,
                      struct error *error)
 {
     enum err err = config_load(out, &startup->io, action, error);
-    if (err == EA_OK && *out != NULL && startup->is_monitor) {
+    if (err == EA_OK && startup->is_monitor && *action != CONFIG_HELP && *action != CONFIG_VERSION) {
         err = preset_apply_monitor(*out, &startup->io, error);
-    }
-    if (err != EA_OK) {
-        config_free(*out);
-        *out = NULL;
     }
     return err;
 }
@@ -92,7 +88,11 @@ static struct config *reload(void *user, struct error *error)
     struct program_state *startup = user;
     struct config *config = NULL;
     enum config_action action;
-    return load(&config, startup, &action, error) == EA_OK ? config : NULL;
+    if (load(&config, startup, &action, error) != EA_OK) {
+        config_free(config);
+        return NULL;
+    }
+    return config;
 }
 
 static void set_up_log(struct program_state *startup, const struct config *config, enum log_level level)

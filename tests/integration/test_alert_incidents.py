@@ -321,7 +321,7 @@ def test_a_required_election_alerts_without_any_candidate(agents, clock, tmp_pat
     agent = agents(METRIC_REQUIRED_ELECTIONS="job,billing/never-started").start()
     campaign(agent, "ann")
     recording = Recording(clock, tmp_path, agent)
-    wait_for(lambda: agent.metric("election_agent_has_leader", kind="billing") == 0, "the first read")
+    clock.wait_for(lambda: [agent.metric("election_agent_has_leader", kind=kind) for kind in ("default", "billing")] == [1, 0], "both reads")
     recording.repeat(240)
     assert recording.fired() == ["ElectionRequiredLeaderMissing never-started"]
     campaign(agent, "bob", "billing/never-started", term=3600000)
