@@ -177,7 +177,7 @@ def cost_of_clients(make: Callable[[], Agents], clients: int, requests: int) -> 
         agent = deployment.agents[0]
         before = cpu_seconds(agent.pid)
         result = run_clients(agent, clients, requests)
-        return {"Requests/s": result["requests_per_second"], "Failed requests": result["failed"],
+        return {"Requests/s": (result["requests"] - result["failed"]) / result["seconds"], "Failed requests": result["failed"],
                 "Agent CPU per request (µs)": (cpu_seconds(agent.pid) - before) / result["requests"] * 1e6,
                 "Peak agent memory (MiB)": memory_mib(agent.pid, peak=True)}
 
