@@ -18,6 +18,7 @@
 #include <string.h>
 #include <sys/epoll.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/timerfd.h>
@@ -38,6 +39,7 @@ static struct server_clock *shared; /* NULL: libc is asked before we are there, 
 static int (*next_clock_gettime)(clockid_t, struct timespec *);
 static int (*next_epoll_pwait)(int, struct epoll_event *, int, int, const sigset_t *);
 static char pids_path[PATH_MAX];
+static char wake_path[PATH_MAX];
 static int wake_fd = -1;
 static _Atomic int64_t timer_due_us[TIMER_FDS_MAX]; /* by descriptor; 0 unless it is an absolute timer */
 
@@ -58,6 +60,18 @@ static void register_process(void)
     }
 }
 
+/* The monitor of `election-agent exec` closes all inherited descriptors before it forks the agent. */
+static void after_fork(void)
+{
+    struct stat wanted;
+    struct stat actual;
+    if (stat(wake_path, &wanted) == 0 &&
+        (fstat(wake_fd, &actual) != 0 || actual.st_ino != wanted.st_ino || actual.st_dev != wanted.st_dev)) {
+        wake_fd = open(wake_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+    }
+    register_process();
+}
+
 __attribute__((constructor)) static void map_clock(void)
 {
     const char *path = getenv(SERVER_CLOCK_VARIABLE);
@@ -74,11 +88,10 @@ __attribute__((constructor)) static void map_clock(void)
     *(void **)&next_epoll_pwait = dlsym(RTLD_NEXT, "epoll_pwait");
     shared = mapped;
     if (shared->running) {
-        char wake_path[PATH_MAX];
         (void)snprintf(wake_path, sizeof wake_path, "%s.wake", path);
         (void)snprintf(pids_path, sizeof pids_path, "%s.pids", path);
         wake_fd = open(wake_path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
-        if (wake_fd < 0 || pthread_atfork(NULL, NULL, register_process) != 0) {
+        if (wake_fd < 0 || pthread_atfork(NULL, NULL, after_fork) != 0) {
             abort();
         }
         register_process();
