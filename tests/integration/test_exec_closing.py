@@ -8,7 +8,6 @@ import signal
 import socket
 import subprocess
 import threading
-import time
 import types
 
 import pytest
@@ -43,6 +42,11 @@ class Launcher(Command):
         """Returns when the agent has noticed."""
         self.process.stdin.close()
         self.wait_for(lambda: self.call("GET", "/readyz")[0] == 503, "the closing phase")
+
+    def disconnect_and_finish(self):
+        """An agent that shuts down waits several seconds for idle connections."""
+        self.stack.close()
+        return self.finish()
 
     def kill_agent(self):
         [agent] = self.processes("election-agent")
@@ -90,6 +94,7 @@ def test_closing_work_keeps_its_lease_until_it_resigns(launch, clock, protocol):
     launcher = launch(env=clock.environment())
     client = launcher.client(protocol)
     token = lead(client)
+    assert client.call("Resign", **JOB, leader="alice", token=int(token) - 1).code == "NOT_FOUND"
     waiting = client.start("Campaign", **{**CAMPAIGN, "candidate": "bob"}, wait=60_000)
     launcher.exit()
     clock.jump(6)
@@ -104,7 +109,7 @@ def test_closing_work_keeps_its_lease_until_it_resigns(launch, clock, protocol):
         assert step > 3 or launcher.warnings() == []
     assert client.call("SetCheckpoint", **JOB, leader="alice", token=token, value="done").code == "OK"
     assert client.call("Resign", **JOB, leader="alice", token=token).code == "OK"
-    assert launcher.finish() == 7
+    assert launcher.disconnect_and_finish() == 7
     [warning] = launcher.warnings()
     assert WARNING in warning and "alice" in warning
 
@@ -121,10 +126,35 @@ def test_a_handover_to_the_placeholder_is_a_resignation(launch):
     assert launch().call("GET", "/election/job")[0] == 404
 
 
+def test_a_handover_to_another_replica_ends_the_closing_phase(launch):
+    launcher = launch()
+    client = launcher.client()
+    token = lead(client)
+    launcher.exit()
+    assert client.call("Handover", **{**RENEWAL, "leader": "bob", "from": "alice"}, token=token).code == "OK"
+    assert launcher.disconnect_and_finish() == 7
+
+
+@pytest.mark.parametrize("flag", ["--once", "--once-per=24h"])
+def test_electctl_run_finishes_finite_work_during_the_closing_phase(launch, clock, request, flag):
+    launcher = launch(env=clock.environment())
+    job = Program().run(BUILD / "electctl", "run", "job", flag, "--term=30s", "--", "sh", "-c", "echo working; read line",
+                        stdin=subprocess.PIPE, env=launcher.env)
+    request.addfinalizer(job.kill)
+    job.wait_for(lambda: "working" in job.log, "the command to start")
+    launcher.exit()
+    clock.advance(12)
+    job.require_running()
+    job.write_line("")
+    assert job.ended() == 0
+
+
 def test_an_agent_that_dies_during_the_closing_phase_restarts_without_the_admin_port(launch):
     port = free_port()
     launcher = launch(f"--admin.port={port}")
-    token = lead(launcher.client())
+    client = launcher.client()
+    token = lead(client)
+    assert client.call("Campaign", **CAMPAIGN).responses[0]["token"] == token  # a renewal without a priority
     launcher.exit()
 
     def take_port():
@@ -139,7 +169,7 @@ def test_an_agent_that_dies_during_the_closing_phase_restarts_without_the_admin_
             assert (renewed["token"], renewed["successor"]) == (token, EXITING)
             assert client.call("Campaign", **{**CAMPAIGN, "election": "other"}).code == "LEAVING"
     assert client.call("Resign", **JOB, leader="alice").code == "OK"
-    launcher.finish()
+    launcher.disconnect_and_finish()
     assert len(launcher.warnings()) == 2 and all("the election agent died" in line for line in launcher.warnings())
 
 
@@ -188,11 +218,10 @@ def test_a_member_leaves_its_group_when_the_command_exits(launch, clock):
     assert waiting.end() == "LEAVING"
 
 
-@pytest.mark.timed
 @pytest.mark.parametrize("protocol", ["http1.1", "grpc"])
-def test_a_process_has_time_to_close_before_its_waiting_calls_are_rejected(launch, protocol):
+def test_a_process_has_time_to_close_before_its_waiting_calls_are_rejected(launch, clock, protocol):
     """A library logs each rejection as a failure, and its signal handler can run after the launcher has exited."""
-    launcher = launch()
+    launcher = launch(env=clock.environment())
     client = launcher.client(protocol)
     token = lead(client)
     member = {"kind": "default", "group": "orders", "member": "alice", "shards": 2, "term": TERM_S * 1000}
@@ -204,18 +233,18 @@ def test_a_process_has_time_to_close_before_its_waiting_calls_are_rejected(launc
 
     calls = start_calls()
     wait_for(lambda: len(re.findall(r'requests_in_flight{.*(assign|campaign).*} 1', launcher.call("GET", "/metrics")[1], re.I)) == 2, "the calls")
-    exiting = time.monotonic()
+    exiting = clock.monotonic()
     launcher.exit()
     calls += start_calls()
     for call in start_calls():
         call.close()
     assert client.call("Resign", **JOB, leader="alice", token=token).code == "OK"
-    wait_for(lambda: any(call.code for call in calls), "a rejection")
-    assert time.monotonic() - exiting > 4.9
+    clock.wait_for(lambda: any(call.code for call in calls), "a rejection")
+    assert clock.monotonic() - exiting > 4.9
     assert [call.end() for call in calls] == ["LEAVING"] * 4
     assert client.call("GetLeader", **JOB).code == "NOT_FOUND"
     assert client.call("Resign", kind="default", election=joined["slot"], leader="alice", token=joined["token"]).code == "NOT_FOUND"
-    launcher.finish()
+    launcher.disconnect_and_finish()
     assert launcher.warnings() == []
 
 

@@ -77,5 +77,13 @@ def test_the_standby_state_is_read_again_after_an_outage(clock, primary, on, pre
         advance_until(lambda: writer.json("PUT", "/status", {"state": "standby"})[0] == 200, "the change")
         host.target = primary
         clock.wait_for(lambda: state(agent) == "standby", "the new state", 5)
+
+        # After a stable period, the agent reconnects immediately, so no read of the state fails.
+        clock.advance(3)
+        host.flowing.clear()
+        assert writer.json("PUT", "/status", {"state": "active"})[0] == 200
+        host.disconnect(*host.sockets)
+        host.flowing.set()
+        clock.wait_for(lambda: state(agent) == "active", "the state after a brief interruption", 5)
     finally:
         host.stop()

@@ -66,7 +66,6 @@ def test_a_failover_that_loses_the_first_grant_of_a_slot_gives_one_leader(agents
     assert not says(third, HOLD_OFF)
 
 
-@pytest.mark.thorough
 def test_a_primary_that_loses_its_data_holds_off_slots_that_the_agent_never_used(agents, servers, clock):  # noqa: F811
     primary, = nodes = make_cluster(servers, 1)
     second = agents("second", **on_clusters([nodes], THREADS=1)).start()

@@ -116,7 +116,11 @@ def test_a_lock_delay_that_cannot_be_checked_is_not_skipped(agents, servers, clo
         node.call("ACL", "SETUSER", "default", "+hgetall")
     assert campaign(agent, "job", "bob", TERM)[1]["blocked"] == "lock_delay"
     clock.advance(TERM / 1000, step=1)
-    assert campaign(agent, "job", "bob", TERM)[1]["elected"]
+    assert campaign(agent, "job", "bob", TERM, lock_delay=TERM)[1]["elected"]
+
+    for node in nodes:  # a lease that is held needs no history
+        node.call("ACL", "SETUSER", "default", "-hgetall")
+    assert campaign(agent, "job", "bob", TERM)[1].get("elected")
 
 
 def test_a_grant_is_resigned_if_the_history_arrives_too_late(agents, servers, managed, clock):  # noqa: F811

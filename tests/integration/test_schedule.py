@@ -125,6 +125,8 @@ def test_schedule_accepts_tabs_and_uses_cron_tz(run_at, agent, monkeypatch):
     assert run_at(january(5, 17), "--schedule=0\t2\t*\t*\t*", "--grace=0", *WORK) == (0, "")
     row = jobs(*address(agent))[1]["job"]
     assert (row["schedule"], row["due_at"]) == ("0 2 * * *", "2026-01-06T17:00:00.000Z")
+    code, output = run_at(january(7, 17), "--schedule=0 2,17 * * *", *WORK)  # on time in both zones
+    assert code == 0 and "ignoring CRON_TZ" not in output
 
 
 def test_cron_tz_that_cron_ignores_skips_no_run(run_at, monkeypatch):

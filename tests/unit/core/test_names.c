@@ -130,6 +130,15 @@ static void a_number_out_of_bounds_is_refused_with_field_bounds_and_value(void *
     assert_int_equal(range_check("retries", 11, 0, 10, NULL), EA_INVALID);
 }
 
+static void the_stem_omits_only_a_generated_suffix(void **state)
+{
+    assert_true(str_eq(name_stem(STR("web.1.09afaf")), STR("web.1")));
+    static const char *const whole[] = {"10.0.0.1", "web.09afa", "web-09afaf", "web.09afag", ".09afaf"};
+    for (size_t i = 0; i < sizeof whole / sizeof whole[0]; i++) {
+        assert_int_equal(name_stem(str_of(whole[i])).n, strlen(whole[i]));
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -143,6 +152,7 @@ int main(void)
         cmocka_unit_test(the_message_names_the_field),
         cmocka_unit_test(a_number_within_its_bounds_is_taken),
         cmocka_unit_test(a_number_out_of_bounds_is_refused_with_field_bounds_and_value),
+        cmocka_unit_test(the_stem_omits_only_a_generated_suffix),
     };
     return cmocka_run_group_tests(tests, fill_many, NULL);
 }

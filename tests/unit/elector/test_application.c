@@ -37,7 +37,10 @@ static void check_with(bool needs_ready, bool holds, const char *polls, const ch
         call.application.failing = polls[i] == 'f' || polls[i] == 't';
         call.application.ready = polls[i] == 'r' || polls[i] == 'R';
         call.application.restarts += polls[i] == 'R';
+        call.application.has_working_container = true;
         application_observe(&application, &call, holds);
+        assert_false(needs_ready &&
+                     application.may_be_working); /* A Service skips a pod that is not ready. */
         down[i] = application.down ? '1' : '0';
         clock_fake_advance_us(&clock, POLL_US);
         (void)loop_refresh(loop);

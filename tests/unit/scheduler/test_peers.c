@@ -9,10 +9,12 @@
 #include "../base/sm_table.h"
 #include "base/buf.h"
 #include "base/mem.h"
+#include "core/placeholders.h"
 #include "invariants.h"
 #include "model_store.h"
 #include "scheduler/peers.h"
 #include "scheduler/succession.h"
+#include "scheduler/withdrawal.h"
 #include "store/driver.h"
 
 #define AGENTS  2
@@ -24,6 +26,7 @@ struct candidate {
     struct election_request request;
     bool elected;
     bool failed;
+    bool withdrawn;
 };
 
 static struct world {
@@ -188,12 +191,17 @@ static void on_failed(struct waiter *waiter)
     CONTAINER_OF(waiter, struct candidate, waiter)->failed = waiter->request->err == EA_UNAVAILABLE;
 }
 
+static void on_notice(struct waiter *waiter, enum waiter_notice notice)
+{
+    CONTAINER_OF(waiter, struct candidate, waiter)->withdrawn = notice == WAITER_WITHDRAWN;
+}
+
 static void ignore(struct waiter *waiter) {}
 
 static void init(struct candidate *candidate, unsigned agent, const char *name, int32_t priority)
 {
     static const struct waiter_callbacks callbacks = {
-        .elected = on_elected, .lost = ignore, .failed = on_failed, .left = ignore};
+        .elected = on_elected, .lost = ignore, .failed = on_failed, .left = ignore, .notify = on_notice};
     struct waiter *waiter = &candidate->waiter;
     candidate->request = request_of(name, priority);
     struct waiter_candidacy bid = waiter_candidacy_of(&candidate->request);
@@ -409,6 +417,101 @@ static void an_abandoned_call_keeps_a_lease_that_was_handed_over(void **state)
     assert_true(read.lease.token > token);
 }
 
+static void a_quiet_announcement_does_not_cover_a_better_priority(void **state)
+{
+    const struct quiet_lease lease = {
+        .priority = 1, .is_settled = true, .announced_hash = 1, .announced_priority = 5};
+    assert_true(quiet_covers(&lease, 5));
+    assert_false(quiet_covers(&lease, 4));
+}
+
+/* Elects the leader, which then resigns because of a handover to `target`. Returns its fencing token. */
+static uint64_t drain_for(const char *target)
+{
+    const struct peer_message handover = {.kind = STR("k"),
+                                          .election = STR("e"),
+                                          .candidate = str_of(target),
+                                          .token = leader_sends(OP_CAMPAIGN, 0).lease.token};
+    (void)peers_note_departure(world.agents[0].scheduler, &handover, STR("leader"), world.clock.mono);
+    leader_sends(OP_RESIGN, 0);
+    return handover.token;
+}
+
+static bool may_campaign(const char *name, uint64_t past)
+{
+    struct election_request request = request_of(name, 5);
+    request.op = OP_CAMPAIGN;
+    request.past = past;
+    return mono_before(world.clock.mono,
+                       scheduler_allow(world.agents[0].scheduler, &request, world.clock.mono));
+}
+
+static void after_a_step_down_the_former_leader_pauses_longer_than_its_replica(void **state)
+{
+    uint64_t token = drain_for(STEP_DOWN_NAME);
+    assert_true(may_campaign("other", 0));
+    assert_false(may_campaign("leader.123abc", 0));
+    run_ms(2000);
+    assert_true(may_campaign("leader.123abc", 0));
+    assert_false(may_campaign("leader", 0));
+    assert_false(may_campaign("renamed", token));
+    run_ms(500);
+    assert_true(may_campaign("leader", token));
+}
+
+static void a_handover_to_a_candidate_causes_no_pause(void **state)
+{
+    assert_true(may_campaign("leader", drain_for("target")));
+}
+
+static void a_handover_ends_the_pause_of_its_target(void **state)
+{
+    drain_for(STEP_DOWN_NAME);
+    const struct candidate *former = wait_at(0, "leader", 5);
+    assert_false(former->elected);
+    begin(0, "leader", 0, 1000);
+    assert_true(former->elected);
+}
+
+static void each_lease_is_extended_once_for_a_drain(void **state)
+{
+    struct scheduler *scheduler = world.agents[0].scheduler;
+    leader_sends(OP_CAMPAIGN, 0);
+    begin(0, "target", 0, 1000);
+    struct election_request renewal = leader_sends(OP_RENEW, 0);
+    renewal.token = renewal.lease.token;
+    assert_true(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono) > 1000);
+    scheduler_drain_began(scheduler, &renewal, world.clock.mono);
+    assert_int_equal(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono), 0);
+    renewal.token++; /* A later lease, whose event has not arrived yet. */
+    assert_true(scheduler_drain_term_ms(scheduler, &renewal, world.clock.mono) > 1000);
+}
+
+static void a_withdrawal_affects_only_the_campaign_with_its_id(void **state)
+{
+    leader_sends(OP_CAMPAIGN, 0);
+    struct candidate *first = wait_at(0, "twin", 5);
+    struct candidate *second = wait_at(0, "twin", 5);
+    first->waiter.campaign_id = 1;
+    second->waiter.campaign_id = 1 + RECENT_CAMPAIGNS_MAX; /* The same entry of the hash table. */
+    withdrawal_begin(scheduler_worker(world.agents[1].scheduler, 0), &first->request, 1);
+    run_ms(50);
+    assert_true(first->withdrawn && !second->withdrawn);
+    assert_true(withdrawal_is_known(first->waiter.worker, &first->request, 1));
+    assert_false(withdrawal_is_known(second->waiter.worker, &second->request, second->waiter.campaign_id));
+}
+
+static void a_late_withdrawal_keeps_a_later_lease_of_the_same_name(void **state)
+{
+    struct scheduler_worker *worker = scheduler_worker(world.agents[0].scheduler, 0);
+    struct election_request first = leader_sends(OP_CAMPAIGN, 0);
+    assert_true(withdrawal_note_grant(worker, &first, 1));
+    leader_sends(OP_RESIGN, 0);
+    uint64_t token = leader_sends(OP_CAMPAIGN, 0).lease.token;
+    withdrawal_begin(worker, &first, 1);
+    assert_int_equal(leader_sends(OP_RENEW, 0).lease.token, token);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -427,6 +530,13 @@ int main(void)
         TEST(a_remote_namesake_with_a_better_priority_preempts),
         TEST(an_abandoned_call_keeps_a_lease_that_was_handed_over),
         TEST(waiters_fail_after_three_seconds_without_the_store),
+        TEST(a_quiet_announcement_does_not_cover_a_better_priority),
+        TEST(after_a_step_down_the_former_leader_pauses_longer_than_its_replica),
+        TEST(a_handover_to_a_candidate_causes_no_pause),
+        TEST(a_handover_ends_the_pause_of_its_target),
+        TEST(each_lease_is_extended_once_for_a_drain),
+        TEST(a_withdrawal_affects_only_the_campaign_with_its_id),
+        TEST(a_late_withdrawal_keeps_a_later_lease_of_the_same_name),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

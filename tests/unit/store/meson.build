@@ -73,6 +73,16 @@ test(
   protocol: 'exitcode',
 )
 
+foreach path : ['postgres/test_reconnect', 'record/test_cas']
+  name = path.replace('test_', '').replace('/', '_')
+  test(
+    'unit-store-' + name,
+    executable('test_store_' + name, path + '.c', dependencies: [store_postgres_dep, libpq_header_dep, cmocka_dep]),
+    suite: 'unit',
+    protocol: 'exitcode',
+  )
+endforeach
+
 subdir('redis')
 
 test(

@@ -422,6 +422,28 @@ static void a_draining_agent_sends_those_who_wait_away(void **state)
                   "{\"code\":\"LEAVING\",\"message\":\"the agent is shutting down\"}");
 }
 
+/* A renewal belongs to a leader that is already working, so it must not be resigned. */
+static void an_abandoned_last_attempt_resigns_a_new_lease_but_no_renewal(void **state)
+{
+    struct fixture *fx = *state;
+    for (unsigned renewed = 0; renewed < 2; renewed++) {
+        struct fake_exchange *a = wait_for(fx, "a", 1, 5);
+        decide(fx, asked(fx, OP_CAMPAIGN, "a"), "x", 1, 9000);
+        fixture_advance_ms(fx, 5);
+        struct election_request *last = asked(fx, OP_CAMPAIGN, "a");
+        exchange_leave(a);
+        last->elected = true;
+        last->renewed = renewed;
+        last->lease.leader = STR("a");
+        last->lease.token = 2;
+        fixture_decide(last, EA_OK);
+        if (!renewed) {
+            fixture_decide(asked(fx, OP_RESIGN, "a"), EA_OK);
+        }
+        assert_int_equal(fx->store.n, 0);
+    }
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, fixture_setup, fixture_teardown)
 
 int main(void)
@@ -448,6 +470,7 @@ int main(void)
         TEST(a_handover_completes_without_a_store_event_when_its_target_is_elected),
         TEST(who_names_options_campaigns_not_while_the_election_moves),
         TEST(a_draining_agent_sends_those_who_wait_away),
+        TEST(an_abandoned_last_attempt_resigns_a_new_lease_but_no_renewal),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -821,6 +821,21 @@ static void leader_resigns_when_its_agent_exits_unless_the_work_is_finite(void *
     }
 }
 
+static void withdrawal_that_closing_cancels_is_sent_again(void **state)
+{
+    struct scene s;
+    init(&s, ELECTION_RACE, 1);
+    s.f.settings.long_poll = true;
+    (void)until_question(&s);
+    uint64_t id = abandon_campaign(&s);
+    failover_close(&s.f, s.now);
+    assert_true(failover_should_cancel(&s.f));
+    answer(&s, FAILOVER_UNKNOWN, "", 0);
+    assert_true(step(&s, s.now));
+    assert_int_equal(s.question.op, FAILOVER_RELEASE);
+    assert_int_equal(s.question.campaign_id, id);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -862,6 +877,7 @@ int main(void)
         cmocka_unit_test(closing_waits_for_the_callbacks_and_resigns),
         cmocka_unit_test(closing_gives_an_election_back_that_comes_meanwhile),
         cmocka_unit_test(closing_does_not_wait_for_ever_and_then_does_not_resign),
+        cmocka_unit_test(withdrawal_that_closing_cancels_is_sent_again),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

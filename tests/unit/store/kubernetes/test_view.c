@@ -282,6 +282,14 @@ static void a_holder_that_is_no_name_is_told_to_nobody(void **state)
     assert_string_equal(rig->told, "elected a 6");
 }
 
+static void an_epoch_without_data_loss_does_not_shorten_a_lease(void **state)
+{
+    struct rig *rig = *state;
+    see(rig, "10", "a", 5, 15, "elected 5");
+    view_begin_epoch(&rig->view, (struct cas_epoch){.began = rig->now});
+    expect_led(rig, "a", 5, 15);
+}
+
 #define RIG_TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
 
 int main(void)
@@ -300,6 +308,7 @@ int main(void)
         RIG_TEST(a_deleted_lease_is_held_until_its_time_is_over),
         RIG_TEST(without_a_duration_it_is_held_as_long_as_it_exists),
         RIG_TEST(a_holder_that_is_no_name_is_told_to_nobody),
+        RIG_TEST(an_epoch_without_data_loss_does_not_shorten_a_lease),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

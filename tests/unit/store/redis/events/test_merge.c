@@ -489,6 +489,19 @@ static void expired_lease_is_restored_only_by_a_new_read(void **state)
     expect(t, "elected A 5 after A; ");
 }
 
+static void resignation_that_overflows_the_pending_list_is_not_reported_as_an_expiry(void **state)
+{
+    struct table *t = *state;
+    heard_by_two(t, ACTION_ELECTED, "A", 5);
+    heard(t, 0, ACTION_RESIGNED, "A", 5);
+    for (unsigned token = 6; token < 100; token++) {
+        heard(t, 0, ACTION_ELECTED, "B", token);
+    }
+    advance_ms(t, 100);
+    answer(t, MERGE_VACANT, "", 0, 0);
+    expect(t, "elected A 5 after P; resigned A 5; ");
+}
+
 int main(void)
 {
 #define TEST(f) cmocka_unit_test_setup_teardown(f, set_up, tear_down)
@@ -520,6 +533,7 @@ int main(void)
         TEST(read_does_not_restore_a_resigned_lease),
         TEST(expired_lease_is_restored_only_by_a_new_read),
         TEST(only_whole_notices_are_read),
+        TEST(resignation_that_overflows_the_pending_list_is_not_reported_as_an_expiry),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -862,6 +862,20 @@ static void stopping_answers_everything_and_the_undos_still_go_out(void **state)
     rig_free(rig);
 }
 
+static void a_resignation_by_name_forgets_a_known_lease_that_the_nodes_have_lost(void **state)
+{
+    struct rig *rig = rig_new(3);
+    struct ask first = {0};
+    struct ask resignation = {0};
+    struct ask again = {0};
+    elect(rig, &first, "a");
+    rig_resign(rig, &resignation, "a", 0);
+    rig_exchange(rig, 0, 2, QUORUM_RESIGN, R(NO, ));
+    assert_int_equal(resignation.request.err, EA_NOT_FOUND);
+    elect(rig, &again, "a"); /* A known lease would be renewed instead. */
+    rig_free(rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -911,6 +925,7 @@ int main(void)
         cmocka_unit_test(a_late_undo_of_a_lost_attempt_names_only_its_own),
         cmocka_unit_test(where_a_majority_refuses_writes_nobody_waits_for_the_reason),
         cmocka_unit_test(stopping_answers_everything_and_the_undos_still_go_out),
+        cmocka_unit_test(a_resignation_by_name_forgets_a_known_lease_that_the_nodes_have_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
