@@ -139,6 +139,8 @@ def test_connections_count_for_the_caller_whose_token_they_show(agents, callers)
     assert ask(agent, callers, "boss", "GET", "/election/orders/a")[0] == 404
     held[0].close()
     wait_for(lambda: ask(agent, callers, "looks", "GET", "/election/orders/a")[0] == 404, "room for another one")
+    for connection in held:  # the agent's shutdown would wait for them
+        connection.close()
 
 
 def test_invented_elections_meet_a_limit_and_those_that_exist_go_on(agents):

@@ -12,7 +12,7 @@ from harness.redis import Server
 from test_redis import campaign
 
 
-@pytest.mark.parametrize("store", ["embedded", "redis", "postgres"])
+@pytest.mark.parametrize("store", ["embedded", "redis", pytest.param("postgres", marks=pytest.mark.thorough)])
 def test_a_lease_expires_on_the_clock_without_a_request(agents, clock, tmp_path, store):
     with contextlib.ExitStack() as stack:
         settings = {}

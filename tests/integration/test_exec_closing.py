@@ -288,7 +288,7 @@ def test_an_http_stream_keeps_its_lease_only_while_its_client_renews(launch, clo
     else:
         stream.wait("lost")
         clock.jump(TERM_S)
-    launcher.finish()
+    launcher.disconnect_and_finish()
 
 
 SLOW_COMMAND = "trap 'echo canceled; exit' TERM; echo working; until [ -e finish ]; do sleep 0.1; done; echo finished"

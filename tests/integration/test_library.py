@@ -9,7 +9,7 @@ import pytest
 
 from harness.agent import BUILD, SLOW, VARIANT, free_port, wait_for
 from harness.election import overlap
-from harness.election_fixtures import TTL, directly, node, on_redis, pair, servers, way  # noqa: F401
+from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, pair, servers, way  # noqa: F401
 from test_redis import allow
 from test_redis_tls import pki  # noqa: F401: a fixture
 
@@ -34,7 +34,7 @@ def test_a_stopped_process_is_no_leader_when_it_comes_back(servers, node, clock)
     assert b.leads()
 
 
-@on_redis
+@redis_fault
 def test_a_minority_of_servers_may_vanish_and_return_empty(servers, node, clock):
     nodes, a, b = pair(servers, node, 3, ttl=TTL)
     nodes[0].kill()

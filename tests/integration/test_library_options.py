@@ -62,6 +62,11 @@ def election(request, clock):
     check_succession(made.nodes)
 
 
+# For behavior that does not depend on the strategy.
+any_strategy = pytest.mark.parametrize("election", ["default", "program's loop", "agent", *(
+    pytest.param(name, marks=pytest.mark.thorough) for name in ("priority", "postgres"))], indirect=True)
+
+
 @pytest.fixture
 def gate(election, tmp_path):
     """The callbacks that wait for this file return once it exists."""
@@ -109,6 +114,7 @@ def test_a_failed_start_resigns_and_campaigns_again(election):
     assert a.token(first + 1) > a.token() and a.find("log 2 election: start_failed")
 
 
+@any_strategy
 def test_close_abandons_a_slow_on_start_and_leaves_the_lease_to_expire(election, clock, gate):
     a, b = election.leader(start_gate=gate, close=1000, ttl=TTL), election.waiter(ttl=TTL)
     a.tell("close")
@@ -121,6 +127,7 @@ def test_close_abandons_a_slow_on_start_and_leaves_the_lease_to_expire(election,
     a.wait("stopped")
 
 
+@any_strategy
 def test_a_slow_on_stop_delays_the_successor_by_a_second(election, gate):
     a, b = election.leader(stop_gate=gate), election.waiter()
     asked = boot_us()
@@ -130,6 +137,7 @@ def test_a_slow_on_stop_delays_the_successor_by_a_second(election, gate):
     assert a.wait("log 2 election: stop_late") and a.find("stopped") is None
 
 
+@any_strategy
 def test_an_outage_in_the_steady_state_stops_the_leader_after_max_drift_and_a_leader_returns(election, clock):
     a, b = election.leader(ttl=TTL, drift=6000), election.waiter(ttl=TTL)
     clock.advance(TTL_S + 1)

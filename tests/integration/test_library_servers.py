@@ -3,7 +3,7 @@ import pytest
 
 from harness.agent import SLOW, wait_for
 from harness.election import overlap
-from harness.election_fixtures import TTL, directly, node, on_redis, servers, way  # noqa: F401
+from harness.election_fixtures import TTL, directly, node, on_redis, redis_fault, servers, way  # noqa: F401
 from test_redis import make_cluster
 from test_redis_tls import pki, secure  # noqa: F401: fixtures
 
@@ -93,7 +93,7 @@ def test_a_name_of_the_kind_layout_is_led_in_its_place(servers, node):
     assert all(key.startswith("p/") for key in server.call("KEYS", "*"))
 
 
-@on_redis
+@redis_fault
 def test_servers_that_all_restart_empty_are_led_on_again_by_a_greater_token(servers, node, clock):
     nodes = servers(3)
     a = node(nodes, "a", ttl=TTL)

@@ -22,7 +22,7 @@ class Meter(Endpoint):
         sink.sendall(data)
 
 
-@pytest.fixture(params=["direct", "pooled"])
+@pytest.fixture(params=[pytest.param("direct", marks=pytest.mark.thorough), "pooled"])
 def meter(request, primary):  # noqa: F811
     with PgBouncer(primary) as pooler:
         endpoint = Meter(pooler.start() if request.param == "pooled" else primary)

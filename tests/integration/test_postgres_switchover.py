@@ -26,7 +26,8 @@ def subscribe(server, clock, script):
     return server.url("green")
 
 
-@pytest.mark.parametrize("first_user", ["command", "agent", pytest.param("schema script", marks=pytest.mark.thorough)])
+@pytest.mark.parametrize("first_user", ["agent", pytest.param("command", marks=pytest.mark.thorough),
+                                        pytest.param("schema script", marks=pytest.mark.thorough)])
 def test_successor_waits_for_the_old_leader_whoever_used_the_new_database(server, on, prefix, clock, first_user):  # noqa: F811
     def renew():
         assert extend(blue, "job", "old", TERM_MS)[0] == 200

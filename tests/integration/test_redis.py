@@ -176,7 +176,7 @@ def changes(agent, kind="default"):
     return {word: sum(int(line.split()[-1]) for line in lines if f'reason="{word}"' in line) for word in words}
 
 
-@pytest.mark.parametrize("mode", ["single", "sharding", "cluster"])
+@pytest.mark.parametrize("mode", ["single", pytest.param("sharding", marks=pytest.mark.thorough), "cluster"])
 def test_who_watches_learns_what_others_do_and_when_tenures_expire(agents, servers, mode, clock):
     if mode == "cluster":
         nodes = [make_cluster(servers)[0].url]

@@ -139,7 +139,7 @@ def test_a_former_primary_that_keeps_its_connections_does_not_renew_beside_a_suc
     assert says(his, "warning", "hold-off in effect"), his.output
 
 
-@pytest.mark.parametrize("loss", [flush, restart_from_snapshot])
+@pytest.mark.parametrize("loss", [pytest.param(flush, marks=pytest.mark.thorough), restart_from_snapshot])
 def test_a_node_that_lost_a_lease_forms_no_quorum_with_one_that_never_had_it(agents, servers, managed, clock, loss):
     """The only node that still has the lease is unreachable, and the leader's agent is gone."""
     keeper, loser, outsider = servers(3)

@@ -8,11 +8,12 @@ import pytest
 from harness.agent import BUILD, wait_for
 from harness.electctl import Electctl
 from harness.holders import Obedient
-from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for  # noqa: F401
+from harness.pairs import LONG, elapse, eventually, now, on_redis, pair, postgres_for, quick_on_one_agent  # noqa: F401
 from harness.previous import RELEASE_0_2, ROOT, released
 from harness.program import Program
 from harness.rest_calls import campaign, extend, leader_of, resign
 from test_exec import environment
+from test_exec_closing import JOB, RENEWAL, launch, lead  # noqa: F401
 
 LEADER = "web-1.000000000000"
 SIBLING = "web-1.111111111111"
@@ -75,6 +76,7 @@ def test_another_replica_overtakes_the_former_leader_and_its_siblings(pair):
         eventually(future.done, "the end of the campaign")
 
 
+@quick_on_one_agent
 def test_the_only_replica_leads_again_after_a_pause(pair):
     here, there = pair
     token, command = begin_step_down(there, here)
@@ -83,15 +85,6 @@ def test_the_only_replica_leads_again_after_a_pause(pair):
     finish_step_down(here, token, command)
     eventually(again.done, "the next leadership")
     assert again.result()[1]["elected"] and now() - began >= 2
-
-
-def test_a_campaign_without_wait_pauses_too(pair):
-    here, there = pair
-    token, command = begin_step_down(there, here)
-    began = now()
-    finish_step_down(here, token, command)
-    eventually(lambda: campaign(here, "job", SIBLING, LONG)[1]["elected"], "the next leadership")
-    assert now() - began >= 2
 
 
 def test_a_leader_with_a_hold_stream_leaves_the_vacancy_to_another_replica(pair):
@@ -105,7 +98,7 @@ def test_a_leader_with_a_hold_stream_leaves_the_vacancy_to_another_replica(pair)
     leader.end()
 
 
-@pytest.mark.parametrize("resigns", [True, False])
+@pytest.mark.parametrize("pair, resigns", [("embedded", False), ("redis", True), pytest.param("redis", False, marks=pytest.mark.thorough)], indirect=["pair"])
 def test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(pair, resigns):
     here, there = pair
     token, command = begin_step_down(there, here, term=15000, drain="40s")
@@ -147,9 +140,22 @@ def test_step_downs_on_postgresql(request, agents, clock):
     test_the_lease_lasts_for_a_drain_that_is_longer_than_the_term(start("drain"), True)
 
 
+def test_a_private_agent_pauses_candidates_of_any_name(launch, clock):
+    launcher = launch(env=clock.environment())
+    client = launcher.client()
+    token = lead(client)
+    command = in_background(Electctl().run, "elect", "step-down", "job", host=launcher.env["ELECTCTL_HOST"],
+                            ELECTCTL_BEARER=launcher.env["ELECTCTL_BEARER"])
+    wait_for(lambda: client.call("ExtendElectedTerm", **RENEWAL).code == "HELD", "a rejected renewal")
+    began = now()
+    assert client.call("Resign", **JOB, leader="alice", token=token).code == "OK" and command.result()[0] == 0
+    eventually(lambda: client.call("Campaign", **JOB, candidate="bob", term=LONG).responses[0].get("elected"), "the next leadership")
+    assert now() - began >= 2
+
+
+@pytest.mark.thorough
 @pytest.mark.timed
-@pytest.mark.parametrize("rounds", [1, pytest.param(8, marks=pytest.mark.thorough)])
-def test_the_work_moves_between_replicas_under_exec(request, rounds):
+def test_the_work_moves_between_replicas_under_exec(request):
     """A private agent pauses all its workers, whatever their names. The other replicas use the same names."""
     url = postgres_for(request).url()
     log = []
@@ -174,7 +180,7 @@ def test_the_work_moves_between_replicas_under_exec(request, rounds):
     doomed = start(1)
     wait_for(lambda: elect("info", "-o", "json")[1].count('"priority"') >= 9, "all workers", 30)
     doomed.kill()  # its workers are still listed as candidates
-    for done in range(1, rounds + 1):
+    for done in range(1, 9):
         assert elect("step-down")[0] == 0
         wait_for(lambda: len(log) > done, "the successor")
         assert log[done] is not log[done - 1]

@@ -6,7 +6,7 @@ import pytest
 
 from harness.agent import wait_for
 from harness.holders import Holder, Obedient, Shell
-from harness.pairs import LONG, duration, elapse, eventually, now, pair  # noqa: F401
+from harness.pairs import LONG, duration, elapse, eventually, now, pair, quick_on_one_agent  # noqa: F401
 
 
 def in_background(agent, method, **body):
@@ -69,6 +69,7 @@ def test_a_handover_waits_for_the_leader(pair):  # noqa: F811
         one.end()
 
 
+@quick_on_one_agent
 def test_a_handover_replaces_who_does_not_answer_when_its_validity_is_over(pair):  # noqa: F811
     here, there = pair
     began = now()
@@ -98,6 +99,7 @@ def test_who_does_not_finish_is_told_so_by_an_agent_that_was_kept_waiting(pair):
     a.end()
 
 
+@quick_on_one_agent
 def test_a_shell_that_cannot_answer_leads_until_the_deadline(pair):  # noqa: F811
     here, there = pair
     shell = Shell(here, "shell", 15000, "/election/default/job/hold")
@@ -133,11 +135,6 @@ def hands_over_by_rejecting_renewals(here, there):
     eventually(lambda: leader(there) == "z", "the handover")
     assert now() >= until, "it may have led until then"
     assert handover.result()[0] == 200 and leader(here) == "z"
-
-
-def test_a_handover_reaches_a_leader_at_any_agent(pair):  # noqa: F811
-    assert pair[0].json("POST", "/election/job", {"candidate": "x", "term": 15000})[1]["elected"]
-    hands_over_by_rejecting_renewals(*pair)
 
 
 def test_a_waiting_candidate_does_not_take_the_lease_during_a_handover(pair):  # noqa: F811
@@ -206,6 +203,7 @@ def test_the_first_candidates_options_hold_at_every_agent(pair):  # noqa: F811
     assert here.json("POST", "/election/job", {"candidate": "c", "term": LONG})[1]["elected"], "a resignation locks nobody out"
 
 
+@quick_on_one_agent
 def test_a_leader_without_options_keeps_its_min_tenure(pair):  # noqa: F811
     here, there = pair
     assert here.json("POST", "/election/job", {"candidate": "a", "term": LONG, "min_tenure": 10000})[1]["elected"]

@@ -69,12 +69,14 @@ def test_the_next_one_leads_when_the_leader_stops(agent, stand):
     assert agent.json("GET", "/election/Nightly%20backup")[0] == 404  # nothing is left to run out
 
 
-def test_a_step_down_moves_the_lease_before_the_drain_timeout(agent, stand):
-    first = stand("a", agent, lease_duration="6s")
+def test_a_step_down_moves_the_lease_before_the_drain_timeout(agent, stand, clock):
+    first = stand("a", agent, lease_duration="15s")
     wait_for(first.leads, "the first to lead")
     second = stand("b", agent)
     wait_for(lambda: len(agent.json("GET", "/elections/default/Nightly%20backup")[1]["candidates"]) == 2, "the second to wait")
-    assert Electctl(agent).run("elect", "step-down", "Nightly backup", "--drain", "5m")[0] == 0
+    command = clock.background(Electctl(agent).run, "elect", "step-down", "Nightly backup", "--drain", "5m")
+    clock.wait_for(command.done, "the step-down")
+    assert command.result()[0] == 0
     assert one_leads([first, second]) is second
 
 

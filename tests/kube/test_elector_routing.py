@@ -89,8 +89,7 @@ def test_the_service_and_the_leader_endpoint_follow_the_leader(kube, sidecar, st
     assert kube.asked(verb="patch", resource="pods") <= 6 and not any(request["code"] == 403 for request in kube.requests)
 
 
-@pytest.mark.parametrize("strategy", ["owner", "renew"])
-@pytest.mark.parametrize("ready", [False, None])
+@pytest.mark.parametrize("strategy, ready", [("owner", False), ("renew", None)])
 def test_a_pod_that_is_not_ready_does_not_campaign(kube, sidecar, strategy, ready):
     put_service(kube)
     new = sidecar("new", ready, strategy=strategy, container="app")

@@ -12,6 +12,8 @@ TTL = 20000  # for tests that advance the clock
 WAYS = ["directly", "agent", pytest.param("embedded", marks=pytest.mark.thorough)]
 directly = pytest.mark.parametrize("way", WAYS[:1])
 on_redis = pytest.mark.parametrize("way", WAYS[:2])
+# Behind an agent, it is the agent that handles a fault of Redis, and its own tests cover that.
+redis_fault = pytest.mark.parametrize("way", ["directly", pytest.param("agent", marks=pytest.mark.thorough)])
 
 
 @pytest.fixture(params=WAYS)

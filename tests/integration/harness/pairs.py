@@ -43,6 +43,10 @@ def pair(request, agents, tmp_path, clock):
             yield both
 
 
+# For a scenario whose messages between agents another quick test covers.
+quick_on_one_agent = pytest.mark.parametrize("pair", ["embedded", pytest.param("redis", marks=pytest.mark.thorough)], indirect=True)
+
+
 def postgres_for(request):
     """A PostgreSQL server that stops at the end of the test."""
     server = Postgres()
