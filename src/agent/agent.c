@@ -134,12 +134,11 @@ static void on_status(void *user)
             enum log_level level =
                 agent->private_port != NULL && agent->has_logged_outage ? LOG_WARNING : LOG_INFO;
             LOG_AT(level, "store", "store is available");
-            if (agent->is_monitor && status.reason[0] != '\0') {
-                log_warning(
-                    "store",
-                    "store is empty; check store.url and key_prefix if the application has already run",
-                    LOG_TEXT("why", status.reason));
-            }
+        }
+        if (agent->is_monitor && status.reason[0] != '\0') {
+            log_warning("store",
+                        "store is empty; check store.url and key_prefix if the application has already run",
+                        LOG_TEXT("why", status.reason));
         }
     } else if (status.state == STORE_DOWN || (status.state == STORE_STARTING && was_up)) {
         /* Redis can report its ID before the start has completed, which is no failure. */
