@@ -149,6 +149,22 @@ static void s03_higher_token_on_the_fastest_node(struct stage *stage)
     EXPECT(stage, stage_said(lost, EA_OK) && lost->result.token == won->result.token);
 }
 
+static void s03_tokens_differ_beside_a_silent_node(struct stage *stage)
+{
+    const struct ask *won = start_competing_claims(stage);
+    stage_release(stage, 0);
+    stage_release(stage, 1);
+    stage_hold(stage, 2, 2);
+    struct question get = stage_question(2, OP_GET, NOBODY);
+    const struct ask *read = stage_put(stage, &get);
+    const struct ask *lost = stage_campaign(stage, 2, B, LONG_MS, 0);
+    stage_run(stage, 50);
+    (void)stage_handover(stage, 0, A, C, won->result.token); /* afterward, the nodes agree */
+    stage_run(stage, TIMEOUT_MS / 4);
+    EXPECT(stage, stage_said(read, EA_OK) && stage_stands(stage, C, read->result.token) >= 2);
+    EXPECT(stage, stage_said(lost, EA_OK) && lost->result.token == read->result.token);
+}
+
 static void s03_no_claim_has_a_majority(struct stage *stage)
 {
     stage_set_lease(stage, 2, B);
@@ -812,6 +828,7 @@ static const struct scenario scenarios[] = {SCENARIO(s01_slow_undo_hits_the_winn
                                             SCENARIO(s03_two_agents_one_name),
                                             SCENARIO(s03_elected_by_a_handover_that_fails),
                                             SCENARIO(s03_higher_token_on_the_fastest_node),
+                                            SCENARIO(s03_tokens_differ_beside_a_silent_node),
                                             SCENARIO(s03_no_claim_has_a_majority),
                                             SCENARIO(s04_late_extension_elsewhere),
                                             SCENARIO(s05_set_on_a_recovering_node),

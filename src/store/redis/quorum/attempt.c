@@ -19,6 +19,7 @@
 #include "store/redis/quorum/internal.h"
 
 #define REREAD_DELAY_US 1000 /* the nth call of attempt_retry_soon() waits n times this long */
+#define ROUND_LIMIT_MS  30   /* attempt_limit_round() waits this long for each earlier reread */
 /*
  * How long to wait for the remaining nodes after a request has succeeded. A node that has not replied by then
  * is recorded as lacking the lease.
@@ -374,7 +375,11 @@ void attempt_timer(struct quorum *q, struct attempt *a)
         a->ops->time_out(q, a);
     } else {
         wheel_start(&q->wheel, &a->timer, a->deadline);
-        a->ops->start(q, a);
+        if (attempt_phase(a) == PHASE_WAIT) {
+            a->ops->start(q, a);
+        } else if (a->limited_round == a->round && !a->is_blocked) {
+            attempt_retry_soon(q, a);
+        }
     }
     attempt_release_if_done(q, a);
 }
@@ -428,6 +433,13 @@ void attempt_retry_soon(struct quorum *q, struct attempt *a)
     a->retry_at = mono_add_us(q->now.mono, REREAD_DELAY_US * (int64_t)a->rereads);
     wheel_start(&q->wheel, &a->timer, mono_min(a->retry_at, a->deadline));
     attempt_start_round(q, a, PHASE_WAIT);
+}
+
+void attempt_limit_round(struct quorum *q, struct attempt *a)
+{
+    a->limited_round = a->round;
+    struct mono limit = mono_add_ms(q->now.mono, ROUND_LIMIT_MS * (int64_t)a->rereads);
+    wheel_start(&q->wheel, &a->timer, mono_min(limit, a->deadline));
 }
 
 /* --- Completing the request --- */

@@ -204,6 +204,7 @@ struct attempt {
     bool awaits_term;
     bool undo_counted;
     unsigned round;
+    unsigned limited_round; /* the last round for which attempt_limit_round() was called */
     unsigned n_tried;
     /*
      * How often the attempt has reread the nodes because the first replies were outdated by the time a slow
@@ -335,6 +336,8 @@ unsigned attempt_count_same_name(const struct quorum *q, const struct attempt *a
 
 /* Waits a few milliseconds for a concurrent campaign to finish, and then calls ops->start again. */
 void attempt_retry_soon(struct quorum *q, struct attempt *a);
+/* Retries later unless the current round has ended by then, so that a silent node cannot stall it. */
+void attempt_limit_round(struct quorum *q, struct attempt *a);
 
 /* These two functions are in replies.c. `out` has one element per node. */
 void attempt_remember_reply(struct attempt *a, struct attempt_slot *s, const struct quorum_reply *reply);

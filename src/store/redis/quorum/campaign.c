@@ -64,6 +64,9 @@ static bool handle_loss(struct quorum *q, struct attempt *a, const struct attemp
         fail(q, a, EA_UNAVAILABLE, leader_reason_unknown);
         return true;
     }
+    if (status == LEADER_SPLIT) {
+        attempt_limit_round(q, a);
+    }
     if (status != LEADER_CONFIRMED) {
         return false;
     }

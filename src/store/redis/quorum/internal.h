@@ -363,6 +363,7 @@ enum leader_status {
     LEADER_NO_MAJORITY,  /* fewer than a majority of nodes report this name */
     LEADER_UNSETTLED,    /* the holder may still be campaigning, or replies are stale; read again shortly */
     LEADER_PENDING,      /* the result depends on a node that has not replied yet */
+    LEADER_SPLIT,        /* the replies have different tokens; wait for the other nodes, then read again */
     LEADER_UNVERIFIABLE, /* too few nodes have the token to confirm a leader; retry after the lease expires */
     LEADER_CONFIRMED,    /* the holder leads; its token is 0 if another implementation granted the lease */
 };

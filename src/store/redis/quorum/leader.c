@@ -139,7 +139,7 @@ enum leader_status leader_evaluate(const struct quorum *q, struct attempt *a, co
     bool may_be_confirmed = max_count > 0 && max_count + attempt_pending(q, a) >= q->majority;
     if (is_split && may_be_confirmed && a->rereads >= SPLIT_REREADS_MAX) {
         *token = 0;
-        return LEADER_PENDING;
+        return LEADER_SPLIT;
     }
     /*
      * The result is still open in two cases: the nodes store different tokens and none can have a majority,

@@ -114,6 +114,8 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
     enum leader_status status = has_holder ? leader_evaluate(q, a, latest, &token) : LEADER_NO_MAJORITY;
     if (status == LEADER_UNSETTLED) {
         attempt_retry_soon(q, a);
+    } else if (status == LEADER_SPLIT) {
+        attempt_limit_round(q, a);
     } else if (status == LEADER_PENDING) {
         return;
     } else if (status == LEADER_UNVERIFIABLE) {
@@ -127,7 +129,7 @@ static void read_evaluate(struct quorum *q, struct attempt *a, struct attempt_sl
         finish(q, a, EA_OK, NULL, &lease);
     } else if (has_no_leader(q, a) && !read_again(q, a)) {
         finish(q, a, EA_NOT_FOUND, NULL, &none);
-    } else if (a->request != NULL && attempt_pending(q, a) == 0) {
+    } else if (a->request != NULL && attempt_pending(q, a) == 0 && a->limited_round != a->round) {
         finish(q, a, EA_UNAVAILABLE, reason_no_quorum, &none);
     }
 }
