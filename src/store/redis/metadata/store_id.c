@@ -113,8 +113,12 @@ static void on_exchanged(void *user, bool ok)
         store_id_generate(id->field.text);
         schedule(store, 0);
     } else {
+        bool was_missing = id->is_missing;
         id->is_missing = id->field.version == 0;
         publish(store, str_of(id->field.text));
+        if (id->is_missing && !was_missing && store->options.on_status != NULL) {
+            store->options.on_status(store->options.user);
+        }
         check_other_prefix(store);
         schedule(store, id->confirmations == 0 || id->is_missing ? RECHECK_MS : REFRESH_MS);
     }
