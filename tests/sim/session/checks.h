@@ -15,5 +15,5 @@ static inline int64_t slower(int64_t ms)
 
 static inline int64_t faster(int64_t ms)
 {
-    return ms * ((int64_t)US_PER_MS * 98 / 100) - SLACK_US;
+    return ms * (US_PER_MS * 98 / 100) - (int64_t)SLACK_US;
 }
