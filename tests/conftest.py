@@ -4,6 +4,7 @@ EA_TEST_VARIANT names the build under test (release, asan, tsan). EA_TEST_PART=q
 EA_TEST_PART=rest runs those, and the quick tests that the ASan build leaves out. EA_TEST_HANGS_S overrides the time limit of a test.
 """
 import faulthandler
+import gc
 import json
 import os
 import pathlib
@@ -121,6 +122,10 @@ def pytest_collection_modifyitems(config, items):
     if file and os.environ.get("PYTEST_XDIST_WORKER", "gw0") == "gw0":
         files = {mark: sorted({str(item.path) for item in items if item.get_closest_marker(mark)}) for mark in ("timed", "serial")}
         pathlib.Path(file).write_text(json.dumps({"deferred": collected - len(items), "files": files}))
+
+
+def pytest_collection_finish():
+    gc.freeze()  # otherwise every full garbage collection traverses thousands of collected tests
 
 
 def pytest_assertrepr_compare(op, left, right):
