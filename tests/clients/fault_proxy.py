@@ -12,7 +12,7 @@ import time
 
 from harness.ports import free_port
 
-Request = collections.namedtuple("Request", "method path body at")
+Request = collections.namedtuple("Request", "method path body at abandoned", defaults=[False])
 
 REQUIRED_FIELDS = {
     "POST": {"candidate": str, "term": int, "priority": int, "campaign_id": int, "exclusive": bool, "past": int, "wait": int, "waited": int},
@@ -25,7 +25,7 @@ def violations(requests):
     """Yields each request that the agent may accept although it is unsafe. docs/clients/protocol.md gives the reasons."""
     released = set()
     for request in requests:
-        method, path, body, _ = request
+        method, path, body, _, abandoned = request
         if method not in REQUIRED_FIELDS or not re.fullmatch(r"/election/[^/]+/[^/]+", path):
             continue
         if missing := [field for field, kind in REQUIRED_FIELDS[method].items() if type(body.get(field)) is not kind]:
@@ -41,7 +41,8 @@ def violations(requests):
             yield f"a delayed resignation can end the lease of this campaign: {request}"
         if method == "DELETE" and not unique and "token" not in body:
             yield f"a resignation can end the lease of another process with this name: {request}"
-        if method == "POST" and (path, body["campaign_id"]) in released:
+        # A withdrawal uses another connection, so it can overtake the campaign that the client has abandoned.
+        if method == "POST" and (path, body["campaign_id"]) in released and not abandoned:
             yield f"the campaign reuses a withdrawn ID: {request}"
         if method == "DELETE" and "withdraw" in body:
             released.add((path, body["withdraw"]))
@@ -61,11 +62,16 @@ class Exchange(http.server.BaseHTTPRequestHandler):
             super().handle()
         self.server.connections.discard(self.connection)
 
+    def is_abandoned(self):
+        poller = select.poll()
+        poller.register(self.connection, select.POLLRDHUP)
+        return bool(poller.poll(0))
+
     def dispatch(self):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
         queue = self.server.faults[self.command]
         fault = queue.pop(0) if queue else self.server.default
-        self.server.requests.append(Request(self.command, self.path, json.loads(self.body or "{}"), time.monotonic()))
+        self.server.requests.append(Request(self.command, self.path, json.loads(self.body or "{}"), time.monotonic(), self.is_abandoned()))
         fault(self)
 
     do_GET = do_POST = do_PUT = do_PATCH = do_DELETE = dispatch
