@@ -50,7 +50,7 @@ def on(tmp_path, prefix):
 
     yield make
     for agent in made:
-        if agent.process.returncode is None:
+        if agent.process and agent.process.returncode is None:
             agent.stop()
         assert PASSWORD not in agent.output
 
