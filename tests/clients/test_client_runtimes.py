@@ -265,7 +265,8 @@ def test_node_has_no_unhandled_rejection_and_exits_by_itself(bare_rig):
     """
     program = bare_rig.spawn("node", "--input-type=module", "-e", script, cwd=sdk.library("typescript"), ELECTION_ENDPOINTS=bare_rig.agent.url)
     assert program.ended(60) == 0 and "Warning" not in program.output, program.output
-    assert [line.split(":")[0] for line in program.log if " election=" in line] == ["request to agent failed; retrying", "election stopped", "not campaigning because close was called; create a new instance"]
+    messages = sorted(line.split(":")[0] for line in program.log if " election=" in line)  # the two elections log independently
+    assert messages == ["election stopped", "not campaigning because close was called; create a new instance", "request to agent failed; retrying"]
     assert not bare_rig.lease()
 
 
