@@ -1,6 +1,6 @@
 """Selects the tests of a run and ends those that hang.
 
-EA_TEST_VARIANT names the build under test (release, asan, tsan). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
+EA_TEST_VARIANT names the build under test (release, asan, tsan, coverage). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
 EA_TEST_PART=rest runs those, and the quick tests that the ASan build leaves out. EA_TEST_HANGS_S overrides the time limit of a test.
 """
 import faulthandler
@@ -94,7 +94,7 @@ def is_release_only(path):
 
 def pytest_ignore_collect(collection_path):
     name = collection_path.stem
-    if VARIANT != "release" and is_release_only(collection_path):
+    if VARIANT in ("asan", "tsan") and is_release_only(collection_path):
         return True
     if collection_path.is_file() and name.startswith("test_"):
         return (VARIANT == "tsan" and name not in THREADS) or None

@@ -2,7 +2,7 @@
 # Installs what is missing for the named sets: build, test (`make test`), optional (what `make test` uses if it is present),
 # all (the rest of `make test-all`), cluster (`make test-cluster`), chaos (`make failovers`), root (debian_root.sh),
 # qemu (`make test-arm64`), portable (`make test-release`), frameworks (`make test-frameworks`), and lint, format, fuzz, docs, deb,
-# clients, release and bench for the targets of those names.
+# clients, coverage, release and bench for the targets of those names.
 # Without apt, it only checks the build requirements. Without root, it lists the missing packages, and fails unless only the
 # tests need them.
 # shellcheck disable=SC2034 # the sets are selected by name
@@ -40,6 +40,7 @@ release=("${clients[@]}" "${deb[@]}" patchelf gcc-aarch64-linux-gnu libc6-dev-ar
 qemu=(gcc-aarch64-linux-gnu libc6-dev-arm64-cross qemu-user)
 portable=(debootstrap iproute2)
 root=(debootstrap)
+coverage=(gcovr)
 bench=(zookeeper python3-kazoo iproute2)
 chaos=(patroni python3-etcd etcd-server)
 cluster=(git containerd runc containernetworking-plugins etcd-server iptables iproute2 openssl procps tzdata python3-pytest python3-yaml)
@@ -47,7 +48,7 @@ cluster=(git containerd runc containernetworking-plugins etcd-server iptables ip
 wanted=()
 for set in "$@"; do
     case $set in
-    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster | release | qemu | portable | frameworks) packages="${set}[@]" ;;
+    build | test | optional | clients | deb | fuzz | lint | all | docs | format | root | bench | chaos | cluster | release | qemu | portable | frameworks | coverage) packages="${set}[@]" ;;
     *) echo "deps.sh: unknown set '$set'; the head of this script lists them" >&2; exit 2 ;;
     esac
     wanted+=("${!packages}")

@@ -6,6 +6,7 @@
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
     tools/test.py --frameworks       only tests/frameworks, which no other run includes; `make test-frameworks` prepares it
     tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
+    tools/test.py --only coverage    the quick tests in a build that counts branches; `make coverage` reports them
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
@@ -36,7 +37,7 @@ PYTHON = "/usr/bin/python3"
 CORES = max(2, os.cpu_count() or 2)
 JOBS_MAX = 18
 # Python tests spend much of their time waiting, so several share a core. Each worker costs two CPU seconds to start.
-JOBS_PER_CORE = {"release": 3, "asan": 2, "tsan": 2}
+JOBS_PER_CORE = {"release": 3, "asan": 2, "tsan": 2, "coverage": 2}
 # Thorough tests run compilers, JVMs and browsers, which would starve each other for seconds.
 THOROUGH_JOBS_PER_CORE = 2
 # Hands out tests one at a time, so that all workers finish together. Tests of one xdist_group share a worker and its fixtures.
@@ -63,6 +64,11 @@ BUILDS: dict[str, dict[str, Any]] = {
         # What the integration tests start.
         "programs": ["election_archive", "election-agent", "electctl", "elector", "agent-rig", "election_rig", "election_guest", "crowd_member", "server_clock",
                      "example-either", "example-fenced", "example-minimal", "example-priority", "example-service"],
+    },
+    "coverage": {
+        "dir": "build-coverage",
+        "cc": "gcc",
+        "options": ["-Doptimization=0", "-Ddebug=false", "-Db_coverage=true", f"-Dc_args=-D_GNU_SOURCE -include {ROOT}/tools/coverage.h"],
     },
 }
 
@@ -240,9 +246,9 @@ def main() -> int:
     parser.add_argument("-k", dest="pattern")
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
-    wanted = options.only or (["lint", *BUILDS] if options.all or options.rest else ["lint", "release"])
+    wanted = options.only or (["lint", "release", "asan", "tsan"] if options.all or options.rest else ["lint", "release"])
     names = [name for name in BUILDS if name in wanted]
-    quick = not options.all and not options.rest and not options.only
+    quick = not options.all and not options.rest and options.only in (None, ["coverage"])
     handle_signals()
     if options.frameworks:
         frameworks = functools.partial(run_pytest, "release", options.pattern, "frameworks", "tests/frameworks", *workers(CORES * THOROUGH_JOBS_PER_CORE))

@@ -212,7 +212,8 @@ def test_a_program_can_be_linked_statically(tmp_path):
                       "    struct election_config c;\n    election_config_init(&c);\n"
                       "    return election_run(&e, &c, 0, 0) == ELECTION_CONFIG && uv_run() ? 0 : 1;\n}\n")
     include = os.path.join(os.path.dirname(__file__), "..", "..", "include")
-    sanitizer = {"asan": ["clang", "-fsanitize=address,undefined"], "tsan": ["clang", "-fsanitize=thread"]}.get(VARIANT, ["cc"])
+    sanitizer = {"asan": ["clang", "-fsanitize=address,undefined"], "tsan": ["clang", "-fsanitize=thread"],
+                 "coverage": ["gcc", "--coverage"]}.get(VARIANT, ["cc"])
     program = tmp_path / "program"
     archive = BUILD / "src/client/libelection.a"
     flags = subprocess.check_output(["pkg-config", "--static", "--libs", BUILD / "meson-private/election.pc"], text=True, timeout=60).split()

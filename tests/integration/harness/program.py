@@ -12,7 +12,7 @@ import time
 BUILD = pathlib.Path(os.environ.get("EA_TEST_BUILD", pathlib.Path(__file__).resolve().parents[3] / "build"))
 VARIANT = os.environ.get("EA_TEST_VARIANT", "release")
 # Sanitizers make everything slower; bounds that tests put on time are stretched by this.
-SLOW = {"release": 1, "asan": 4, "tsan": 8}.get(VARIANT, 1)
+SLOW = {"release": 1, "asan": 4, "tsan": 8, "coverage": 4}.get(VARIANT, 1)
 PATIENCE = max(SLOW, 4)  # to wait costs nothing where it comes, and a machine may be busy
 SEED = int(os.environ.get("EA_TEST_SEED", 1))  # tools/test.py draws one per run
 
