@@ -1086,7 +1086,7 @@ paths:
     get:
       operationId: listJobs
       tags: [elections]
-      summary: List the jobs of `electctl run --schedule` and `--once-per`
+      summary: List the scheduled jobs of services and of `electctl run`
       description: |-
         The list covers all kinds, and includes the jobs that the caller may observe. Results are paginated
         and sorted by kind and name, in byte order.
@@ -1119,7 +1119,14 @@ paths:
                   due_at: '2026-09-22T14:00:00.000Z'
                   last_success: {at: '2026-09-21T02:04:10.000Z', host: db-1}
                   last_attempt: {at: '2026-09-21T02:00:01.000Z', result: succeeded, host: db-1, duration: 249000,
-                    attempts: 1, status: 0}
+                    attempts: 1, status: 0, error: ''}
+                  last_failure: {at: '2026-09-20T02:00:01.000Z', result: failed, host: db-2, duration: 1200,
+                    attempts: 1, status: 1, error: ConnectionError}
+                  history: ssrs
+                  runner: service
+                  next_at: '2026-09-22T02:00:00.000Z'
+                  requested_at: ''
+                  paused_until: ''
                 next_page_token: ''
         '400': {$ref: '#/components/responses/INVALID'}
         '401': {$ref: '#/components/responses/UNAUTHENTICATED'}
@@ -1668,12 +1675,13 @@ components:
         lock_delay: {type: integer, description: 'Election option in force. Unit: ms.'}
     Job:
       type: object
-      required: [kind, election, state, leader, schedule, due_at, last_success, last_attempt]
+      required: [kind, election, state, leader, schedule, due_at, last_success, last_attempt, last_failure,
+        history, runner, next_at, requested_at, paused_until]
       properties:
         kind: {type: string, description: Namespace of the job's election.}
         election: {type: string, description: Name of the job's election.}
-        state: {type: string, description: '`ok`, `running`, `failed` (the last attempt did) or `overdue`
-            (`due_at` has passed).'}
+        state: {type: string, description: '`ok`, `running`, `failed` (the last attempt did), `overdue`
+            (`due_at` has passed) or `paused`.'}
         leader: {type: string, description: Name of the current leader; empty between runs.}
         schedule: {type: string, description: 'A cron expression, or a period such as `once per 1d`. Empty
             if it was not recorded.'}
@@ -1681,9 +1689,20 @@ components:
             not recorded.}
         last_success: {$ref: '#/components/schemas/JobSuccess'}
         last_attempt: {$ref: '#/components/schemas/JobAttempt'}
+        last_failure: {$ref: '#/components/schemas/JobAttempt'}
+        history: {type: string, description: 'One letter for each of the last 30 scheduled times that
+            ran, oldest first: `s` (succeeded), `r` (succeeded after a retry) or `f` (failed).'}
+        runner: {type: string, description: '`service` or `command` (`electctl run`). Empty if it was
+            not recorded.'}
+        next_at: {type: string, description: Timestamp of the next run; in the past if that run is late.
+            Empty if it was not recorded.}
+        requested_at: {type: string, description: Scheduled time of a run that `electctl jobs run` has
+            requested; empty once it has started.}
+        paused_until: {type: string, description: Timestamp of the end of the pause; empty unless the
+            job is paused.}
     JobAttempt:
       type: object
-      required: [at, result, host, duration, attempts, status]
+      required: [at, result, host, duration, attempts, status, error]
       properties:
         at: {type: string, description: Timestamp of the start of the run; empty if none was recorded.}
         result: {type: string, description: '`running`, `succeeded`, `failed`, `timeout`, `aborted` or
@@ -1692,6 +1711,8 @@ components:
         duration: {type: integer, description: 'Duration of the run; 0 until it ends. Unit: ms.'}
         attempts: {type: integer, description: 'Number of attempts in this period, on all hosts.'}
         status: {type: integer, description: Exit status of the run.}
+        error: {type: string, description: 'Type of the error, and its message if the service records
+            messages. Can be empty.'}
     JobSuccess:
       type: object
       required: [at, host]
