@@ -4,7 +4,7 @@ import shutil
 import pytest
 
 from harness import sdk
-from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, extract_release, released, released_file
+from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from scenario import TERM, ask, with_asyncio
@@ -30,7 +30,7 @@ def released_program(release, path, language, directory):
 
 
 @with_asyncio
-@pytest.mark.parametrize("release", [BUILD_3, BUILD_4, RELEASE_0_2])
+@pytest.mark.parametrize("release", [BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3])
 def test_the_released_adapter_works(rig, language, release, tmp_path):
     source = sdk.ADAPTERS["python" if language == "asyncio" else language]
     rig.command = [*released_program(release, f"adapters/{source}", language, tmp_path), *(["asyncio=1"] if language == "asyncio" else [])]
@@ -55,7 +55,7 @@ def test_the_released_adapter_works(rig, language, release, tmp_path):
 
 
 @pytest.mark.parametrize("variant", VARIANTS)
-@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_2])
+@pytest.mark.parametrize("release", [BUILD_4, RELEASE_0_2, RELEASE_0_3])
 def test_the_released_shard_worker_works(bare_rig, variant, release, tmp_path):
     command = released_program(release, f"shard_workers/{SOURCES[variant]}", variant, tmp_path)
     with Group([bare_rig.agent.url], term=600000) as group:
@@ -65,10 +65,10 @@ def test_the_released_shard_worker_works(bare_rig, variant, release, tmp_path):
         worker.leave()
 
 
-def programs_with_released_library(release, language, directory):
-    """Builds the adapter and the shard worker of the release against the library of that release, and returns their commands."""
+def programs_with_released_library(release, language, directory, *paths):
+    """Builds test programs of the release against the library of that release, and returns their commands."""
     sdk.require_toolchain(language)
-    programs = [f"tests/clients/adapters/{sdk.ADAPTERS[language]}", f"tests/clients/shard_workers/{SOURCES[language]}"]
+    programs = [f"tests/clients/{path}" for path in paths]
     extract_release(release, directory, f"clients/{language}", *programs)
     library, programs = directory / "clients" / language, [directory / program for program in programs]
     if language == "go":
@@ -88,9 +88,10 @@ def programs_with_released_library(release, language, directory):
     return [["env", f"PYTHONPATH={library}/src", "/usr/bin/python3", program] for program in programs]
 
 
-def test_released_and_current_libraries_cooperate_on_either_agent(rig, language, tmp_path):
-    old_adapter, old_worker = programs_with_released_library(RELEASE_0_2, language, tmp_path)
-    for program in released("election-agent", RELEASE_0_2), "election-agent":
+@pytest.mark.parametrize("release", [RELEASE_0_2, RELEASE_0_3])
+def test_released_and_current_libraries_cooperate_on_either_agent(rig, language, release, tmp_path):
+    old_adapter, old_worker = programs_with_released_library(release, language, tmp_path, f"adapters/{sdk.ADAPTERS[language]}", f"shard_workers/{SOURCES[language]}")
+    for program in released("election-agent", release), "election-agent":
         agent = rig.new_agent()
         agent.program = program
         agent.start()

@@ -17,7 +17,7 @@ from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
 from harness.electctl import Electctl
 from harness.postgres import Postgres
-from harness.previous import RELEASE_0_2, released
+from harness.previous import RELEASE_0_2, RELEASE_0_3, released
 from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
 from scenario import TERM
 
@@ -132,7 +132,7 @@ def on_store(rig, stack, store):
 
 
 @thorough
-@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", RELEASE_0_2])
+@pytest.mark.parametrize("store", ["embedded", "redis", "postgresql", "kubernetes", RELEASE_0_2, RELEASE_0_3])
 def test_a_job_moves_between_languages_on_every_store(bare_rig, store):
     """Each language reads the record of the one before it."""
     with contextlib.ExitStack() as stack:
