@@ -2,22 +2,8 @@
 
 Both programs read one command per line on stdin. Durations are in milliseconds.
 
-jobs/rules calls the library's schedule and decisions, and prints one line for each command. Its words are separated by tabs, and NOW is a
-Unix time in milliseconds. A RECORD is the text of a checkpoint, and is empty if there is none. A rejected schedule or record prints
-`error MESSAGE`.
-
-    times SECONDS SCHEDULE                  LATEST NEXT: the scheduled times at or before, and after, this Unix time, in seconds
-    add NOW SCHEDULE ZONE HOST ATTEMPTS     start over with this job. ZONE is empty if the option is not set: `added STORED_SCHEDULE`
-    decide NOW RECORD                       `wait UNTIL` (without jitter), `register RECORD` or `run RECORD`
-    finish NOW RESULT DURATION CANDIDATE    end the run of the latest `run`: `finished RECORD`
-    pause NOW                               `pause DURATION`
-
-These commands call the rules for failing work, with NOW as the reading of both clocks.
-
-    supervise NOW TERM election|shards      start over: `ok`
-    began NOW ELECTION                      a call of the work begins: `ok`
-    failed|returned NOW ELECTION            it ends. Prints the pause before the next campaign
-    failures NOW                            COUNT yields|preempts
+jobs/rules has one command, `times SECONDS SCHEDULE`. It prints the scheduled times at or before, and after, that Unix time, or
+`error MESSAGE`. Its words are separated by tabs.
 
 Rules.java declares the library's package, and rules.mjs imports modules from ./node_modules/election-agent-client/dist. Go's program is
 GO_RULES instead, a test file of the library, whose TestMain reads the commands if its only argument is `rules`.
@@ -65,7 +51,7 @@ from scenario import go_tests, java_program
 
 HERE = pathlib.Path(__file__).parent / "jobs"
 FILES = {"python": "{}.py", "typescript": "{}.mjs", "go": "{}.go", "java": "{}.java"}
-GO_RULES = sdk.ROOT / "clients/go/election/job_rules_test.go"
+GO_RULES = sdk.ROOT / "clients/go/election/main_test.go"
 LONG_TERM = 600000  # waiting for it to expire fails the test
 
 

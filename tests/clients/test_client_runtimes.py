@@ -271,7 +271,7 @@ def test_node_has_no_unhandled_rejection_and_exits_by_itself(bare_rig):
 
 
 def test_go(bare_rig):
-    output = sdk.execute(*after_a_suspend()[0], go_tests(), "-test.v", cwd=bare_rig.directory, EA_TEST_AGENT=bare_rig.agent.url)
+    output = sdk.execute(*after_a_suspend()[0], go_tests(), "-test.v", cwd=sdk.ROOT / "clients/go/election", EA_TEST_AGENT=bare_rig.agent.url)
     assert "--- PASS" in output and "--- SKIP" not in output
 
 

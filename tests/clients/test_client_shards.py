@@ -1,7 +1,5 @@
 """Shards in every client library, against a real agent."""
 import contextlib
-import json
-import pathlib
 import re
 import signal
 import time
@@ -13,7 +11,6 @@ from harness import previous
 from harness.program import wait_for
 from harness.shard_workers import VARIANTS, Group
 
-KEYS = json.loads((pathlib.Path(__file__).parent / "shard_keys.json").read_text())["keys"]
 LONG_TERM = 600000  # waiting for a renewal or an expiry fails the test
 each_variant = pytest.mark.parametrize("variant", VARIANTS)
 
@@ -49,10 +46,6 @@ def test_all_languages_share_a_group_and_survive_refusals(bare_rig):
     rig.agent = rig.new_agent(AUTH_TOKENS_FILE=rig.tokens_file(member="candidate *")).start()
     with Group([rig.proxy.url], {"ELECTION_BEARER": "member"}, count=7) as group:
         workers = [group.worker(variant) for variant in VARIANTS]
-        for worker in workers:
-            for key, digest in KEYS.items():
-                for count in (1, 7, 255):
-                    assert worker.call("key", count, "x" + key.encode("utf-16-be", "surrogatepass").hex()) == {"shard": int(digest, 16) % count}, key
         # Unlike supervise, run ends if an agent rejects its first requests. Later rejections must not end it.
         group.balanced(*(worker.join(mode="run") for worker in workers))
         for fault in (the_token_is_revoked, another_count_takes_over):

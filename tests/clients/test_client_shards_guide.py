@@ -15,7 +15,7 @@ from harness.program import BUILD, wait_for
 
 pytestmark = pytest.mark.thorough
 
-KEYS = json.loads((sdk.ROOT / "tests/clients/shard_keys.json").read_text())["keys"]
+KEYS = json.loads((sdk.ROOT / "clients/testdata/shard_keys.json").read_text())["keys"]
 
 
 def block(name, page="guides/shards"):

@@ -1,0 +1,130 @@
+package election
+
+import (
+	"encoding/json"
+	"fmt"
+	"math/rand"
+	"os"
+	"reflect"
+	"regexp"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+)
+
+// clients/python/tests/test_job_decisions.py describes the format.
+type decisionTable struct {
+	Records, Cases map[string]json.RawMessage
+}
+
+type decisionCase struct {
+	Schedule, Host string
+	Attempts       int
+	Added          time.Time
+	Steps          []struct {
+		Now, Wait                       time.Time
+		Record, Register, Run, Finished json.RawMessage
+		Result, Error                   string
+		Pause                           int64
+		Duration                        int64 `json:"duration_ms"`
+	}
+}
+
+func loadDecisions() decisionTable {
+	expand := func(short []byte) []byte {
+		return must(time.Parse("@2 15:04:05", string(short))).AddDate(2025, 2, 0).AppendFormat(nil, "2006-01-02T15:04:05.000Z")
+	}
+	return fromJSON[decisionTable](regexp.MustCompile(`@\d+ [\d:.]+`).ReplaceAllFunc(vectors("job_decisions.json"), expand))
+}
+
+// text returns the checkpoint that a value of the table stands for.
+func (table decisionTable) text(value json.RawMessage) string {
+	var name string
+	if json.Unmarshal(value, &name) != nil {
+		return string(value)
+	}
+	if named, found := table.Records[name]; found {
+		return string(named)
+	}
+	return name
+}
+
+func TestJobDecisions(t *testing.T) {
+	table := loadDecisions()
+	for title, text := range table.Cases {
+		c := decisionCase{Schedule: "0 2 * * *", Host: "a", Attempts: 7}
+		if err := json.Unmarshal(text, &c); err != nil {
+			t.Fatal(err)
+		}
+		t.Run(title, func(t *testing.T) { table.check(t, c) })
+	}
+}
+
+func (table decisionTable) check(t *testing.T, c decisionCase) {
+	p := newPlan(must(parseSchedule(c.Schedule, "", c.Added.Unix())), c.Host, c.Attempts, millis(c.Added.UnixMilli()))
+	var stored string
+	var run record
+	for _, step := range c.Steps {
+		expect := func(got, want any) {
+			t.Helper()
+			if !reflect.DeepEqual(got, want) {
+				t.Fatalf("at %v:\n got %v\nwant %v", step.Now, got, want)
+			}
+		}
+		expectRecord := func(got record, want json.RawMessage) {
+			t.Helper()
+			stored = table.text(want)
+			expect(fromJSON[any]([]byte(got.format())), fromJSON[any]([]byte(stored)))
+		}
+		if step.Record != nil {
+			stored = table.text(step.Record)
+		}
+		now := millis(step.Now.UnixMilli())
+		switch parsed, err := parseRecord(stored); {
+		case step.Error != "" || err != nil:
+			if step.Error == "" || !strings.Contains(fmt.Sprint(err), step.Error) {
+				t.Fatalf("%s: got the error %v, want %q", stored, err, step.Error)
+			}
+		case step.Pause != 0:
+			expect(p.pause(now), millis(step.Pause))
+		case step.Finished != nil:
+			expectRecord(p.finish(run, step.Result, millis(step.Duration), "a.1", now), step.Finished)
+		case step.Register != nil:
+			d := p.decide(parsed, now)
+			expect(d.action, actionRegister)
+			expectRecord(d.record, step.Register)
+		case step.Run != nil:
+			d := p.decide(parsed, now)
+			expect(d.action, actionRun)
+			expectRecord(d.record, step.Run)
+			run = d.record
+		default:
+			d := p.decide(parsed, now)
+			expect(d.action, actionWait)
+			expect(d.until, millis(step.Wait.UnixMilli()))
+		}
+	}
+}
+
+func TestADamagedRecordIsAnErrorOrGivesADecision(t *testing.T) {
+	seed, _ := strconv.ParseInt(os.Getenv("EA_TEST_SEED"), 10, 64)
+	random := rand.New(rand.NewSource(seed))
+	text := string(loadDecisions().Records["succeeded on 1"])
+	now := millis(time.Date(2025, 3, 2, 2, 0, 0, 0, time.UTC).UnixMilli())
+	daily := must(parseSchedule("0 2 * * *", "", 0))
+	damage := append(strings.Split(`09-"{}[],:.eZ\`, ""), "", "null", "1e99")
+	var rejected, ran bool
+	for i := 0; i < 300; i++ {
+		at := random.Intn(len(text))
+		damaged, err := parseRecord(text[:at] + damage[random.Intn(len(damage))] + text[min(at+random.Intn(4), len(text)):])
+		if err != nil {
+			rejected = true
+		} else if newPlan(daily, "a", 7, now-1).decide(damaged, now).action == actionRun {
+			ran = true
+		}
+	}
+	if !rejected || !ran {
+		t.Errorf("rejected = %v, ran = %v; want both", rejected, ran)
+	}
+}

@@ -1,0 +1,82 @@
+"""Runs job_decisions.json, in which each case adds a job and takes steps.
+
+A step's record is a name in "records", an object or a text, or else that of the previous step.
+A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
+"""
+
+import json
+import os
+import random
+import re
+from typing import Any
+
+import pytest
+from vectors import load, milliseconds
+
+from election_agent import ElectionError
+from election_agent._job_plan import Plan, Register, Run, Wait
+from election_agent._job_record import format_record, parse_record
+from election_agent._schedule import Schedule
+
+TABLE = json.loads(
+    re.sub(
+        r"@(\d+) ([\d:]{8})(\.\d+)?",
+        lambda time: f"2025-03-{time[1]:0>2}T{time[2]}{time[3] or '.000'}Z",
+        json.dumps(load("job_decisions.json")),
+    )
+)
+
+
+def record(value: Any) -> Any:
+    return TABLE["records"].get(value, value) if isinstance(value, str) else value
+
+
+def parse(value: Any) -> Any:
+    return value and parse_record(value if isinstance(value, str) else json.dumps(value))
+
+
+@pytest.mark.parametrize("title", TABLE["cases"])
+def test_decisions(title: str) -> None:
+    case = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, **TABLE["cases"][title]}
+    added = milliseconds(case["added"])
+    plan = Plan(Schedule(case["schedule"]), case["host"], case["attempts"], added)
+    stored = run = None
+    for step in case["steps"]:
+        now = milliseconds(step["now"])
+        stored = record(step.get("record", stored))
+        if "pause" in step:
+            assert plan.pause(now) == step["pause"], step
+        elif "error" in step:
+            with pytest.raises(ElectionError, match=re.escape(step["error"])):
+                parse_record(stored if isinstance(stored, str) else json.dumps(stored))
+        elif "wait" in step:
+            assert plan.decide(parse(stored), now) == Wait(milliseconds(step["wait"])), step
+        elif "finished" in step:
+            assert run
+            finished = plan.finish(run, step["result"], step["duration_ms"], "a.1", now)
+            stored = record(step["finished"])
+            assert json.loads(format_record(finished)) == stored, step
+        else:
+            decision = plan.decide(parse(stored), now)
+            if "run" in step:
+                assert isinstance(decision, Run), step
+                run, stored = decision, record(step["run"])
+            else:
+                assert isinstance(decision, Register), step
+                stored = record(step["register"])
+            assert json.loads(format_record(decision.record)) == stored, step
+
+
+def test_a_damaged_record_is_an_error_or_gives_a_decision() -> None:
+    rng = random.Random(os.environ.get("EA_TEST_SEED", "1"))
+    text, now = json.dumps(record("succeeded on 1")), milliseconds("2025-03-02T02:00:00Z")
+    outcomes: set[type] = set()
+    for index in rng.choices(range(len(text)), k=300):
+        damage = rng.choice(["", *'09-"{}[],:.eZ\\', "null", "1e99"])
+        try:
+            damaged = parse_record(text[:index] + damage + text[index + rng.randint(0, 3) :])
+        except ElectionError:
+            outcomes.add(ElectionError)
+        else:
+            outcomes.add(type(Plan(Schedule("0 2 * * *"), "a", 7, now - 1).decide(damaged, now)))
+    assert {ElectionError, Run} <= outcomes

@@ -1,0 +1,28 @@
+from operator import itemgetter
+
+import pytest
+from vectors import load, milliseconds
+
+from election_agent import ConfigError
+from election_agent._schedule import Schedule
+
+TABLE = load("schedules.json")
+
+
+@pytest.mark.parametrize("row", TABLE["times"], ids=itemgetter("schedule"))
+def test_scheduled_times(row: dict[str, str]) -> None:
+    schedule = Schedule(row["schedule"], row.get("zone"))
+    at, latest, following = (milliseconds(row[key]) // 1000 for key in ("at", "latest", "next"))
+    assert (schedule.latest(at), schedule.next(at)) == (latest, following)
+
+
+@pytest.mark.parametrize("row", TABLE["stored"], ids=itemgetter("text"))
+def test_stored_text(row: dict[str, str]) -> None:
+    assert Schedule(row["schedule"], row.get("zone")).text == row["text"]
+
+
+@pytest.mark.parametrize("row", TABLE["invalid"], ids=itemgetter("schedule"))
+def test_an_invalid_schedule_is_rejected_with_its_cause(row: dict[str, str]) -> None:
+    with pytest.raises(ConfigError) as error:
+        Schedule(row["schedule"], row.get("zone")).next(1_750_000_000)
+    assert row["error"] in str(error.value)
