@@ -1,3 +1,4 @@
+import functools
 import pathlib
 import sys
 
@@ -9,6 +10,7 @@ pytest.register_assert_rewrite("rig_fixtures")
 
 from harness import sdk  # noqa: E402
 from harness.clock_fixtures import clock, clock_first  # noqa: E402, F401
+from job_programs import start_replica  # noqa: E402
 from rig_fixtures import bare_rig, idle_adapters, pki  # noqa: E402, F401
 
 
@@ -25,6 +27,12 @@ def pytest_collection_modifyitems(items):
 @pytest.fixture(params=sdk.LANGUAGES)
 def language(request):
     return request.param
+
+
+@pytest.fixture
+def start(bare_rig, language):
+    """Starts a replica of the service with jobs."""
+    return functools.partial(start_replica, bare_rig, language)
 
 
 @pytest.fixture

@@ -85,13 +85,24 @@ class Exchange(http.server.BaseHTTPRequestHandler):
             response = upstream.getresponse()
             return response.status, response.read()
 
+    def stream(self):
+        """Relays the agent's response as it arrives, until either side disconnects."""
+        self.close_connection = True
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", self.server.agent.http_port)) as upstream:
+            upstream.request(self.command, self.path, self.body, dict(self.headers))
+            while self.connection not in select.select([upstream.sock, self.connection], [], [])[0] and (data := upstream.sock.recv(65536)):
+                self.wfile.write(data)
+
     def respond(self, status, body, length=None):
         head = f"HTTP/1.1 {status} Status\r\nContent-Length: {length or len(body)}\r\nLocation: /redirected\r\n\r\n"
         self.wfile.write(head.encode() + body)
 
 
 def forward(exchange):
-    exchange.respond(*exchange.fetch())
+    if re.match(r"/elections/[^/]+/events", exchange.path):
+        exchange.stream()
+    else:
+        exchange.respond(*exchange.fetch())
 
 
 def linger(exchange):
@@ -128,6 +139,11 @@ def delay(wait):
         wait()
         exchange.respond(*response)
     return fault
+
+
+def held_until(event):
+    """Also holds the retries of the request."""
+    return [lambda exchange: event.wait(240) and forward(exchange)] * 100
 
 
 class FaultProxy(http.server.ThreadingHTTPServer):

@@ -8,14 +8,15 @@ jobs/rules has one command, `times SECONDS SCHEDULE`. It prints the scheduled ti
 Rules.java declares the library's package, and rules.mjs imports modules from ./node_modules/election-agent-client/dist. Go's program is
 GO_RULES instead, a test file of the library, whose TestMain reads the commands if its only argument is `rules`.
 
-jobs/replica uses the public API. Its KEY=VALUE arguments are name, term, exact_name=1, grace (for `lead`), after_run=fail and skew, which
-is added to the library's wall clock. Endpoints come from the environment. It logs the library's messages above the debug level as lines
-that do not start with "{", and registers an exit handler that fails if the watchdog has to end the process. Its words are separated by
-spaces, and it prints events as JSON lines, beginning with `ready`. SIGTERM closes the jobs and the election, and it then exits.
+jobs/replica uses the public API. Its KEY=VALUE arguments are name, term, exact_name=1, max_runs, error_messages=1, grace (for `lead`),
+after_run=fail, after_run=hang (until `open`) and skew, which is added to the library's wall clock. Endpoints and credentials come from the
+environment. It logs the library's messages above the debug level, with their fields, as lines that do not start with "{", and registers an
+exit handler that fails if the watchdog has to end the process. Its words are separated by spaces, and it prints events as JSON lines,
+beginning with `ready`. SIGTERM closes the jobs and the election, and it then exits.
 
-    add JOB ACTION ATTEMPTS TIMEOUT SCHEDULE    0 selects a default: added, or error {message}. Each call prints started {job, at, token},
-                                                with the scheduled time in seconds. If ACTION returns while the lease is valid, it then
-                                                prints completed {job, at}. after_run prints after_run
+    add JOB ACTION ATTEMPTS TIMEOUT SCHEDULE    0 selects a default: added, or error {message}. Each call prints started {job, at, token,
+                                                last_success}, with times in seconds or null. If ACTION returns while the lease is valid,
+                                                it then prints completed {job, at}. after_run first prints after_run
     supervise                                   supervising
     status                                      status {running, store_reached, jobs: {JOB: {next_time, last_error}}}, with the time in
                                                 seconds, and a message or null
@@ -26,7 +27,7 @@ spaces, and it prints events as JSON lines, beginning with `ready`. SIGTERM clos
     failures                                    failures {count}: the election's consecutive_failures
     constructed LIMIT ACTION                    like `step`, in the background and on a constructed lease
     skew OFFSET                                 change the option
-    open                                        end the current and future actions `gate` and `deaf`
+    open                                        end the current and future actions `gate`, `deaf`, `unaware` and `fenced`
 
 A function named `perform` carries out the actions, and the tests look for it in the stacks. The actions are:
 
@@ -37,6 +38,11 @@ A function named `perform` carries out the actions, and the tests look for it in
     block_log               block the library's log handler, and then act like `read`. In Node.js, the handler throws instead
     checkpoint              write a checkpoint, and fail unless that is rejected
     close                   close the jobs, and return
+
+Two more actions are only for jobs. Both wait for `open` in short sleeps, and then print completed without checking the lease.
+
+    unaware                 Go and Java add it as a function without a lease, and an interrupt fails it. The others read only last_success
+    fenced                  read only the fencing token
 """
 import itertools
 import json
@@ -141,14 +147,14 @@ class Slot:
     def record(self):
         """The record of a job that was registered before `at`. With it, a test does not depend on how fast a replica starts."""
         due_at = time.strftime("%Y-%m-%dT%H:%M:%S.000Z", time.gmtime(self.at + self.interval // 2))
-        return json.dumps({"job": {"schedule": self.schedule, "due_at": due_at}})
+        return json.dumps({"job": {"schedule": self.schedule, "due_at": due_at, "runner": "service"}})
 
 
-def store_checkpoint(agent, job, text):
+def store_checkpoint(agent, job, text, candidate="test"):
     path = f"/election/default/{job}"
-    wait_for(lambda: agent.json("POST", path, {"candidate": "test", "term": 15000})[1].get("elected"), "the lease")
-    assert agent.json("PUT", f"/elections/default/{job}/checkpoint", {"leader": "test", "value": text})[0] == 200
-    assert agent.json("DELETE", path, {"leader": "test"})[0] == 200
+    wait_for(lambda: agent.json("POST", path, {"candidate": candidate, "term": 15000})[1].get("elected"), "the lease")
+    assert agent.json("PUT", f"/elections/default/{job}/checkpoint", {"leader": candidate, "value": text})[0] == 200
+    assert agent.json("DELETE", path, {"leader": candidate})[0] == 200
 
 
 def checkpoint(agent, job="report"):

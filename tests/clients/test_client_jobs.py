@@ -1,6 +1,5 @@
 """Jobs with real agents and stores. Most tests count the completed runs at the end, after every replica has closed its jobs."""
 import contextlib
-import functools
 import json
 import os
 import signal
@@ -10,8 +9,7 @@ import time
 
 import pytest
 
-import job_programs
-from fault_proxy import forward, replace, unavailable, violations
+from fault_proxy import forward, held_until, replace, unavailable, violations
 from harness import sdk
 from harness.agent import BUILD, wait_for
 from harness.alerts import Recording
@@ -19,54 +17,12 @@ from harness.electctl import Electctl
 from harness.postgres import Postgres
 from harness.previous import RELEASE_0_2, RELEASE_0_3, released
 from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
+from job_scenario import (LANGUAGES, completions, every_language, has_checked, has_result, inject, is_vacant, last_error, listed, owed, sent,
+                          with_asyncio)
 from scenario import TERM
 
-LANGUAGES = job_programs.languages("replica")
-every_language = pytest.mark.parametrize("language", LANGUAGES)
-with_asyncio = pytest.mark.parametrize("language", [*LANGUAGES, "asyncio"])
 thorough = pytest.mark.thorough
 MINUTE_TERM = 60000  # expires only when the test moves the agent's clock
-
-
-@pytest.fixture
-def start(bare_rig, language):
-    return functools.partial(start_replica, bare_rig, language)
-
-
-def owed(agent, *jobs, seconds=-1):
-    """Registers jobs whose time comes in this many seconds, and returns their slot."""
-    slot = Slot(seconds if seconds > 0 else seconds - 5)
-    for job in jobs or ["report"]:
-        store_checkpoint(agent, job, slot.record())
-    return slot
-
-
-def completions(replicas, job="report"):
-    """Closes the jobs of the live replicas, which waits for their runs."""
-    for replica in replicas:
-        if replica.running():
-            replica.ask("close", "closed")
-    return sorted(at for replica in replicas for at in replica.times("completed", job))
-
-
-def has_result(agent, *attempt, job="report"):
-    wait_for(lambda: last_attempt(agent, job)[:len(attempt)] == attempt, f"the attempt {attempt} of {job}")
-
-
-def is_vacant(agent, job="report"):
-    return agent.json("GET", f"/election/default/{job}")[0] == 404
-
-
-def has_checked(replica):
-    wait_for(lambda: replica.ask("status")["store_reached"], "the replica to read a record")
-
-
-def last_error(replica, job="report"):
-    return replica.ask("status")["jobs"][job]["last_error"] or ""
-
-
-def listed(agent):
-    return {row["election"]: row for row in Electctl(agent).json("jobs")[1]["jobs"]}
 
 
 # --- healthy runs ---
@@ -342,11 +298,6 @@ def altered(**fields):
     return fault
 
 
-def held_until(event):
-    """Also holds the retries of the request."""
-    return [lambda exchange: event.wait(240) and forward(exchange)] * 100
-
-
 @with_asyncio
 def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     """Each job has its own fault. They share a replica, because starting one costs more than all of the runs."""
@@ -363,14 +314,7 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
         "late": {"GET": [forward, *held_until(closed)]},
     }
 
-    def inject(exchange):
-        pending = faults[exchange.path.split("/")[3]].get(exchange.command)
-        (pending.pop(0) if pending else forward)(exchange)
-
-    def sent(method, job):
-        return sum(request.path.split("/")[3] == job for request in proxy.sent(method))
-
-    proxy.default = inject
+    inject(proxy, faults)
     slot, replica = owed(agent, *faults, seconds=-3600), start("a", proxy.url, exact_name=1)
     for job in faults:
         replica.add(job, slot.schedule, {"expiring": "gate", "closes": "close"}.get(job, "checkpoint"), attempts=1)
@@ -378,13 +322,13 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     for job, result in ("challenged", "succeeded"), ("unrecorded", "succeeded"), ("expiring", "aborted"):
         has_result(agent, result, job=job)
 
-    wait_for(lambda: sent("DELETE", "resigning") and sent("GET", "late") > 1, "the requests that the proxy holds")
-    reads = {job: sent("GET", job) for job in ("challenged", "resigning")}
+    wait_for(lambda: sent(proxy, "DELETE", "resigning") and sent(proxy, "GET", "late") > 1, "the requests that the proxy holds")
+    reads = {job: sent(proxy, "GET", job) for job in ("challenged", "resigning")}
     replica.send("skew -1800000")
     replica.ask("status")
     set_back.set()
     for job, before in reads.items():
-        wait_for(lambda: sent("GET", job) > before, f"a check of {job} after the clock was set back")
+        wait_for(lambda: sent(proxy, "GET", job) > before, f"a check of {job} after the clock was set back")
     has_result(agent, "succeeded", job="unanswered")
 
     may_close.set()
