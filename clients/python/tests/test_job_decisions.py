@@ -2,6 +2,9 @@
 
 A step's record is a name in "records", an object or a text, or else that of the previous step.
 A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
+With "leader", the decision is made under the lease. "disrupted" reports a failed request.
+"finished" ends the last run with the error in "message", over the run's own record unless the step
+has one. It is null if nothing may be stored.
 """
 
 import json
@@ -14,7 +17,7 @@ import pytest
 from vectors import load, milliseconds
 
 from election_agent import ElectionError
-from election_agent._job_plan import Plan, Register, Run, Wait
+from election_agent._job_plan import Outcome, Plan, Register, Run, Wait
 from election_agent._job_record import format_record, parse_record
 from election_agent._schedule import Schedule
 
@@ -44,20 +47,25 @@ def test_decisions(title: str) -> None:
     for step in case["steps"]:
         now = milliseconds(step["now"])
         stored = record(step.get("record", stored))
-        if "pause" in step:
+        decide = plan.decide_as_leader if "leader" in step else plan.decide
+        if "disrupted" in step:
+            plan.disrupted(now)
+        elif "pause" in step:
             assert plan.pause(now) == step["pause"], step
         elif "error" in step:
             with pytest.raises(ElectionError, match=re.escape(step["error"])):
                 parse_record(stored if isinstance(stored, str) else json.dumps(stored))
         elif "wait" in step:
-            assert plan.decide(parse(stored), now) == Wait(milliseconds(step["wait"])), step
+            assert decide(parse(stored), now) == Wait(milliseconds(step["wait"])), step
         elif "finished" in step:
             assert run
-            finished = plan.finish(run, step["result"], step["duration_ms"], "a.1", now)
+            outcome = Outcome(step["result"], step["duration_ms"], step.get("message", ""))
+            current = parse(stored) if "record" in step else run.record
+            finished = plan.finish(run, current, outcome, "a.1", now)
             stored = record(step["finished"])
-            assert json.loads(format_record(finished)) == stored, step
+            assert (finished and json.loads(format_record(finished))) == stored, step
         else:
-            decision = plan.decide(parse(stored), now)
+            decision = decide(parse(stored), now)
             if "run" in step:
                 assert isinstance(decision, Run), step
                 run, stored = decision, record(step["run"])

@@ -55,9 +55,8 @@ class AsyncJobs(BaseJobs):
     def _launch(self) -> None:
         bridge = _Bridge(self._config)
 
-        def complete(result: object, lease: Lease) -> None:
-            if inspect.isawaitable(result):
-                _await_on_loop(bridge, result, lease)
+        def complete(result: object, lease: Lease) -> bool:
+            return inspect.isawaitable(result) and _await_on_loop(bridge, result, lease)
 
         self._result = asyncio.wrap_future(self._start(complete, bridge.is_responsive))
 
@@ -69,7 +68,8 @@ class AsyncJobs(BaseJobs):
             raise
 
 
-def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) -> None:
+def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) -> bool:
+    """Return whether the task was canceled."""
     thread = threading.current_thread()
 
     async def wait(_: Lease) -> None:
@@ -81,5 +81,6 @@ def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) 
         awaitable.close()  # it never started if the lease was canceled first
     if call.task.cancelled():
         lease.cancel()  # also if the loop is shutting down, so that the run counts as aborted
-    else:
-        call.task.result()
+        return True
+    call.task.result()
+    return call.interrupted or not call.started

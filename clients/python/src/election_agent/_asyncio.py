@@ -210,6 +210,7 @@ class _Call(Generic[T]):
 
     def __init__(self, function: Callable[[Lease], Awaitable[T]], lease: Lease) -> None:
         self.started = False
+        self.interrupted = False  # even if the task has caught the cancellation
         self._stop: Future[None] = Future()
         self.task = asyncio.create_task(self._run(function, lease), name="election-work")
         canceler = asyncio.create_task(self._cancel_on_stop(), name="election-canceler")
@@ -231,7 +232,7 @@ class _Call(Generic[T]):
     # cancellation, which would interrupt its cleanup.
     async def _cancel_on_stop(self) -> None:
         await asyncio.wrap_future(self._stop)
-        self.task.cancel()
+        self.interrupted = self.task.cancel()
 
 
 class _Bridge:
@@ -242,7 +243,7 @@ class _Bridge:
         self._loop = asyncio.get_running_loop()
         self._context = contextvars.copy_context()
         self._probe: Stopwatch | None = None  # since a callback has been waiting to run
-        self._blocked = False
+        self._reported: Stopwatch | None = None  # the last probe that was logged
 
     def run(self, create: Callable[[], _Call[T]]) -> _Call[T]:
         """Create a call on the loop, and block until it has finished.
@@ -258,15 +259,19 @@ class _Bridge:
         self._loop.call_soon_threadsafe(start, context=self._context.copy())
         return finished.result()
 
-    def is_responsive(self) -> bool:
-        """Return False if the loop has not run the callback of an earlier check within a term."""
+    def is_responsive(self, limit: float = 0) -> bool:
+        """Return False if the loop has not run the callback of an earlier check in time.
+
+        It has `limit` seconds unless it is closed, and at least a term.
+        """
         probe = self._probe
         if probe is None:
             self._probe = Stopwatch()
             with suppress(RuntimeError):  # a closed loop counts as blocked
                 self._loop.call_soon_threadsafe(setattr, self, "_probe", None)
-        blocked = probe is not None and probe.elapsed() >= self._config.term
-        if blocked and not self._blocked:
+        limit = max(0 if self._loop.is_closed() else limit, self._config.term)
+        blocked = probe is not None and probe.elapsed() >= limit
+        if blocked and probe is not self._reported:
+            self._reported = probe
             self._config.log.write(logging.ERROR, "event loop is blocked; not renewing the lease")
-        self._blocked = blocked
         return not blocked

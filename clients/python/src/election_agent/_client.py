@@ -126,8 +126,8 @@ class Client:
         errors.append(UnavailableError(silence))
         raise errors[0]
 
-    def events(self, on_data: Callable[[], object]) -> Operation[None]:
-        """Open the election's event stream, and report each arrival until the stream ends."""
+    def events(self, on_data: Callable[[bytes], object]) -> Operation[None]:
+        """Open the resource's event stream, and report each arrival until the stream ends."""
         index = self.index
         headers = {"Accept": "text/event-stream", "Connection": "close"}
         try:
@@ -136,9 +136,11 @@ class Client:
                 head = b""
                 while data := (yield from _http.receive(sock)):
                     head = (head + data)[: len("HTTP/1.1 200")]
+                    if head.endswith(b" 403"):
+                        raise AuthError(f"{self._origin(index)}: event stream: HTTP 403")
                     if not b" 200".startswith(head[len("HTTP/1.1") :]):
                         raise HTTPException(f"unexpected response {head.decode('latin-1')!r}")
-                    on_data()
+                    on_data(data)
                     yield None, 0  # a busy stream must not keep the caller from running
         except _NETWORK_ERRORS as error:
             raise UnavailableError(f"{self._origin(index)}: event stream: {error}") from error

@@ -13,8 +13,8 @@ import selectors
 import socket
 import ssl
 import threading
-from collections.abc import Generator, Iterable
-from contextlib import suppress
+from collections.abc import Callable, Generator, Iterable
+from contextlib import closing, suppress
 from http.client import HTTPException, HTTPResponse, IncompleteRead
 from typing import Any, NamedTuple, Optional, TypeVar, cast
 
@@ -137,6 +137,50 @@ def round_trip(sock: socket.socket, request: bytes) -> Operation[Response]:
             return response
         if not more:
             raise ConnectionResetError("connection closed without a complete response")
+
+
+def lines(
+    request: Callable[[Callable[[bytes], object]], Operation[None]], silence: float, cancel: Flag
+) -> Generator[bytes, None, None]:
+    """Yield the lines of a streamed response. `request` passes the bytes to its argument."""
+    received = bytearray()
+    with closing(request(received.extend)) as operation:
+        stream = _Stream(operation, received, silence, cancel)
+        with HTTPResponse(cast(socket.socket, stream)) as response:
+            response.begin()
+            while line := response.readline(_MAX_RESPONSE_BYTES):
+                yield line
+
+
+class _Stream(io.RawIOBase):
+    """Presents an operation to http.client as a blocking socket."""
+
+    def __init__(
+        self, operation: Operation[None], received: bytearray, silence: float, cancel: Flag
+    ) -> None:
+        self._operation = operation
+        self._received = received
+        self._silence = silence
+        self._cancel = cancel
+
+    def makefile(self, mode: str) -> io.BufferedReader:
+        return io.BufferedReader(self)
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        began = Stopwatch()
+        while not self._received and not self._cancel.is_set:
+            if not (blocked := next(self._operation, None)) or self._received:
+                break
+            if began.elapsed() >= self._silence:
+                raise TimeoutError(f"no data for {self._silence:g} s")
+            wait([blocked], TICK, self._cancel)
+        size = min(len(buffer), len(self._received))
+        buffer[:size] = self._received[:size]
+        del self._received[:size]
+        return size
 
 
 def _blocked(sock: socket.socket, error: OSError, events: int) -> Wait:

@@ -3,31 +3,37 @@
 from __future__ import annotations
 
 import logging
-import os
 import random
 import threading
 import time
 from collections.abc import Callable
-from contextlib import nullcontext
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
 
-from ._checkpoint import Checkpoint
+from ._client import MAX_RENEWAL_BACKOFF
 from ._config import Config
 from ._connections import Pool
 from ._errors import ConfigError, ElectionError
-from ._job_plan import Plan, Run, Wait
-from ._job_record import Record, RecordError, format_record, format_time, parse_record
-from ._leadership import Leadership
-from ._lease import Lease, RenewableLease
-from ._session import Health, Session
+from ._job_call import Call, Complete, Work
+from ._job_plan import Outcome, Plan, Register, Run, Wait
+from ._job_record import Record, RecordError, format_time
+from ._job_session import JobSession
+from ._job_slots import Slots
+from ._lease import Lease
+from ._session import Health
 from ._timing import Flag, Stopwatch
 
 _MAX_JITTER_MS = 250
+_MAX_BLOCKING = 600.0  # of the event loop, for a job without a timeout
 
 
 def now_ms() -> int:
     return int(time.time() * 1000)
+
+
+def _retry_delay(since_last_try: Stopwatch) -> float:
+    return random.uniform(MAX_RENEWAL_BACKOFF / 2, MAX_RENEWAL_BACKOFF) - since_last_try.elapsed()
 
 
 @dataclass(frozen=True)
@@ -37,82 +43,60 @@ class Runtime:
     pool: Pool
     closed: Flag  # no new run may start
     canceled: Flag  # the current runs must stop
-    may_renew: Callable[[], bool]
-    complete: Callable[[object, Lease], None]  # awaits the result of a call, if it is awaitable
-    after_run: Callable[[], object] | None
-
-
-class _JobLease(RenewableLease):
-    def write_checkpoint(self, value: str) -> None:
-        raise ConfigError("checkpoint rejected: a job's checkpoint holds its record")
-
-    def write_record(self, record: Record) -> None:
-        """Retries until the lease expires, even after a cancellation."""
-        self._checkpoint.write(format_record(record), self.remaining, Flag())
-
-
-class _JobSession(Session):
-    # The successor would have to repeat the run. Renewals still carry a priority, without which
-    # a private agent rejects them once its launcher has exited.
-    preemptible = False
-
-    def new_lease(self, token: int) -> _JobLease:
-        self.candidate = self._name
-        self.lease = _JobLease(token, self._config, self._checkpoint(token))
-        return self.lease
-
-    def read_record(self, left: Callable[[], float] = lambda: 0) -> Record | None:
-        """Needs no lease. Retries for as long as `left` returns more than 0 seconds."""
-        text = self._checkpoint(0).read(left, Flag())
-        self._health.last_contact = time.time()
-        return None if text is None else parse_record(text)
-
-    def checked(self) -> None:
-        """End a series of failed requests, after a check that needed only the record."""
-        self._succeeded()
-
-    def _checkpoint(self, token: int) -> Checkpoint:
-        return Checkpoint(self._client, self._config, self._name, token)
+    is_responsive: Callable[[float], bool]  # false if the event loop is blocked for this long
+    complete: Complete
+    slots: Slots
+    error_messages: bool
 
 
 class Job:
-    """At most one check is in progress at a time. Other threads only read its attributes."""
+    """At most one check is in progress at a time."""
 
-    def __init__(
-        self,
-        config: Config,
-        plan: Plan,
-        function: Callable[[Lease, datetime], object],
-        timeout: float | None,
-    ) -> None:
+    def __init__(self, config: Config, plan: Plan, work: Work) -> None:
         self.plan = plan
         self.health = Health(config.term)
         self.log = config.log
         self.checker: threading.Thread | None = None  # the thread of the current check
-        self.worker: threading.Thread | None = None  # the thread of the current run
+        self.call: Call | None = None  # until after_run has returned
+        self.is_stale = False  # any thread sets this if a command may have changed the record
         self._config = config
-        self._function = function
-        self._timeout = timeout
+        self._work = work
         self._wait = (0, 0)  # from the end of the last check to the next one
         self._unregistered: Stopwatch | None = None  # since a campaign to register it was lost
         self._reported = ""  # the last problem, which is logged only once
 
     def begin(self, runtime: Runtime) -> None:
         self._runtime = runtime
-        self._session = _JobSession(self._config, runtime.pool, self.health)
+        self._session = JobSession(
+            self._config,
+            runtime.pool,
+            self.health,
+            may_renew=lambda: runtime.is_responsive(self._work.timeout or _MAX_BLOCKING),
+            on_failure=lambda: self.plan.disrupted(now_ms()),
+        )
+        self.plan.disrupted(now_ms())
+
+    def is_busy_on(self, thread: object) -> bool:
+        """Return whether the thread can run the function or its cancellation callbacks."""
+        if not (call := self.call):
+            return False
+        held = self._session.leadership
+        return thread in (self.checker, call.thread, held and held.thread)
 
     def ms_until_check(self, now: int) -> int:
         since, until = self._wait
-        return 0 if now < since else until - now  # the clock may have been set back
+        return 0 if self.is_stale or now < since else until - now  # the clock can be set back
 
     def check(self) -> None:
         """Do what the record calls for, and set the time of the next check."""
-        began, until = now_ms(), None
+        began, until, self.is_stale = now_ms(), None, False
         try:
             until = self._check()
         except Exception as error:
             self._failed(error)
-        now = now_ms()
+        if self.call and self.call.thread.is_alive():  # after_run must not overlap the next run
+            self.call.thread.join()
+        self.call, now = None, now_ms()
         if until is None:
             until = now + self.plan.pause(now)
         since = max(began, now)  # the clock may have been set back after the decision
@@ -120,99 +104,141 @@ class Job:
 
     def _check(self) -> int | None:
         """Return the time of the next check, or None for a pause."""
+        record, decision = self._read()
+        if isinstance(decision, Wait):
+            return decision.until
+        if isinstance(decision, Register):
+            return self._campaign(record, may_run=False)
+        with self._runtime.slots.take(self._runtime.closed) as waited:
+            if self._runtime.closed.is_set:
+                return None
+            if waited:  # another process has probably run the job, and a read costs less
+                record, decision = self._read()
+            if isinstance(decision, Wait):
+                return decision.until
+            return self._campaign(record, may_run=True)
+
+    def _read(self) -> tuple[Record | None, Wait | Register | Run]:
         record = self._session.read_record()
         decision = self.plan.decide(record, now_ms())
         if record:
             self._unregistered, self._reported = None, ""
         if isinstance(decision, Wait):
             self._session.checked()
-            return decision.until
-        token = self._session.campaign_once(self._runtime.closed)
-        if token:
-            return self._hold(token)
-        if not record:
-            self._report_shared_name()
-        return None
+        return record, decision
 
-    def _hold(self, token: int) -> int | None:
-        """Act on a new thread, so that no thread-local state outlives a run, and renew on this."""
-        session, runtime = self._session, self._runtime
-        leadership = Leadership(token, self._config, session, runtime.may_renew, logging.DEBUG)
-        until = None
-
-        def act() -> None:
-            nonlocal until
-            self.worker = threading.current_thread()
-            try:
-                until = self._act(session.lease)
-            except Exception as error:
-                self._failed(error)
-
+    def _campaign(self, record: Record | None, *, may_run: bool) -> int | None:
         try:
-            with runtime.canceled.on_set(leadership.lease.cancel):
-                if leadership.confirm(runtime.closed):
-                    leadership.renew_during(act)
+            if lease := self._session.acquire(self._runtime.closed):
+                with self._runtime.canceled.on_set(lease.cancel):
+                    return self._act(lease, may_run)
+            if not record and not self._session.leadership:
+                self._report_shared_name()
+            return None
         finally:
-            leadership.end()
-            session.resign(token, runtime.closed)
-        return until
+            self._session.release(self._runtime.closed)
 
-    def _act(self, lease: _JobLease) -> int | None:
+    def _act(self, lease: Lease, may_run: bool) -> int | None:
         # Another process may have acted between the first read and the campaign.
-        decision = self.plan.decide(self._session.read_record(lease.remaining), now_ms())
+        decision = self.plan.decide_as_leader(self._session.read_record(lease.remaining), now_ms())
         if isinstance(decision, Wait):
             return decision.until
         if self._runtime.closed.is_set or not lease.is_valid():
             return None
-        lease.write_record(decision.record)
+        if isinstance(decision, Run) and not may_run:
+            return now_ms()
+        self._session.write_record(decision.record, lease.remaining)
         stored = self._run(decision, lease) if isinstance(decision, Run) else decision.record
         if not stored:
             return None
         decision = self.plan.decide(stored, now_ms())
         return decision.until if isinstance(decision, Wait) else now_ms()
 
-    def _run(self, run: Run, lease: _JobLease) -> Record | None:
+    def _run(self, run: Run, lease: Lease) -> Record | None:
         """Return the record with the result, if it was stored."""
-        pid, began = os.getpid(), Stopwatch()
-        result, error = self._call(lease, run.attempt.period)
-        if pid != os.getpid():  # a child process has returned from the function
-            return None
-        duration_ms = int(began.elapsed() * 1000)
-        record = self.plan.finish(run, result, duration_ms, self._session.candidate, now_ms())
+
+        def in_zone(time: int) -> datetime:
+            return datetime.fromtimestamp(time / 1000, self.plan.schedule.zone)
+
+        last_success = in_zone(run.record.success.invoked_at) if run.record.success else None
+        complete, scheduled_at = self._runtime.complete, in_zone(run.attempt.period)
+        self.call = call = Call(self._work, complete, lease, scheduled_at, last_success)
+        call.thread.start()
         try:
-            lease.write_record(record)
-            return record
-        except ElectionError as failure:
-            self.health.record(failure)
-            message = "cannot record the result of the job; the run may be repeated"
-            self.log.write(logging.ERROR, message, result=result, error=str(failure))
-            return None
+            self._hold_during(run, call, lease)
+            return self._store_result(run, call, lease)
         finally:
-            self._report_result(run, result, error)
-            self._after_run()
+            self._clean_up(run, call)
+            if not call.cleaned_up.wait(self._config.term):
+                message = "after_run has not returned within one term; leaving the job to others"
+                self.health.record(ElectionError(message))
+                self.log.write(logging.ERROR, message)
 
-    def _call(self, lease: _JobLease, scheduled: int) -> tuple[str, BaseException | None]:
-        """Return the result for the record, and the function's error."""
-        scheduled_at = datetime.fromtimestamp(scheduled / 1000, self.plan.schedule.zone)
-        error = None
-        try:
-            with lease.watchdog(self._timeout) if self._timeout else nullcontext():
-                if lease.is_valid():
-                    self._runtime.complete(self._function(lease, scheduled_at), lease)
-        except BaseException as raised:  # on this thread, SystemExit would not end the process
-            error = raised
-        if lease._timeout:
-            return "timeout", lease._timeout
-        if not lease.is_valid():  # work that stops early also returns normally
-            return "aborted", error
-        return ("succeeded", None) if error is None else ("failed", error)
+    def _hold_during(self, run: Run, call: Call, lease: Lease) -> None:
+        """Keep other processes from starting the job until the function has returned."""
+        session, timeout_stored = self._session, False
 
-    def _after_run(self) -> None:
-        try:
-            if self._runtime.after_run:  # this lease is never canceled, so neither is after_run
-                self._runtime.complete(self._runtime.after_run(), Lease(0))
-        except BaseException as error:
-            self.log.write(logging.ERROR, "after_run failed", error)
+        def idle_for() -> float:
+            return 0 if call.timed_out and not timeout_stored else session.remaining()
+
+        ended = Flag()  # nothing needs attention while the first lease is valid
+        with call.returned.on_set(ended.set), lease._canceled.on_set(ended.set):
+            ended.wait()
+        while not call.returned.wait_until(idle_for):
+            began = Stopwatch()
+            try:
+                is_held = session.remaining() > 0 or (session.may_renew() and session.reclaim())
+                if is_held and call.timed_out and not timeout_stored:  # the process may exit soon
+                    self._store(run, lease, Outcome("timeout", call.duration_ms()), now_ms())
+                    timeout_stored = True
+            except ElectionError as error:
+                self._failed(error)
+            call.returned.wait(_retry_delay(began))
+
+    def _store_result(self, run: Run, call: Call, lease: Lease) -> Record | None:
+        """Retry through an outage of any length, or for one term after close()."""
+        outcome = Outcome(call.result, call.duration_ms(), self._describe_error(call))
+        session, ended_at = self._session, now_ms()
+        closing: Stopwatch | None = None
+        while not closing or closing.elapsed() < self._config.term:
+            began = Stopwatch()
+            closing = closing or (began if self._runtime.closed.is_set else None)
+            try:
+                if session.remaining() > 0 or session.reclaim():
+                    return self._store(run, lease, outcome, ended_at)
+                failure = ElectionError("the lease has ended, and could not be taken back")
+            except ElectionError as error:
+                failure = error
+                if isinstance(error, (ConfigError, RecordError)):
+                    break
+                session.failed(error)
+            self._clean_up(run, call)  # the application's connections must not wait for the store
+            Flag().wait(_retry_delay(began))
+        self.health.record(failure)
+        message = "cannot record the result of the job; the run may be repeated"
+        self.log.write(logging.ERROR, message, result=outcome.result, error=str(failure))
+        return None
+
+    def _store(self, run: Run, lease: Lease, outcome: Outcome, ended_at: int) -> Record | None:
+        # No other process can have written while the run's own lease lasts.
+        stored = run.record if lease.remaining() > 0 else self._session.read_record()
+        if record := self.plan.finish(run, stored, outcome, self._session.candidate, ended_at):
+            self._session.write_record(record)
+        return record
+
+    def _describe_error(self, call: Call) -> str:
+        if call.error is None or call.result == "timeout":
+            return ""
+        name = type(call.error).__name__
+        with suppress(Exception):  # __str__ is the application's code
+            if self._runtime.error_messages and (message := str(call.error).strip()):
+                return f"{name}: {message}"
+        return name
+
+    def _clean_up(self, run: Run, call: Call) -> None:
+        if not call.may_clean_up.is_set:
+            self._report_result(run, call.result, call.error)
+            call.may_clean_up.set()
 
     def _report_result(self, run: Run, result: str, error: BaseException | None) -> None:
         attempt = run.attempt

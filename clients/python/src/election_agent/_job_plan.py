@@ -1,13 +1,14 @@
 """Decides when a job runs, and what its record becomes. Has no I/O and no clock.
 
-Times are Unix times in milliseconds. Only the latest past time of the schedule can run.
+Times are Unix times in milliseconds. Only the latest past time of the schedule can run, and after
+it a time that an operator has requested.
 """
 
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
-from ._job_record import HOST_BYTES, Attempt, Record, Success, cut
+from ._job_record import HOST_BYTES, Attempt, Record, Success, cut, error_line
 from ._schedule import Schedule
 
 _SECOND = 1000
@@ -17,6 +18,9 @@ _MAX_CLOCK_AHEAD = 5 * _MINUTE
 _MIN_LATENESS, _MAX_LATENESS = 5 * _MINUTE, 12 * 60 * _MINUTE
 _MIN_PAUSE, _MAX_PAUSE = _SECOND, 5 * _SECOND
 _MAX_BACKOFF_EXPONENT = 12  # over seven years
+_TAKEOVER_DELAY = 5 * _SECOND
+_HISTORY_LENGTH = 30
+_RUNNER = "service"
 _EXIT_STATUS = {"succeeded": 0, "failed": 1, "aborted": 75, "timeout": 124}
 
 
@@ -42,6 +46,13 @@ class Run:
     attempt: Attempt
 
 
+@dataclass(frozen=True)
+class Outcome:
+    result: str
+    duration_ms: int
+    error: str = ""
+
+
 class Plan:
     """One process's view of one job. Used by one thread at a time."""
 
@@ -51,39 +62,82 @@ class Plan:
         self._host = cut(name, HOST_BYTES)
         self._added_at = added_at
         self._finished: int | None = None  # a scheduled time, in case the record is lost
+        self._disrupted_at = added_at
+        self._takeover_at: int | None = None
 
     def decide(self, stored: Record | None, now: int) -> Wait | Register | Run:
         self._added_at = min(self._added_at, now)  # the clock may have been set back
         scheduled = self.latest(now)
-        record = stored or Record()
-        is_registered = record.schedule == self.schedule.text and record.due_at != 0
-        if not is_registered:
-            due_at = self._due_at(scheduled, record.attempt)
-            record = replace(record, schedule=self.schedule.text, due_at=due_at)
+        record = self._registered(stored or Record(), scheduled)
 
         # Only shortly after a scheduled time, so that a process whose own clock is far behind does
         # not repeat a run each time that it checks.
         trusted = _without_future(record, now) if now - scheduled < _MINUTE else record
         if _is_finished(trusted, scheduled):
             self._finished = scheduled
-        start_at = self._start_at(trusted, scheduled)
+        start_at = None if self._finished == scheduled else self._start_at(trusted, scheduled)
+        requested = record.requested_at
+        if start_at is None and requested > scheduled and not _is_finished(trusted, requested):
+            scheduled, start_at = requested, self._start_at(trusted, requested)
 
-        if start_at is not None and start_at <= now:
-            return self._start(trusted, scheduled, now)
-        if not is_registered:
-            return Register(record)
         until = min(self.next(now), now + _CHECK_INTERVAL)
-        return Wait(until if start_at is None else min(until, start_at))
+        if start_at is not None:
+            until = min(until, max(start_at, record.paused_until))
+        if until <= now:
+            return self._start(trusted, scheduled, now)
+        return Wait(until) if record == stored else Register(record)
 
-    def finish(self, run: Run, result: str, duration_ms: int, candidate: str, now: int) -> Record:
-        """Return the record with the result of the run."""
+    def disrupted(self, now: int) -> None:
+        """Record that a request has failed, or that the process has started its checks."""
+        self._disrupted_at, self._takeover_at = now, None
+
+    def decide_as_leader(self, stored: Record | None, now: int) -> Wait | Register | Run:
+        """Like decide(), but a runner that may have shared an outage can take its lease back."""
+        decision, last = self.decide(stored, now), stored.attempt if stored else None
+        if not isinstance(decision, Run) or not last or last.result != "running":
+            return decision
+        if self._disrupted_at < last.started_at:
+            return decision
+        latest = now + _TAKEOVER_DELAY  # also a limit, because the clock may have been set back
+        self._takeover_at = until = min(self._takeover_at or latest, latest)
+        return Wait(until) if now < until else decision
+
+    def finish(
+        self, run: Run, stored: Record | None, outcome: Outcome, candidate: str, now: int
+    ) -> Record | None:
+        """Return the stored record with the outcome, or None if the outcome is obsolete."""
+        own, succeeded = run.attempt, outcome.result == "succeeded"
+        record = self._registered(stored or run.record, own.period)
+        last = record.attempt
+        if _is_finished(record, own.period):
+            return None
+        if not last or last.period < own.period:  # the store has lost the attempt
+            record = _with_attempt(record, own)
+        elif (last.host, last.started_at) == (own.host, own.started_at):
+            # The number is 0 if an operator has requested a retry.
+            own = own if succeeded else replace(own, number=last.number)
+        elif succeeded:
+            record = _with_attempt(record, own)
+        else:
+            return None
         attempt = replace(
-            run.attempt, result=result, status=_EXIT_STATUS[result], duration_ms=duration_ms
+            own,
+            result=outcome.result,
+            status=_EXIT_STATUS[outcome.result],
+            duration_ms=outcome.duration_ms,
+            error=error_line(outcome.error),
         )
-        if result != "succeeded":  # due_at stays, so that a failing job becomes overdue
-            return replace(run.record, attempt=attempt)
-        success = Success(attempt.period, now, self._host, candidate)
-        return Record(self.schedule.text, self._due_at(attempt.period, attempt), success, attempt)
+        if not succeeded:  # due_at stays, so that a failing job becomes overdue
+            return replace(record, attempt=attempt, last_failure=None)
+        return replace(
+            record,
+            attempt=attempt,
+            success=Success(own.period, now, self._host, candidate),
+            due_at=self._due_at(own.period, attempt),
+            next_at=self.next(own.period),
+            requested_at=record.requested_at if record.requested_at > own.period else 0,
+            paused_until=record.paused_until if record.paused_until > own.started_at else 0,
+        )
 
     def pause(self, now: int) -> int:
         """Return the time to wait after a lost campaign or an error."""
@@ -95,19 +149,28 @@ class Plan:
     def next(self, time: int) -> int:
         return self.schedule.next(time // _SECOND) * _SECOND
 
+    def _registered(self, record: Record, scheduled: int) -> Record:
+        if record.schedule != self.schedule.text or not record.due_at:
+            due_at = self._due_at(scheduled, record.attempt)
+            record = replace(record, schedule=self.schedule.text, due_at=due_at)
+        elif record.runner == _RUNNER:
+            return record
+        return replace(record, runner=_RUNNER, next_at=self.next(scheduled))
+
     def _start_at(self, record: Record, scheduled: int) -> int | None:
         """Return when this process may start an attempt, or None if no run is owed."""
-        if self._finished == scheduled:
-            return None
         attempt = record.attempt
         if not attempt or attempt.period != scheduled:
+            if self._added_at < scheduled or 0 < record.requested_at <= scheduled:
+                return scheduled
             # A new or rescheduled job does not run on deployment, but a missed run does.
-            was_missed = record.due_at < self._deadline(self.next(scheduled))
-            return scheduled if self._added_at < scheduled or was_missed else None
+            return scheduled if record.due_at < self._deadline(self.next(scheduled)) else None
+        if attempt.number == 0:  # an operator has requested a retry
+            return scheduled
         if attempt.number >= self.attempts:
             return None
         # A running attempt is retried too, because only the lease shows whether it is alive.
-        backoff: int = _SECOND * 5 ** min(max(attempt.number - 1, 0), _MAX_BACKOFF_EXPONENT)
+        backoff: int = _SECOND * 5 ** min(attempt.number - 1, _MAX_BACKOFF_EXPONENT)
         retry_at = attempt.started_at + attempt.duration_ms + backoff
         if attempt.host == self._host:  # other hosts go first
             retry_at += 2 * _pause(retry_at - scheduled)
@@ -125,7 +188,9 @@ class Plan:
             started_at=now,
             duration_ms=0,
         )
-        return Run(replace(record, attempt=attempt), attempt)
+        requested_at = record.requested_at if record.requested_at >= scheduled else 0
+        record = replace(record, next_at=self.next(scheduled), requested_at=requested_at)
+        return Run(_with_attempt(record, attempt), attempt)
 
     def _deadline(self, scheduled: int) -> int:
         half_interval = (self.next(scheduled) - scheduled) // 2
@@ -138,6 +203,22 @@ class Plan:
 
 def _pause(since_scheduled: int) -> int:
     return min(max(since_scheduled // 10, _MIN_PAUSE), _MAX_PAUSE)
+
+
+def _with_attempt(record: Record, attempt: Attempt) -> Record:
+    """Replace the attempt, and move the old one into the history and the last failure."""
+    last, failure, history = record.attempt, record.last_failure, record.history
+    if last and last.period != attempt.period:
+        history = (history + _history_letter(last, failure))[-_HISTORY_LENGTH:]
+    if last and last.result != "succeeded":
+        failure = replace(last, result="lost") if last.result == "running" else last
+    return replace(record, attempt=attempt, last_failure=failure, history=history)
+
+
+def _history_letter(attempt: Attempt, failure: Attempt | None) -> str:
+    if attempt.result != "succeeded":
+        return "f"
+    return "r" if attempt.number > 1 or (failure and failure.period == attempt.period) else "s"
 
 
 def _without_future(record: Record, now: int) -> Record:

@@ -7,7 +7,8 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import dataclass
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta, timezone
 from typing import Any, TypeVar
 
@@ -18,6 +19,7 @@ T = TypeVar("T")
 
 HOST_BYTES = 64
 _CANDIDATE_BYTES = 240
+_ERROR_BYTES, _SHORT_ERROR_BYTES = 120, 40
 _RECORD_BYTES = 1024
 _MAX_NUMBER = 2**40
 _MILLISECOND = timedelta(milliseconds=1)
@@ -46,6 +48,7 @@ class Attempt:
     invoked_at: int
     started_at: int
     duration_ms: int
+    error: str = ""
 
 
 @dataclass(frozen=True)
@@ -56,6 +59,12 @@ class Record:
     due_at: int = 0  # the job is overdue after this time
     success: Success | None = None
     attempt: Attempt | None = None
+    runner: str = ""  # "service" or "command"
+    next_at: int = 0  # the next scheduled time, for readers that cannot evaluate the schedule
+    requested_at: int = 0  # one more scheduled time, from `electctl jobs run`
+    paused_until: int = 0
+    last_failure: Attempt | None = None  # before `attempt`, and only while that has not failed
+    history: str = ""  # a letter for each time that ran before that of `attempt`
 
 
 def parse_record(text: str) -> Record:
@@ -82,33 +91,27 @@ def parse_record(text: str) -> Record:
         schedule=_member(job, "schedule", str),
         due_at=due_at,
         success=success if success.invoked_at else None,
-        attempt=_parse_attempt(_member(job, "attempt", dict)) if "attempt" in job else None,
+        attempt=_parse_attempt(job, "attempt"),
+        runner=_member(job, "runner", str),
+        next_at=_time(job, "next_at"),
+        requested_at=_time(job, "requested_at"),
+        paused_until=_time(job, "paused_until"),
+        last_failure=_parse_attempt(job, "last_failure"),
+        history=_member(job, "history", str),
     )
 
 
 def format_record(record: Record) -> str:
-    root: dict[str, object] = {}
-    job: dict[str, object] = {"schedule": record.schedule, "due_at": format_time(record.due_at)}
-    if success := record.success:
-        root["invoked_at"] = format_time(success.invoked_at)
-        root["finished_at"] = format_time(success.finished_at)
-        root["host"] = success.host
-        root["candidate"] = cut(success.candidate, _CANDIDATE_BYTES)
-    if attempt := record.attempt:
-        job["attempt"] = {
-            "result": attempt.result,
-            "status": attempt.status,
-            "number": attempt.number,
-            "host": attempt.host,
-            "period": format_time(attempt.period),
-            "invoked_at": format_time(attempt.invoked_at),
-            "started_at": format_time(attempt.started_at),
-            "duration_ms": attempt.duration_ms,
-        }
-    root["job"] = job
-    if len(_to_json(root).encode()) > _RECORD_BYTES:  # long names with many escapes
-        root["candidate"] = ""
-    return _to_json(root)
+    for text in map(_to_json, _shorter_forms(record)):
+        if len(text.encode(errors="replace")) <= _RECORD_BYTES:
+            break
+    return text
+
+
+def error_line(text: str) -> str:
+    """Return the first line. Control characters become spaces, because agents reject a NUL."""
+    line = re.split(r"[\r\n]", cut(text, _ERROR_BYTES))[0]
+    return re.sub(r"[\x00-\x1f\x7f]", " ", line)
 
 
 def format_time(time: int) -> str:
@@ -121,11 +124,66 @@ def cut(text: str, size: int) -> str:
     return text.encode(errors="replace")[:size].decode(errors="ignore")
 
 
-def _to_json(root: dict[str, object]) -> str:
+def _shorter_forms(record: Record) -> Iterator[Record]:
+    """Yield the record, and then omit more and more of the members that no decision needs."""
+    yield record
+    yield (record := _cut_errors(record, _SHORT_ERROR_BYTES))
+    success = replace(record.success, candidate="") if record.success else None
+    yield (record := replace(record, success=success))
+    yield (record := replace(record, last_failure=None))
+    yield (record := replace(_cut_errors(record, 0), history="", next_at=0))
+    yield replace(record, success=replace(success, host="") if success else None)
+
+
+def _cut_errors(record: Record, size: int) -> Record:
+    def shorten(attempt: Attempt | None) -> Attempt | None:
+        return replace(attempt, error=cut(attempt.error, size)) if attempt else None
+
+    return replace(
+        record, attempt=shorten(record.attempt), last_failure=shorten(record.last_failure)
+    )
+
+
+def _to_json(record: Record) -> str:
+    root: dict[str, object] = {}
+    if success := record.success:
+        root["invoked_at"] = format_time(success.invoked_at)
+        root["finished_at"] = format_time(success.finished_at)
+        root["host"] = success.host
+        root["candidate"] = cut(success.candidate, _CANDIDATE_BYTES)
+    job = {
+        "schedule": record.schedule,
+        "due_at": format_time(record.due_at),
+        "runner": record.runner,
+        "next_at": record.next_at and format_time(record.next_at),
+        "requested_at": record.requested_at and format_time(record.requested_at),
+        "paused_until": record.paused_until and format_time(record.paused_until),
+        "history": record.history,
+        "attempt": record.attempt and _attempt_members(record.attempt),
+        "last_failure": record.last_failure and _attempt_members(record.last_failure),
+    }
+    root["job"] = {name: value for name, value in job.items() if value}
     return json.dumps(root, ensure_ascii=False, separators=(",", ":"))
 
 
-def _parse_attempt(members: dict[str, Any]) -> Attempt:
+def _attempt_members(attempt: Attempt) -> dict[str, object]:
+    return {
+        "result": attempt.result,
+        "status": attempt.status,
+        "number": attempt.number,
+        "host": attempt.host,
+        "period": format_time(attempt.period),
+        "invoked_at": format_time(attempt.invoked_at),
+        "started_at": format_time(attempt.started_at),
+        "duration_ms": attempt.duration_ms,
+        **({"error": attempt.error} if attempt.error else {}),
+    }
+
+
+def _parse_attempt(job: dict[str, Any], name: str) -> Attempt | None:
+    if name not in job:
+        return None
+    members = _member(job, name, dict)
     for required in ("result", "period"):
         if not members.get(required):
             raise _invalid(required)
@@ -138,6 +196,7 @@ def _parse_attempt(members: dict[str, Any]) -> Attempt:
         invoked_at=_time(members, "invoked_at"),
         started_at=_time(members, "started_at"),
         duration_ms=_number(members, "duration_ms"),
+        error=_member(members, "error", str),
     )
 
 

@@ -5,8 +5,9 @@ import logging
 import os
 import ssl
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 
@@ -15,7 +16,10 @@ from ._config import milliseconds, path_segment
 from ._election import BaseElection, report_closed
 from ._errors import ConfigError
 from ._job import Job, Runtime, now_ms
+from ._job_call import Complete, Work
+from ._job_commands import follow_commands
 from ._job_plan import Plan
+from ._job_slots import Slots
 from ._lease import Lease
 from ._log import Log
 from ._schedule import Schedule
@@ -24,6 +28,8 @@ from ._timing import Flag, Stopwatch
 from ._watchdog import check_limit
 
 _CLOSE_TIMEOUT = 30 * 60.0
+_SLOW_CLOSE = 5.0
+_MIN_RECHECK_INTERVAL = 60.0
 _MAX_SLEEP_MS = 10_000  # the wall clock can be set at any time
 
 
@@ -59,6 +65,8 @@ class BaseJobs:
         exact_name: bool = False,
         term: float = 15.0,
         after_run: Callable[[], object] | None = None,
+        max_runs: int | None = None,
+        error_messages: bool = False,
         bearer: str | None = None,
         bearer_file: str | os.PathLike[str] | None = None,
         ca_file: str | os.PathLike[str] | None = None,
@@ -70,6 +78,8 @@ class BaseJobs:
         Args:
             name: The host in the jobs' records, and the candidate name. Default: the host name.
             after_run: Called after each call of a job, on its thread. Its errors are only logged.
+            max_runs: The most runs in progress at a time. A job that waits holds no lease.
+            error_messages: Store the first line of an error's message, and not only its type.
 
         Raises:
             ConfigError: An option is invalid.
@@ -91,6 +101,10 @@ class BaseJobs:
         )._config
         if after_run is not None:
             self._check_function("after_run", after_run)
+        if max_runs is not None and (type(max_runs) is not int or max_runs < 1):
+            raise ConfigError(f"max_runs: must be an integer of at least 1, got {max_runs!r}")
+        self._slots = Slots(max_runs)
+        self._error_messages = error_messages
         self._kind = kind
         self._after_run = after_run
         self._log = self._config.log
@@ -101,6 +115,9 @@ class BaseJobs:
         self._closed, self._canceled, self._finished = Flag(), Flag(), Flag()
         self._close_timeouts: list[tuple[Stopwatch, float]] = []
         self._changed = Flag()  # wakes the timer, which then replaces it
+        self._missed_commands = False
+        self._has_observed = False
+        self._rechecked: Stopwatch | None = None  # since a reconnection caused a check of all jobs
 
     def add(
         self,
@@ -144,7 +161,7 @@ class BaseJobs:
                 raise RuntimeError("the jobs are already running; add every job before that")
             if name in self._jobs:
                 raise ConfigError(f'name: job "{name}" has already been added')
-            self._jobs[name] = Job(config, plan, function, timeout)
+            self._jobs[name] = Job(config, plan, Work(function, timeout, self._after_run))
 
     def status(self) -> JobsStatus:
         """Return the state of the jobs in this process. Sends no request."""
@@ -167,8 +184,7 @@ class BaseJobs:
 
     def _is_busy_on(self, owner: object) -> bool:
         """Return whether a run cannot end before this thread continues."""
-        jobs = self._jobs.values()  # cancellation callbacks run on the timer and on the checker
-        return owner is self._timer or any(owner in (job.worker, job.checker) for job in jobs)
+        return owner is self._timer or any(job.is_busy_on(owner) for job in self._jobs.values())
 
     def _check_function(self, option: str, function: object) -> None:
         if not callable(function):
@@ -179,9 +195,7 @@ class BaseJobs:
         has_started = self._timer is not None and self._timer.is_alive()
         return has_started and self._pid == os.getpid() and not self._finished.is_set
 
-    def _start(
-        self, complete: Callable[[object, Lease], None], may_renew: Callable[[], bool]
-    ) -> Future[None]:
+    def _start(self, complete: Complete, is_responsive: Callable[[float], bool]) -> Future[None]:
         """Start the timer. The result is complete when the timer has ended."""
         with self._lock:
             if self._pid is not None and not self._finished.is_set:
@@ -195,13 +209,22 @@ class BaseJobs:
             result.set_result(None)
             return result
         pool = _connections.pool
-        runtime = Runtime(pool, self._closed, self._canceled, may_renew, complete, self._after_run)
+        runtime = Runtime(
+            pool,
+            self._closed,
+            self._canceled,
+            is_responsive,
+            complete,
+            self._slots,
+            self._error_messages,
+        )
         for job in self._jobs.values():
             job.begin(runtime)
 
         def serve() -> None:
             try:
-                self._check_until_closed()
+                with self._following_commands(pool):
+                    self._check_until_closed()
                 self._wait_for_runs()
             finally:
                 _forks.forget(self)
@@ -222,11 +245,48 @@ class BaseJobs:
         self._closed.set()
         self._changed.set()
 
+    @contextmanager
+    def _following_commands(self, pool: _connections.Pool) -> Iterator[None]:
+        config = replace(self._config, path=f"/elections/{path_segment('kind', self._kind)}")
+        stop = Flag()
+        arguments = (config, pool, stop, self._on_command, self._on_snapshot)
+        thread = threading.Thread(
+            target=follow_commands, args=arguments, name="election-commands", daemon=True
+        )
+        if self._jobs and not config.local:
+            with suppress(RuntimeError):  # the checks report that no thread is available
+                thread.start()
+        try:
+            yield
+        finally:
+            stop.set()
+
+    def _on_command(self, name: str) -> None:
+        if job := self._jobs.get(name):
+            job.is_stale = True
+            self._changed.set()
+
+    def _on_snapshot(self) -> None:
+        if self._has_observed:
+            self._missed_commands = True
+        else:  # does not count as a reconnection
+            self._has_observed = True
+            self._mark_all_stale()
+        self._changed.set()
+
+    def _mark_all_stale(self) -> None:
+        for job in self._jobs.values():
+            job.is_stale = True
+
     def _check_until_closed(self) -> None:
         while True:
             self._changed = Flag()
             if self._closed.is_set:
                 return
+            may_recheck = not self._rechecked or self._rechecked.elapsed() >= _MIN_RECHECK_INTERVAL
+            if self._missed_commands and may_recheck:
+                self._missed_commands, self._rechecked = False, Stopwatch()
+                self._mark_all_stale()
             now, sleep_ms = now_ms(), _MAX_SLEEP_MS
             for job in self._jobs.values():
                 if job.checker:
@@ -256,6 +316,11 @@ class BaseJobs:
         def until_timeout() -> float:
             return min(limit - since.elapsed() for since, limit in self._close_timeouts)
 
+        began = Stopwatch()
+        self._wait_for_checks(lambda: min(until_timeout(), _SLOW_CLOSE - began.elapsed()))
+        running = sorted(name for name, job in self._jobs.items() if job.call)
+        if running and until_timeout() > 0:
+            self._log.write(logging.WARNING, "close is waiting for jobs", jobs=", ".join(running))
         if self._wait_for_checks(until_timeout):
             return
         self._canceled.set()
@@ -284,7 +349,7 @@ class Jobs(BaseJobs):
 
     def supervise(self) -> None:
         """Run the jobs in the background until close(). Failures are logged and retried."""
-        self._start(_reject_awaitable, lambda: True)
+        self._start(_reject_awaitable, lambda _: True)
 
     def run(self) -> None:
         """Like supervise(), but returns only after close(). KeyboardInterrupt closes the jobs."""
@@ -314,7 +379,8 @@ class Jobs(BaseJobs):
             raise TypeError(f"{option} is a coroutine function; use AsyncJobs")
 
 
-def _reject_awaitable(result: object, lease: Lease) -> None:
+def _reject_awaitable(result: object, lease: Lease) -> bool:
     """A coroutine that nobody awaits must not count as a success."""
     if inspect.isawaitable(result):
         raise TypeError("the function returned an awaitable; use AsyncJobs")
+    return False

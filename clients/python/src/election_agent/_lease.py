@@ -8,6 +8,7 @@ import os
 from collections.abc import Callable
 from contextlib import AbstractContextManager, suppress
 from contextvars import ContextVar
+from datetime import datetime
 from typing import TypeVar
 
 from ._checkpoint import Checkpoint
@@ -58,7 +59,8 @@ class Lease:
 
     _log = Log(logging.getLogger("election_agent"), "")
 
-    def __init__(self, fencing_token: int) -> None:
+    def __init__(self, fencing_token: int, *, last_success: datetime | None = None) -> None:
+        self._last_success = last_success
         self._fencing_token = fencing_token
         self._pid = os.getpid()
         self._validity = (Stopwatch(), math.inf)  # one attribute, so that updates are atomic
@@ -74,6 +76,11 @@ class Lease:
     def fencing_token(self) -> int:
         """A number that is greater than the token of every earlier leader."""
         return self._fencing_token
+
+    @property
+    def last_success(self) -> datetime | None:
+        """The scheduled time of the job's last success. None before that, and outside a job."""
+        return self._last_success
 
     @property
     def reason(self) -> CancelReason | None:

@@ -119,7 +119,7 @@ class _Events:
             _http.wait(waits, left, stop)
         return self._arrived
 
-    def _on_data(self) -> None:
+    def _on_data(self, _: bytes) -> None:
         self._arrived = True
         self._failures.succeeded()
 

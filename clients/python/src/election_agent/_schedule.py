@@ -19,7 +19,11 @@ _MAX_BYTES = 200
 _DAY = 86400
 _HORIZON = 41 * 366 * _DAY  # February 29 can take 40 years to fall on a given day of the week
 _MAX_INTERVAL = 366 * _DAY
-_UNITS = {"s": 1, "m": 60, "h": 3600}
+_EXTRA_FIELDS_HINT = (
+    "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in"
+    " EventBridge, seventh in Quartz), and write days of the week as names, because 1 is Sunday in"
+    " Quartz and EventBridge"
+)
 _UTC_NAMES = ("UTC", "GMT", "Etc/UTC", "Etc/GMT")
 _ZONE_PREFIXES = ("CRON_TZ=", "TZ=")
 _MONTHS = "january february march april may june july august september october november december"
@@ -88,10 +92,11 @@ class _Every:
     """The multiples of an interval since 1970."""
 
     def __init__(self, text: str) -> None:
-        match = re.fullmatch(r"([0-9]+)([smh])", text)
-        self._interval = int(match[1]) * _UNITS[match[2]] if match else 0
+        match = re.fullmatch(r"(?:([0-9]+)h)?(?:([0-9]+)m)?(?:([0-9]+)s)?", text)
+        hours, minutes, seconds = map(int, match.groups("0")) if match else (0, 0, 0)
+        self._interval = hours * 3600 + minutes * 60 + seconds
         if not 0 < self._interval <= _MAX_INTERVAL:
-            expected = "an integer with the unit s, m or h, from 1s to 8784h"
+            expected = "integers with the units h, m and s, such as 90s or 1h30m, from 1s to 8784h"
             raise ConfigError(f'@every: expected {expected}, got "{text}"')
 
     def first(self, start: int, end: int) -> int | None:
@@ -109,7 +114,7 @@ class _Cron:
     def __init__(self, words: list[str], zone: tzinfo) -> None:
         if len(words) != len(_FIELDS):
             fields = ", ".join(field.name for field in _FIELDS)
-            hint = "; remove the seconds field of Spring and Quartz" if len(words) == 6 else ""
+            hint = _EXTRA_FIELDS_HINT if len(words) in (6, 7) else ""
             raise ConfigError(f"expected 5 fields ({fields}), got {len(words)}{hint}")
         words = ["*" if word == "?" else word for word in words]
         minutes, hours, self._days, self._months, weekdays = map(_Field.parse, _FIELDS, words)

@@ -135,8 +135,7 @@ class Session:
         may be exiting, and waits only for a store that an agent has reported as unavailable.
         `meanwhile` is called before each backoff.
         """
-        body = {"leader": self._name, "token": token}
-        self._past, self._name = token, self._new_name()
+        body = self._retire(token)
         began, attempts, exit_delay = Stopwatch(), 0, 0.0
         while True:
             try:
@@ -185,6 +184,12 @@ class Session:
     def _no_agent_accepts(self) -> bool:
         attempts = max(_MIN_STARTUP_ATTEMPTS, self._client.round_length)
         return not self.accepted and self._failures.count >= attempts
+
+    def _retire(self, token: int) -> dict[str, object]:
+        """Continue as a new candidate, and return the request that resigns the old one's lease."""
+        body = {"leader": self._name, "token": token}
+        self._past, self._name = token, self._new_name()
+        return body
 
     def _new_name(self) -> str:
         # The agent treats requests with the same name as one candidate.

@@ -1,0 +1,148 @@
+"""One call of a job's function, and the result that it has earned."""
+
+from __future__ import annotations
+
+import logging
+import os
+import sys
+import threading
+import traceback
+from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext, suppress
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NoReturn
+
+from ._errors import ConfigError
+from ._lease import CancelReason, Lease
+from ._timing import Flag, Stopwatch
+
+# Awaits a function's result if it is awaitable, and returns whether its task was canceled.
+Complete = Callable[[object, Lease], bool]
+
+
+@dataclass(frozen=True)
+class Work:
+    """The application's code for one job."""
+
+    function: Callable[[Lease, datetime], object]
+    timeout: float | None
+    after_run: Callable[[], object] | None
+
+
+class Call:
+    """Has a thread of its own, so that no thread-local state outlives a run."""
+
+    def __init__(
+        self,
+        work: Work,
+        complete: Complete,
+        lease: Lease,
+        scheduled_at: datetime,
+        last_success: datetime | None,
+    ) -> None:
+        self.thread = threading.Thread(target=self._run, name="election-work", daemon=True)
+        self.returned = Flag()  # result and error are final
+        self.may_clean_up = Flag()  # lets after_run start
+        self.cleaned_up = Flag()
+        self.result = "aborted"
+        self.error: BaseException | None = None
+        self._work = work
+        self._complete = complete
+        self._lease = lease
+        self._view = _RunLease(lease, last_success)
+        self._scheduled_at = scheduled_at
+        self._began = Stopwatch()
+        self._duration: float | None = None
+
+    @property
+    def timed_out(self) -> bool:
+        return self._lease._timeout is not None
+
+    def duration_ms(self) -> int:
+        return int(1000 * (self._began.elapsed() if self._duration is None else self._duration))
+
+    def _run(self) -> None:
+        self.result, self.error = self._call()
+        self._duration = self._began.elapsed()
+        self.returned.set()
+        self.may_clean_up.wait()
+        try:
+            if self._work.after_run:  # this lease is never canceled, so neither is after_run
+                self._complete(self._work.after_run(), Lease(0))
+        except BaseException as error:
+            self._lease._log.write(logging.ERROR, "after_run failed", error)
+        self.cleaned_up.set()
+
+    def _call(self) -> tuple[str, BaseException | None]:
+        lease, work, pid = self._lease, self._work, os.getpid()
+        if not lease.is_valid():
+            return "aborted", None
+        error, task_canceled = None, False
+        try:
+            with lease.watchdog(work.timeout) if work.timeout else nullcontext():
+                task_canceled = self._complete(work.function(self._view, self._scheduled_at), lease)
+        except BaseException as raised:  # on this thread, SystemExit would not end the process
+            error = raised
+        if pid != os.getpid():
+            _exit_child(error)
+        if lease._timeout:
+            return "timeout", lease._timeout
+        # Work that stops early also returns normally, but only if it can notice a cancellation.
+        if not lease.is_valid() and (self._view.used or task_canceled or error is not None):
+            return "aborted", error
+        return ("succeeded", None) if error is None else ("failed", error)
+
+
+def _exit_child(error: BaseException | None) -> NoReturn:
+    """End a forked child that has left the function, as the interpreter ends a program."""
+    code = error.code if isinstance(error, SystemExit) else error
+    with suppress(Exception):
+        if isinstance(code, BaseException):
+            traceback.print_exception(type(code), code, code.__traceback__)
+        elif code is not None and not isinstance(code, int):
+            sys.stderr.write(f"{code}\n")
+        sys.stderr.flush()  # not stdout, whose buffer can hold a copy of the parent's output
+    os._exit(code & 0xFF if isinstance(code, int) else int(code is not None))
+
+
+class _RunLease(Lease):
+    """The function's view of the lease, which records whether the function has used it."""
+
+    def __init__(self, lease: Lease, last_success: datetime | None) -> None:
+        super().__init__(lease.fencing_token, last_success=last_success)
+        self.used = False
+        self._lease = lease
+
+    @property
+    def fencing_token(self) -> int:
+        return self._use().fencing_token
+
+    @property
+    def reason(self) -> CancelReason | None:
+        return self._use().reason
+
+    def remaining(self) -> float:
+        return self._use().remaining()
+
+    def wait(self, timeout: float | None = None) -> bool:
+        return self._use().wait(timeout)
+
+    def cancel(self, reason: CancelReason = CancelReason.CLOSED) -> None:
+        self._use().cancel(reason)
+
+    def on_cancel(self, callback: Callable[[], object]) -> None:
+        self._use().on_cancel(callback)
+
+    def watchdog(self, limit: float) -> AbstractContextManager[None]:
+        return self._use().watchdog(limit)
+
+    def read_checkpoint(self) -> str | None:
+        return self._use().read_checkpoint()
+
+    def write_checkpoint(self, value: str) -> None:
+        raise ConfigError("checkpoint rejected: a job's checkpoint holds its record")
+
+    def _use(self) -> Lease:
+        self.used = True
+        return self._lease

@@ -1,0 +1,65 @@
+"""Notices when `electctl jobs` has changed a record, by observing the elections of a kind."""
+
+from __future__ import annotations
+
+import json
+import logging
+import random
+from collections.abc import Callable
+from contextlib import closing, suppress
+from http.client import HTTPException
+
+from . import _http
+from ._client import Client
+from ._config import Config
+from ._connections import Pool
+from ._errors import AuthError, ElectionError
+from ._timing import Flag, Stopwatch
+
+_COMMAND_PREFIX = "electctl/jobs."
+_LEASE_ENDED = ("resigned", "expired", "stepped_down")
+_MAX_SILENCE = 60.0  # an agent sends a keepalive every 15 s
+_MIN_BACKOFF, _MAX_BACKOFF = 0.25, 5.0
+_DENIED_BACKOFF = 300.0
+
+
+def follow_commands(
+    config: Config,
+    pool: Pool,
+    stop: Flag,
+    on_command: Callable[[str], None],
+    on_snapshot: Callable[[], None],
+) -> None:
+    """Report the job of each command until `stop`. Commands before a snapshot may have been missed.
+
+    Failures are not warnings, because the periodic checks also find every command.
+    """
+    client, backoff = Client(config, pool), _MIN_BACKOFF
+    while not stop.is_set:
+        opened, denied = Stopwatch(), False
+        try:
+            with closing(_http.lines(client.events, _MAX_SILENCE, stop)) as lines:
+                for action, election, leader in map(_parse_event, lines):
+                    if action == "complete":
+                        on_snapshot()
+                    elif action in _LEASE_ENDED and leader.startswith(_COMMAND_PREFIX):
+                        on_command(election)
+        except (ElectionError, HTTPException, OSError, ValueError) as error:
+            denied = isinstance(error, AuthError)
+            config.log.write(logging.DEBUG, "event stream ended", error=str(error))
+        client.index = (client.index + 1) % len(config.endpoints)
+        backoff = (
+            _MIN_BACKOFF if opened.elapsed() > _MAX_BACKOFF else min(2 * backoff, _MAX_BACKOFF)
+        )
+        stop.wait(_DENIED_BACKOFF if denied else random.uniform(backoff / 2, backoff))
+        with suppress(ElectionError):
+            config.bearer.reload()
+
+
+def _parse_event(line: bytes) -> tuple[str, str, str]:
+    """Return the action, election and leader, which are empty if the line has no event."""
+    if line.startswith(b"data:"):
+        with suppress(ValueError, TypeError, KeyError, RecursionError):
+            event = json.loads(line[len("data:") :])
+            return str(event["action"]), str(event.get("election")), str(event.get("leader"))
+    return "", "", ""

@@ -1,0 +1,116 @@
+"""The requests for one job's lease and record."""
+
+from __future__ import annotations
+
+import logging
+import time
+from collections.abc import Callable
+from contextlib import suppress
+
+from ._checkpoint import Checkpoint
+from ._config import Config
+from ._connections import Pool
+from ._errors import ElectionError, LeaseLostError, NotLeaderError
+from ._job_record import Record, format_record, parse_record
+from ._leadership import Leadership
+from ._lease import CancelReason, RenewableLease
+from ._session import Health, Session
+from ._timing import Flag
+
+
+class JobSession(Session):
+    """Holds at most one lease at a time, and renews it in the background."""
+
+    # The successor would have to repeat the run. Renewals still carry a priority, without which
+    # a private agent rejects them once its launcher has exited.
+    preemptible = False
+
+    def __init__(
+        self,
+        config: Config,
+        pool: Pool,
+        health: Health,
+        may_renew: Callable[[], bool],
+        on_failure: Callable[[], None],
+    ) -> None:
+        super().__init__(config, pool, health)
+        self.may_renew = may_renew
+        self.leadership: Leadership | None = None
+        self._on_failure = on_failure
+        self._expired: dict[str, object] | None = None  # a lease that the store may still have
+
+    @property
+    def candidate(self) -> str:
+        return self._name
+
+    def remaining(self) -> float:
+        """Return the seconds for which the lease is still held, even if it is canceled."""
+        return self.leadership.lease.remaining() if self.leadership else 0
+
+    def acquire(self, stop: Flag) -> RenewableLease | None:
+        """Campaign once. Call release() afterward, whatever the result."""
+        token = self.campaign_once(stop)
+        if not token:
+            return None
+        self._expired = None
+        self.leadership = held = Leadership(
+            token, self._config, self, self.may_renew, logging.DEBUG
+        )
+        if held.confirm(stop) and held.renew_in_background():
+            return held.lease
+        held.end()
+        return None
+
+    def reclaim(self) -> bool:
+        """Replace a lease that has ended, and return whether that succeeded.
+
+        The old lease is resigned only after a lost campaign, so that a resignation that keeps
+        failing cannot delay the campaigns.
+        """
+        if token := self._end_leadership():
+            self._expired = self._retire(token)
+        if self.acquire(Flag()):
+            return True
+        if not self._expired:
+            return False
+        with suppress(NotLeaderError):
+            self._client.call("DELETE", self._expired, self._config.resign_timeout)
+        self._expired = None
+        return self.acquire(Flag()) is not None
+
+    def release(self, stop: Flag) -> None:
+        if token := self._end_leadership():
+            self.resign(token, stop)
+
+    def read_record(self, left: Callable[[], float] = lambda: 0) -> Record | None:
+        """Needs no lease. Retries for as long as `left` returns more than 0 seconds."""
+        text = Checkpoint(self._client, self._config, self._name, 0).read(left, Flag())
+        self._health.last_contact = time.time()
+        return None if text is None else parse_record(text)
+
+    def write_record(self, record: Record, left: Callable[[], float] = lambda: 0) -> None:
+        """Needs the lease, which may be canceled. Retries as read_record() does."""
+        assert self.leadership
+        lease = self.leadership.lease
+        checkpoint = Checkpoint(self._client, self._config, self._name, lease.fencing_token)
+        try:
+            checkpoint.write(format_record(record), left, Flag())
+        except LeaseLostError:
+            lease.revoke(CancelReason.LOST)
+            raise
+
+    def checked(self) -> None:
+        """End a series of failed requests, after a check that needed only the record."""
+        self._succeeded()
+
+    def failed(self, error: ElectionError) -> float:
+        self._on_failure()
+        return super().failed(error)
+
+    def _end_leadership(self) -> int | None:
+        """Stop renewing, and return the fencing token."""
+        if not (held := self.leadership):
+            return None
+        held.end()
+        self.leadership = None
+        return held.lease.fencing_token

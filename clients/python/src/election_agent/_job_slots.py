@@ -1,0 +1,36 @@
+"""Limits the concurrent runs of a process."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from ._timing import Flag
+
+
+class Slots:
+    """A semaphore that serves the longest-waiting thread first."""
+
+    def __init__(self, limit: int | None) -> None:
+        self._limit = limit
+        self._lock = threading.Lock()
+        self._queue: list[Flag] = []  # the first `limit` entries have a slot
+
+    @contextmanager
+    def take(self, stop: Flag) -> Iterator[bool]:
+        """Wait for a slot or for `stop`, and yield whether it was necessary to wait."""
+        granted = Flag()
+        with self._lock:
+            self._queue.append(granted)
+            waits = self._limit is not None and len(self._queue) > self._limit
+        try:
+            if waits:
+                with stop.on_set(granted.set):
+                    granted.wait()
+            yield waits
+        finally:
+            with self._lock:
+                self._queue.remove(granted)
+                if self._limit is not None and len(self._queue) >= self._limit:
+                    self._queue[self._limit - 1].set()
