@@ -1,12 +1,18 @@
 """Programs that were written against a release work with today's libraries, and its libraries and agent work beside today's."""
 import shutil
+import time
 
 import pytest
 
+import job_programs
 from harness import sdk
+from harness.agent import wait_for
+from harness.electctl import Electctl
 from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
+from job_programs import Replica, Slot, checkpoint
+from job_scenario import completions, has_result, listed, stored
 from scenario import TERM, ask, with_asyncio
 
 pytestmark = pytest.mark.thorough
@@ -120,6 +126,48 @@ def test_released_and_current_libraries_cooperate_on_either_agent(rig, language,
             group.balanced(*members)
             members[1].leave()
             group.balanced(members[0])
+
+
+def replica_path(language):
+    return f"jobs/replica/{job_programs.source('replica', language).name}"
+
+
+def test_the_released_service_with_jobs_works(bare_rig, language, tmp_path):
+    replica = Replica(released_program(RELEASE_0_3, replica_path(language), language, tmp_path), bare_rig.agent.url, name="old")
+    bare_rig.programs.append(replica)
+    replica.add("report", "@every 1s", "checkpoint", attempts=2, timeout=60000).supervise().expect("after_run")
+    assert replica.ask("status")["store_reached"] and completions([replica]) and replica.messages == []
+    has_result(bare_rig.agent, "succeeded", 0, 1, "old")
+
+
+def test_released_and_current_libraries_share_jobs(bare_rig, language, start, tmp_path):
+    """An upgrade and its rollback."""
+    agent, later = bare_rig.agent, Slot(3600)
+    (command,) = programs_with_released_library(RELEASE_0_3, language, tmp_path, replica_path(language))
+    old, rolled_back = (Replica(command, agent.url, name="old") for _ in range(2))
+    bare_rig.programs += [old, rolled_back]
+    new = start("new")
+    for replica in old, new, rolled_back:
+        replica.add("report", "@every 1s").add("later", later.schedule)
+    old.supervise().expect("completed")
+    wait_for(lambda: checkpoint(agent, "later"), "the registration")
+    status, _, error = Electctl(agent).run("jobs", "run", "later")
+    assert status != 0 and "upgrade" in error
+
+    new.supervise()
+    shared_until = time.time() + 3
+    wait_for(lambda: max(old.times("completed") + new.times("completed")) > shared_until, "runs for which both compete")
+    wait_for(lambda: stored(agent, "later").get("runner"), "the new registration")
+    assert Electctl(agent).run("jobs", "run", "later")[0] == 0
+    completions([old])
+    has_result(agent, "succeeded", 0, 1, "new")
+    completions([new])
+    rolled_back.supervise().expect("completed")
+
+    replicas = [old, new, rolled_back]
+    times = completions(replicas)
+    assert len(times) == len(set(times)) and len(completions(replicas, "later")) == 1
+    assert [replica.messages for replica in replicas] == [[], [], []] and {row["state"] for row in listed(agent).values()} == {"ok"}
 
 
 def test_go_get_upgrades_a_program_that_requires_the_released_module(tmp_path):

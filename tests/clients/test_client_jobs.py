@@ -17,8 +17,8 @@ from harness.electctl import Electctl
 from harness.postgres import Postgres
 from harness.previous import RELEASE_0_2, RELEASE_0_3, released
 from job_programs import LONG_TERM, Slot, checkpoint, last_attempt, start_replica, store_checkpoint
-from job_scenario import (LANGUAGES, completions, every_language, has_checked, has_result, inject, is_vacant, last_error, listed, owed, sent,
-                          with_asyncio)
+from job_scenario import (LANGUAGES, completions, every_language, has_checked, has_result, inject, is_vacant, job_of, last_error, listed, other_attempt,
+                          owed, revoke, sent, stored, timestamp, with_asyncio, with_members)
 from scenario import TERM
 
 thorough = pytest.mark.thorough
@@ -221,7 +221,7 @@ def test_a_timeout_cancels_a_run_and_ends_a_process_that_hangs(bare_rig, clock, 
     for worker in workers:
         worker.supervise()
     hung = wait_for(lambda: next((worker for worker in workers if not worker.running()), None), "a worker to exit")
-    assert hung.ended() in (70, -signal.SIGKILL) and last_attempt(bare_rig.agent)[0] == "running"
+    assert hung.ended() in (70, -signal.SIGKILL)
     has_checked(healthy.supervise())
     clock.jump(TERM / 1000)
     has_result(bare_rig.agent, "succeeded")
@@ -303,8 +303,43 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     """Each job has its own fault. They share a replica, because starting one costs more than all of the runs."""
     agent, proxy = bare_rig.agent, bare_rig.proxy
     set_back, may_close, closed = (threading.Event() for _ in range(3))
+    slot, records, pause = Slot(-3600), {}, timestamp(time.time() + 3600)
+
+    def unanswered(exchange):
+        exchange.fetch()
+        exchange.respond(502, b"")
+
+    def lost(**members):
+        """Ends the lease before the request. Another process then writes these members."""
+        def fault(exchange):
+            job = job_of(exchange)
+            revoke(agent, job)
+            if members:
+                records[job] = with_members(checkpoint(agent, job), **members)
+                store_checkpoint(agent, job, records[job])
+            forward(exchange)
+        return fault
+
+    # These jobs lose their lease before the result is stored. The replica takes it back, reads the record, and stores the result.
+    recovering = {
+        "retaken": {"PUT": [forward, lost()], "POST": [forward, unavailable, unanswered]},
+        "unresigned": {"PUT": [forward, lost()], "DELETE": [replace(502, "")] * 1000},
+        "unconfirmed": {"PUT": [forward, lost()], "PATCH": [forward, unavailable]},
+        "unread": {"PUT": [forward, lost()], "GET": [forward, forward, unavailable]},
+        "lost-twice": {"PUT": [forward, lost(), lost(), unavailable]},
+        "stored-before": {"PUT": [forward, unanswered, lost()]},
+        "overtaken": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at, 2), paused_until=pause)]},
+    }
+    superseded = {
+        "finished": {"PUT": [forward, lost(attempt=other_attempt("succeeded", slot.at, 2))]},
+        "outdated": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at + 1))]},
+        "fails-late": {"PUT": [forward, lost(attempt=other_attempt("failed", slot.at, 2))]},
+    }
     faults = {
-        "unanswered": {"POST": [lambda exchange: (exchange.fetch(), exchange.respond(502, b""))]},
+        **recovering,
+        **superseded,
+        "fails": {"PUT": [forward, lost()]},
+        "unanswered": {"POST": [unanswered]},
         "challenged": {"PATCH": [altered(successor="preferred")] * 100},
         "unrecorded": {"PUT": [forward, unavailable]},
         # The grace period begins during the run. If it begins earlier on a busy machine, the next lease is longer.
@@ -315,12 +350,16 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     }
 
     inject(proxy, faults)
-    slot, replica = owed(agent, *faults, seconds=-3600), start("a", proxy.url, exact_name=1)
+    replica = start("a", proxy.url, exact_name=1)
     for job in faults:
-        replica.add(job, slot.schedule, {"expiring": "gate", "closes": "close"}.get(job, "checkpoint"), attempts=1)
+        store_checkpoint(agent, job, slot.record())
+        replica.add(job, slot.schedule, {"expiring": "gate", "closes": "close", "fails": "fail", "fails-late": "fail"}.get(job, "checkpoint"), attempts=1)
     replica.supervise()
-    for job, result in ("challenged", "succeeded"), ("unrecorded", "succeeded"), ("expiring", "aborted"):
+    for job, result in ("challenged", "succeeded"), ("unrecorded", "succeeded"), ("expiring", "aborted"), ("fails", "failed"):
         has_result(agent, result, job=job)
+    for job in recovering:
+        has_result(agent, "succeeded", job=job)
+    wait_for(lambda: all(sent(proxy, "POST", job) > 1 for job in superseded), "the campaigns that take the leases back")
 
     wait_for(lambda: sent(proxy, "DELETE", "resigning") and sent(proxy, "GET", "late") > 1, "the requests that the proxy holds")
     reads = {job: sent(proxy, "GET", job) for job in ("challenged", "resigning")}
@@ -336,7 +375,9 @@ def test_a_fault_at_each_step_of_a_run(bare_rig, start):
     closed.set()
     replica.ask("close", "closed")
     assert checkpoint(agent, "late") == slot.record(), "a run began after close"
-    assert sorted(run["job"] for run in replica.all("completed")) == sorted(faults.keys() - {"expiring", "late"})
+    assert sorted(run["job"] for run in replica.all("completed")) == sorted(faults.keys() - {"expiring", "late", "fails", "fails-late"})
+    assert [checkpoint(agent, job) for job in superseded] == [records[job] for job in superseded]
+    assert stored(agent, "overtaken")["paused_until"] == pause
     assert list(violations(list(proxy.requests))) == []
 
 

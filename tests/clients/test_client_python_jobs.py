@@ -1,5 +1,8 @@
 """The behavior of Jobs and the watchdog that only Python has."""
+import pytest
+
 from job_programs import Slot, last_attempt, store_checkpoint
+from job_scenario import owed
 from scenario import python_program
 
 
@@ -165,3 +168,45 @@ def test_the_watchdog_ends_only_the_worker_of_a_server_that_forks(bare_rig):
         print("worker:", os.waitstatus_to_exitcode(os.wait()[1]))
     """)
     assert "worker: 70" in output and bare_rig.lease()
+
+
+def test_a_forked_child_of_a_job_exits_with_its_own_status(bare_rig):
+    output = run(bare_rig, f"""
+        import os, sys
+        def report(lease, at):
+            statuses = []
+            for end in lambda: sys.exit(3), sys.exit, lambda: sys.exit("out of paper"), lambda: 1 / 0, lambda: None:
+                if os.fork() == 0:
+                    return end()
+                statuses.append(os.waitstatus_to_exitcode(os.wait()[1]))
+            print(statuses)
+        jobs = Jobs(after_run=lambda: jobs.close())
+        jobs.add("report", "{owed(bare_rig.agent).schedule}", report)
+        jobs.run()
+    """)
+    assert "[3, 0, 1, 1, 0]" in output and last_attempt(bare_rig.agent)[:3] == ("succeeded", 0, 1)
+
+
+@pytest.mark.thorough
+@pytest.mark.timed
+def test_a_blocked_event_loop_keeps_the_lease_of_a_job_but_not_of_an_election(bare_rig):
+    output = run(bare_rig, f"""
+        import time
+        async def main():
+            leases = asyncio.Queue()
+            async def work(lease):
+                leases.put_nowait(lease)
+                await asyncio.sleep(600)
+            async def report(lease, at):
+                led = await leases.get()
+                time.sleep(13)
+                print("valid:", lease.is_valid(), led.is_valid())
+                await asyncio.sleep(0.1)
+            async with AsyncElection("job", term=6) as election:
+                election.supervise(work)
+                jobs = AsyncJobs(term=6, after_run=lambda: jobs.close())
+                jobs.add("report", "{owed(bare_rig.agent).schedule}", report)
+                await jobs.run()
+        asyncio.run(main())
+    """)
+    assert "valid: True False" in output and last_attempt(bare_rig.agent)[:3] == ("succeeded", 0, 1)

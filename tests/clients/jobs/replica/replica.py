@@ -78,18 +78,29 @@ async def perform_async(action, lease):
 
 
 def job_function(job, action):
+    def started(lease, at):
+        token, last = None if action == "unaware" else lease.fencing_token, lease.last_success
+        emit("started", job=job, at=at.timestamp(), token=token, last_success=last and last.timestamp())
+
+    def unchecked(lease, at):
+        started(lease, at)
+        opened.wait()
+        emit("completed", job=job, at=at.timestamp())
+
     def plain(lease, at):
-        emit("started", job=job, at=at.timestamp(), token=lease.fencing_token)
+        started(lease, at)
         perform(action, lease)
         if lease.is_valid():
             emit("completed", job=job, at=at.timestamp())
 
     async def coroutine(lease, at):
         assert asyncio.get_running_loop() is loop
-        emit("started", job=job, at=at.timestamp(), token=lease.fencing_token)
+        started(lease, at)
         await perform_async(action, lease)
         emit("completed", job=job, at=at.timestamp())
 
+    if action in ("unaware", "fenced"):
+        return unchecked
     return coroutine if ASYNC and action not in ("deaf", "read", "panic") else plain
 
 
@@ -97,6 +108,8 @@ def after_run():
     emit("after_run")
     if OPTIONS.get("after_run") == "fail":
         raise OSError("cannot clean up")
+    if OPTIONS.get("after_run") == "hang":
+        opened.wait()
 
 
 def step(lease, limit, action):
@@ -176,7 +189,8 @@ def read_commands():
 
 logging.basicConfig(level=logging.INFO)
 shared = {"name": OPTIONS["name"], "term": seconds(OPTIONS["term"]), "exact_name": "exact_name" in OPTIONS}
-jobs = (AsyncJobs if ASYNC else Jobs)(after_run=after_run, **shared)
+max_runs = int(OPTIONS["max_runs"]) if "max_runs" in OPTIONS else None
+jobs = (AsyncJobs if ASYNC else Jobs)(after_run=after_run, max_runs=max_runs, error_messages="error_messages" in OPTIONS, **shared)
 election = (AsyncElection if ASYNC else Election)("work", grace=seconds(OPTIONS.get("grace", 0)) or None, **shared)
 signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
 if ASYNC:
