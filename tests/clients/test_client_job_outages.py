@@ -139,3 +139,19 @@ def test_a_takeover_waits_only_if_the_runner_may_have_shared_an_outage(bare_rig,
         has_result(agent, "succeeded", 0, 2, job=job)
     assert first("DELETE", "earlier") < first("PUT", "earlier") >= first("POST", "earlier") + TAKEOVER_DELAY_S
     assert first("PUT", "outage") >= failures[-1] + TAKEOVER_DELAY_S
+
+
+@thorough
+@every_language
+def test_a_takeover_also_waits_if_only_another_job_has_noticed_the_outage(bare_rig, start):
+    """A job that waits for max_runs sends no request, and its turn comes just when the outage ends."""
+    agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent, "own", "report")
+    inject(proxy, {"own": {"PUT": [forward, unavailable]}})
+    assert agent.json("POST", "/election/default/report", {"candidate": "test", "term": LONG_TERM})[1]["elected"]
+    replica = start("a", proxy.url, max_runs=1).add("own", slot.schedule, "unaware").add("report", slot.schedule).supervise()
+    replica.expect("started")
+    store_checkpoint(agent, "report", with_members(slot.record(), attempt=other_attempt("running", slot.at)))
+    before_outage = time.monotonic()
+    replica.send("open")
+    has_result(agent, "succeeded", 0, 2)
+    assert time.monotonic() >= before_outage + TAKEOVER_DELAY_S
