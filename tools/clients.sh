@@ -62,7 +62,8 @@ build_java() {
 for language; do
     declare -F "build_$language" >/dev/null ||
         { echo "unknown language \"$language\"; use python, typescript, go or java" >&2; exit 2; }
-    tar -C "$root/clients" --exclude=node_modules --exclude=dist -c "$language" | tar -C "$work" -x
+    # Go's tests read clients/testdata, which is outside the module.
+    tar -C "$root/clients" --exclude={node_modules,dist,target,'*_test.go'} -c "$language" | tar -C "$work" -x
     cp "$root/LICENSE" "$work/$language"
     # Bash would ignore `set -e` in a foreground command whose status is tested.
     (cd "$work/$language" && "build_$language") 2>"$work/log" &

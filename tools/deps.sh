@@ -16,14 +16,15 @@ test=(
     git libcmocka-dev python3-pytest python3-pytest-xdist python3-grpcio python3-yaml python3-protobuf protobuf-compiler-grpc
     python3-psycopg2 python3-requests nodejs npm nginx-light haproxy redis-server redis-tools postgresql pgbouncer procps openssl g++ tzdata
 )
-optional=(default-jdk-headless prometheus)
+if command -v javac >/dev/null; then test+=(junit5); fi
+optional=(default-jdk-headless junit5 prometheus)
 clients=(git python3-build flit nodejs npm zip default-jdk-headless)
 deb=(git build-essential debhelper fakeroot lintian meson libcurl4-openssl-dev) # dpkg accepts no other Meson or libcurl
 fuzz=(libcmocka-dev clang llvm "libclang-rt-14-dev|libclang-rt-dev")
 docs=(python3-yaml python3-protobuf)
 format=(git clang-format-19)
 lint=(
-    "${docs[@]}" "${format[@]}" libcmocka-dev clang clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy mandoc
+    "${docs[@]}" "${format[@]}" libcmocka-dev clang clang-tidy cppcheck shellcheck lua-check pyflakes3 flake8 mypy python3-pytest mandoc
     nodejs npm default-jdk-headless checkstyle
 )
 all=(

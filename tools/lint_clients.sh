@@ -25,7 +25,7 @@ test_files() { # PATTERN
 lint_python() {
     check clients/python ruff check --no-cache
     check clients/python ruff format --no-cache --diff
-    check clients/python mypy --python-version 3.9 --cache-dir /dev/null src
+    check clients/python mypy --python-version 3.9 --cache-dir /dev/null src tests
 }
 
 lint_typescript() {
@@ -47,7 +47,7 @@ lint_go() {
 lint_java() {
     local sources=(clients/java/src/main/java/electionagent/client/*.java)
     local jvm=(-XX:TieredStopAtLevel=1 -XX:+UseSerialGC) # halves the CPU time of a short run
-    mapfile -t files < <(test_files '*.java')
+    mapfile -t files < <(test_files '*.java' && find clients/java/src/test -name '*.java')
     check . javac "${jvm[@]/#/-J}" --release 17 -Xlint:all -Xdoclint:all,-missing -Werror -d "$work" "${sources[@]}"
     JAVA_ARGS=${jvm[*]} check . silent checkstyle -c /google_checks.xml "${sources[@]}" "${files[@]}"
 }

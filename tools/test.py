@@ -4,8 +4,8 @@
     tools/test.py                    the release build without the thorough tests, and the quick lint checks
     tools/test.py --all              everything: also thorough tests, chaos, ASan+UBSan and TSan builds, and all linters
     tools/test.py --rest             --all without the longest chaos rounds, and the release build's C and quick tests that ASan repeats
-    tools/test.py --frameworks       only tests/frameworks, which no other run includes; `make test-frameworks` prepares it
-    tools/test.py --only release     all tests of one build (release, asan, tsan), or lint
+    tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
+    tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint
     tools/test.py --only coverage    the quick tests in a build that counts branches; `make coverage` reports them
     tools/test.py -k PATTERN         only tests whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
@@ -30,6 +30,7 @@ import time
 from collections.abc import Callable, Sequence
 from typing import Any
 
+import library_tests
 from results import Counts, count_junit, count_program, count_skip, skip_reasons
 from steps import ROOT, SILENCE_S, handle_signals, run
 
@@ -242,17 +243,20 @@ def main() -> int:
     parser.add_argument("--all", action="store_true")
     parser.add_argument("--rest", action="store_true")
     parser.add_argument("--frameworks", action="store_true")
-    parser.add_argument("--only", action="append", choices=[*BUILDS, "lint"])
+    parser.add_argument("--only", action="append", choices=[*BUILDS, "libraries", "lint"])
     parser.add_argument("-k", dest="pattern")
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
     wanted = options.only or (["lint", "release", "asan", "tsan"] if options.all or options.rest else ["lint", "release"])
+    if not options.only and not options.pattern:
+        wanted.append("libraries")
     names = [name for name in BUILDS if name in wanted]
     quick = not options.all and not options.rest and options.only in (None, ["coverage"])
     handle_signals()
     if options.frameworks:
         frameworks = functools.partial(run_pytest, "release", options.pattern, "frameworks", "tests/frameworks", *workers(CORES * THOROUGH_JOBS_PER_CORE))
-        return summarize(sum((run_pass("frameworks", frameworks) for _ in range(options.repeat)), Counts()))
+        maven = Counts() if options.pattern else run_pass("mvn test", library_tests.maven)
+        return summarize(sum((run_pass("frameworks", frameworks) for _ in range(options.repeat)), maven))
 
     total = Counts()
     began = time.monotonic()
@@ -263,6 +267,8 @@ def main() -> int:
     try:
         built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}
         linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
+        for _ in range(options.repeat if "libraries" in wanted else 0):
+            total += run_pass("libraries", *library_tests.SUITES)
         for name in names:
             if not built[name].result():
                 total.failed += 1

@@ -277,7 +277,3 @@ def test_go(bare_rig):
 
 def test_java_lifecycle(bare_rig, tmp_path):
     sdk.execute(*java_program("Lifecycle"), bare_rig.agent.url, cwd=tmp_path)
-
-
-def test_java_parses_json(tmp_path):
-    sdk.execute(*java_program("electionagent.client.JsonFuzz"), SEED, 3000, cwd=tmp_path)

@@ -92,3 +92,18 @@ def test_a_signal_that_the_runner_ignores_still_reaches_its_steps(name):
     script = f"import steps; steps.handle_signals(); print(steps.run(['sh', '-c', {step!r}]).returncode)"
     output = subprocess.check_output(["env", f"--ignore-signal={name}", sys.executable, "-B", "-c", script], cwd=TESTS.parent / "tools")
     assert int(output) == -signal.Signals[f"SIG{name}"]
+
+
+@pytest.mark.parametrize("counter, output, status, summary", [
+    ("count_go", "--- PASS: TestA (0s)\n    --- PASS: TestA/b (0s)", 0, "2 passed, 0 failed, 0 skipped"),
+    ("count_go", "--- PASS: TestA (0s)\n--- SKIP: TestB (0s)", 0, "1 passed, 1 failed, 0 skipped"),
+    ("count_go", "--- PASS: TestA (0s)\npanic: boom", 1, "1 passed, 1 failed, 0 skipped"),
+    ("count_go", "[no test files]", 0, "0 passed, 1 failed, 0 skipped"),
+    ("count_node", "# pass 3\n# fail 1\n# cancelled 1", 1, "3 passed, 2 failed, 0 skipped"),
+    ("count_node", "ℹ pass 3\nℹ skipped 1", 0, "3 passed, 1 failed, 0 skipped"),
+])
+def test_skips_crashes_and_empty_suites_of_libraries_fail_in_ci(monkeypatch, counter, output, status, summary):
+    monkeypatch.syspath_prepend(TESTS.parent / "tools")
+    monkeypatch.setenv("CI", "true")
+    suites = importlib.import_module("library_tests")
+    assert str(suites.run_suite("go", getattr(suites, counter), ["sh", "-c", f'echo "$0"; exit {status}', output])) == summary

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"runtime"
 	"strings"
@@ -11,12 +13,13 @@ import (
 	"time"
 )
 
-// connect returns an election that must be vacant at the end of the test.
+// connect returns an election that must be vacant at the end of the test. It uses local://, unless
+// EA_TEST_AGENT is the URL of an agent.
 func connect(t *testing.T) *Election {
 	t.Helper()
 	agent := os.Getenv("EA_TEST_AGENT")
 	if agent == "" {
-		t.Skip("set EA_TEST_AGENT to the URL of an agent")
+		agent = localEndpoint
 	}
 	e, err := New(t.Name(), Options{Endpoints: []string{agent}, Term: time.Hour})
 	if err != nil {
@@ -108,13 +111,16 @@ func TestWatchEndsWithItsContext(t *testing.T) {
 }
 
 func TestLeaderFailsOverDespiteShortDeadlines(t *testing.T) {
-	agent := connect(t).opts.Endpoints[0]
+	vacant := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		http.Error(w, `{"code":"NOT_FOUND"}`, http.StatusNotFound)
+	}))
+	defer vacant.Close()
 	frozen, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer frozen.Close()
-	e, err := New(t.Name(), Options{Endpoints: []string{frozen.Addr().String(), agent}})
+	e, err := New(t.Name(), Options{Endpoints: []string{frozen.Addr().String(), vacant.URL}})
 	if err != nil {
 		t.Fatal(err)
 	}

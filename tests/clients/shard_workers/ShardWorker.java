@@ -6,10 +6,8 @@ import electionagent.client.ShardWork;
 import electionagent.client.Shards;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
-import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.HashMap;
-import java.util.HexFormat;
 import java.util.Locale;
 import java.util.Map;
 import java.util.concurrent.ConcurrentHashMap;
@@ -56,10 +54,6 @@ public final class ShardWorker {
             .owner(Integer.parseInt(words[1]))
             .map(o -> fields("name", o.name(), "token", o.fencingToken(), "metadata", o.metadata()))
             .orElse(fields());
-      }
-      case "key" -> {
-        var key = ByteBuffer.wrap(HexFormat.of().parseHex(words[2].substring(1))).asCharBuffer();
-        return fields("shard", Shards.shardOf(key.toString(), Integer.parseInt(words[1])));
       }
       default -> orders.put(Integer.parseInt(words[1]), words[0]);
     }

@@ -17,7 +17,6 @@ import (
 	"sync"
 	"syscall"
 	"time"
-	"unicode/utf16"
 	"unsafe"
 
 	"election-agent.example/clients/go/election"
@@ -119,15 +118,6 @@ func start(words []string) error {
 	return member.Supervise(ticking, func(shard int) { emit("on_stop", fields{"shard": shard}) })
 }
 
-func decodeKey(hex string) string {
-	var units []uint16
-	for ; hex != ""; hex = hex[4:] {
-		unit, _ := strconv.ParseUint(hex[:4], 16, 16)
-		units = append(units, uint16(unit))
-	}
-	return string(utf16.Decode(units))
-}
-
 func execute(command string, words []string) fields {
 	switch command {
 	case "start":
@@ -152,8 +142,6 @@ func execute(command string, words []string) fields {
 			return describe(err)
 		}
 		return fields{"name": owner.Name, "token": owner.FencingToken, "metadata": owner.Metadata}
-	case "key":
-		return fields{"shard": election.ShardOf(decodeKey(words[1][1:]), number(words[0]))}
 	}
 	orders.Store(number(words[0]), command)
 	return nil

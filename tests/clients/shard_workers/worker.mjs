@@ -2,7 +2,7 @@
 // events.
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { AuthError, ConfigError, shardOf, Shards } from 'election-agent-client'
+import { AuthError, ConfigError, Shards } from 'election-agent-client'
 
 const orders = new Map()
 let options
@@ -75,10 +75,6 @@ async function execute(command, ...words) {
     case 'owner': {
       const owner = await shards.owner(Number(words[0]))
       return owner && { name: owner.name, token: owner.fencingToken, metadata: owner.metadata }
-    }
-    case 'key': {
-      const key = Buffer.from(words[1].slice(1), 'hex').swap16().toString('utf16le')
-      return { shard: shardOf(key, Number(words[0])) }
     }
     default:
       orders.set(Number(words[0]), command)

@@ -108,8 +108,6 @@ def execute(command, *words):
     elif command == "owner":
         owner = call(shards.owner, int(words[0]))
         return {"name": owner.name, "token": owner.fencing_token, "metadata": owner.metadata} if owner else {}
-    elif command == "key":
-        return {"shard": election_agent.shard_of(bytes.fromhex(words[1][1:]).decode("utf-16-be", "surrogatepass"), int(words[0]))}
     elif command == "block":
         loop.call_soon_threadsafe(unblocked.wait)
     elif command == "unblock":

@@ -135,7 +135,7 @@ def make_venv(directory):
 def library_files(language):
     files = []
     for directory, children, names in os.walk(ROOT / "clients" / language):
-        children[:] = set(children) - {"node_modules", "dist", "__pycache__"}
+        children[:] = set(children) - {"node_modules", "dist", "target", "__pycache__", ".pytest_cache"}
         files += [pathlib.Path(directory, name) for name in names]
     return sorted(files)
 

@@ -10,7 +10,6 @@ Every command ends with the event `reply`, which has `error` (config, auth or ot
     failures                status().consecutive_failures as count
     threads                 the library's threads; goroutines in Go, timers and sockets in TypeScript
     owner SHARD             name, token and metadata, or nothing
-    key COUNT xHEX          the shard of a key, which is given in UTF-16BE
     fail|return SHARD       make the work of the shard fail or return, once
     hang|release SHARD      make the work ignore its cancellation, or react to it again
     block, unblock          stop and continue the event loop (asyncio only)

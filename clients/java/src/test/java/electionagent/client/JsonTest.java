@@ -1,13 +1,17 @@
 package electionagent.client;
 
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+
 import java.math.BigDecimal;
 import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Random;
+import org.junit.jupiter.api.Test;
 
-/** Property test and mutation fuzzer for the JSON parser. Usage: java -ea JsonFuzz SEED ROUNDS */
-final class JsonFuzz {
+/** Property test and mutation fuzzer for the JSON parser. */
+final class JsonTest {
   static final String SAMPLE =
       " {\"a\": [true, false, null, -1.5e3, {}], \"b\": \"\\u00e9\\n\\/\\\"\"}\n";
 
@@ -20,21 +24,26 @@ final class JsonFuzz {
     }
   }
 
-  public static void main(String[] args) {
+  @Test
+  void parsesOnlyValidText() {
     var items = Arrays.asList(true, false, null, new BigDecimal("-1.5e3"), Map.of());
-    assert Json.parse(SAMPLE).equals(Map.of("a", items, "b", "é\n/\""));
+    assertEquals(Map.of("a", items, "b", "é\n/\""), Json.parse(SAMPLE));
     var invalid = List.of("", "1,", "01", "[,1]", "[1 2]", "1}", "\"\n\"", "\"\\x\"",
         "\"\\u+123\"", "[".repeat(99999));
     for (String value : invalid) {
-      assert !parses("{\"a\":" + value + "}") : value;
+      assertFalse(parses("{\"a\":" + value + "}"), value);
     }
-    var random = new Random(Long.parseLong(args[0]));
-    for (int round = Integer.parseInt(args[1]); round > 0; round--) {
+  }
+
+  @Test
+  void survivesRandomText() {
+    var random = new Random(Vectors.SEED);
+    for (int round = 3000; round > 0; round--) {
       int[] points =
           random.ints(random.nextInt(12), 0, random.nextBoolean() ? 128 : 0x110000).toArray();
       String text = new String(points, 0, points.length);
-      assert Json.parse(Json.write(Map.of(text, text))).equals(Map.of(text, text)) : text;
-      assert !parses(SAMPLE.substring(0, random.nextInt(SAMPLE.length() - 1)));
+      assertEquals(Map.of(text, text), Json.parse(Json.write(Map.of(text, text))));
+      assertFalse(parses(SAMPLE.substring(0, random.nextInt(SAMPLE.length() - 1))));
       var mutant = new StringBuilder(SAMPLE);
       for (int edits = random.nextInt(1, 4); edits > 0; edits--) {
         int at = random.nextInt(mutant.length());

@@ -1,0 +1,100 @@
+package electionagent.client;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import electionagent.client.JobPlan.Register;
+import electionagent.client.JobPlan.Result;
+import electionagent.client.JobPlan.Run;
+import electionagent.client.JobPlan.Wait;
+import java.time.Instant;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.Random;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.DynamicTest;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestFactory;
+
+/** Runs job_decisions.json. clients/python/tests/test_job_decisions.py describes its format. */
+final class JobPlanTest {
+  private static final Vectors TABLE = Vectors.load("job_decisions.json");
+  private JobPlan plan;
+  private String stored;
+  private Run run;
+
+  @TestFactory
+  Stream<DynamicTest> decisions() {
+    return TABLE.each("cases", job -> {
+      String schedule = job.has("schedule") ? job.string("schedule") : "0 2 * * *";
+      String host = job.has("host") ? job.string("host") : "a";
+      int attempts = job.has("attempts") ? (int) job.number("attempts") : 7;
+      plan = new JobPlan(new JobSchedule(schedule, null), host, attempts, job.millis("added"));
+      stored = null;
+      job.rows("steps").forEach(this::take);
+    });
+  }
+
+  private void take(Vectors step) {
+    long now = step.millis("now");
+    stored = step.has("record") ? text(step.members().get("record")) : stored;
+    if (step.has("pause")) {
+      assertEquals(step.number("pause"), plan.pause(now), step::toString);
+    } else if (step.has("finished")) {
+      var result = Result.valueOf(step.string("result").toUpperCase(Locale.ROOT));
+      expect(step, "finished", plan.finish(run, result, step.number("duration_ms"), "a.1", now));
+    } else if (step.has("error")) {
+      var error = assertThrows(JobRecord.InvalidException.class, this::read, step::toString);
+      assertTrue(error.getMessage().contains(step.string("error")), error.getMessage());
+    } else if (step.has("wait")) {
+      assertEquals(new Wait(step.millis("wait")), plan.decide(read(), now), step::toString);
+    } else if (step.has("run")) {
+      run = assertInstanceOf(Run.class, plan.decide(read(), now), step::toString);
+      expect(step, "run", run.record());
+    } else {
+      var register = assertInstanceOf(Register.class, plan.decide(read(), now), step::toString);
+      expect(step, "register", register.record());
+    }
+  }
+
+  private JobRecord read() {
+    return stored == null ? JobRecord.NONE : JobRecord.parse(stored);
+  }
+
+  private void expect(Vectors step, String member, JobRecord record) {
+    stored = text(step.members().get(member));
+    assertEquals(Json.parse(stored), Json.parse(record.format()), step.string("now"));
+  }
+
+  /** Returns the checkpoint that a value of the table stands for. */
+  private static String text(Object value) {
+    Object named = TABLE.object("records").members().get(value);
+    Object record = named == null ? value : named;
+    return record instanceof Map<?, ?> members ? Json.write(members) : (String) record;
+  }
+
+  @Test
+  void damagedRecordIsAnErrorOrGivesSomeDecision() {
+    var random = new Random(Vectors.SEED);
+    var daily = new JobSchedule("0 2 * * *", null);
+    long now = Instant.parse("2025-03-02T02:00:00Z").toEpochMilli();
+    String[] damage = " 0 9 - \" { } [ ] , : . e Z \\ null 1e99".split(" ");
+    var outcomes = new HashSet<Class<?>>();
+    for (int round = 0; round < 300; round++) {
+      var text = new StringBuilder(text("succeeded on 1"));
+      int at = random.nextInt(text.length());
+      text.replace(at, at + random.nextInt(4), damage[random.nextInt(damage.length)]);
+      try {
+        JobRecord record = JobRecord.parse(text.toString());
+        outcomes.add(new JobPlan(daily, "a", 7, now - 1).decide(record, now).getClass());
+      } catch (JobRecord.InvalidException e) {
+        outcomes.add(e.getClass());
+      }
+    }
+    assertTrue(outcomes.containsAll(List.of(Run.class, JobRecord.InvalidException.class)));
+  }
+}
