@@ -1,4 +1,5 @@
-# Runs .ci/run. For a tag, it also builds and tests the release and attaches it to the run. It publishes nothing.
+# Runs .ci/run, and for a pull request also `make test` by itself. For a tag, it builds and tests the release and attaches it to the
+# run. It publishes nothing.
 name: CI
 
 on:
@@ -11,6 +12,33 @@ permissions:
   contents: read
 
 jobs:
+  quick:
+    if: github.event_name == 'pull_request'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    container:
+      image: debian:12
+      options: --init # the tests need a PID 1 that reaps orphans
+    env:
+      EA_TEST_EXPECTED_SKIPS: tests/expected_skips_fresh.txt
+    steps:
+      - name: Install Git and make
+        run: |
+          apt-get update
+          apt-get install -y --no-install-recommends ca-certificates git make
+          git config --system --add safe.directory '*' # the runner's user owns the workspace
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the compatibility tests build earlier commits
+          persist-credentials: false
+      - run: make deps-test
+      # As root, some tests would create namespaces, which this container does not allow.
+      - name: Run make test as an ordinary user
+        run: |
+          useradd --create-home tester
+          chown -R tester: .
+          runuser -u tester -- make test
+
   ci:
     runs-on: ubuntu-24.04
     timeout-minutes: 180
