@@ -8,6 +8,7 @@
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
 #   make test-release  Build a release, and run its archives and bundles in new roots and on old libraries (needs root)
 #   make test-arm64    Cross-build for arm64, and run the C tests and an election under qemu-user
+#   make coverage   Report the branch coverage of the quick tests by directory; details are in build-coverage/report
 #   make lint       Check formatting, module dependencies and generated files; run static analysis
 #   make format     Format all C files with clang-format 19
 #   make docs       Regenerate the reference and man pages
@@ -39,7 +40,7 @@ CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 PYTEST       := $(PYTHON) -B -m pytest -v -rs -p no:cacheprovider
 
-.PHONY: help run test test-all test-frameworks test-cluster test-release test-arm64 build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
+.PHONY: help run test test-all test-frameworks test-cluster test-release test-arm64 coverage build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -72,6 +73,10 @@ test-arm64:
 	@tools/deps.sh build test qemu
 	@tools/test_arm64.sh $(TEST_ARGS)
 	@$(PYTEST) tests/release/arm64.py
+
+coverage:
+	@tools/deps.sh build test coverage
+	@$(PYTHON) tools/branch_coverage.py $(TEST_ARGS)
 
 build: deps
 	@BUILD_TARGETS=programs tools/build.sh $(BUILD) $(RELEASE)
