@@ -105,11 +105,7 @@ static void on_broken(struct agent_watch *stream, const struct http_request *req
     }
     struct ctl_response response;
     response_init(&response, request);
-    if (output_outcome(&response) == OUTCOME_SUCCESS) {
-        fail(listing, "cannot list groups: the event stream ended before its snapshot was complete");
-    } else {
-        finish(listing, output_failure(&response, listing->invocation->global->output));
-    }
+    finish(listing, output_failure(&response, listing->invocation->global->output));
     response_fini(&response);
 }
 

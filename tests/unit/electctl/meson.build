@@ -20,3 +20,4 @@ foreach path : [
 endforeach
 
 executable('cron_times', 'run/cron_times.c', dependencies: electctl_dep) # for test_schedule.py
+subdir('commands')

@@ -1,0 +1,146 @@
+/* The checks of agents. The tests of each store cover `doctor --store`. */
+#include "script.h"
+
+#define READY(metrics) "GET /readyz -> 200 {}", "GET /metrics -> " metrics, "GET /status -> 200 {}"
+#define EVENTS         "GET */electctl-doctor/events -> "
+#define GRANT(token)   "POST -> 200 {'token':'" token "'}"
+#define RESIGN         "DELETE -> 200 {}"
+#define ELECTION       EVENTS "stream {}\n{}", GRANT("1"), RESIGN
+#define AGENT(metrics) READY("200 " metrics "\n"), ELECTION
+
+#define NODE(state, value) "election_agent_store_node_state{node='n',state='" state "'} " value
+#define VACANCY(reason, seconds) \
+    "election_agent_leaderless_seconds{kind='k',election='e',reason='" reason "'} " seconds
+#define VERSION(version) "election_agent_build_info{version='" version "'} 1"
+
+/* Any other finding would come before this line, or after it. */
+#define HEALTHY "ok * ready, latency * ms\n"
+
+static void an_agent_must_be_ready(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor --host ftp://@", {0}, 1, "wrong *"},
+        {"doctor", {"GET /readyz -> garbage"}, 1, "wrong * agent unreachable*"},
+        {"doctor", {"GET /readyz -> 200 <html>"}, 1, "wrong * not an election agent (HTTP 200)\n"},
+        {"doctor", {"GET /readyz -> 404 {}"}, 1, "wrong * not an election agent (HTTP 404)\n"},
+        {"doctor",
+         {"GET /readyz -> 503 {'message':'m'}", "GET /metrics -> 200"},
+         1,
+         "wrong * agent not ready: m\n"},
+        {"doctor -o json", {AGENT(VERSION("9"))}, 0, "{'healthy':true,*'version 9, ready*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void metrics_become_findings(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor", {AGENT(NODE("up", "1") "\n" NODE("down", "0"))}, 0, HEALTHY},
+        {"doctor", {AGENT(NODE("down", "1"))}, 1, "wrong * store node n is down*"},
+        {"doctor", {AGENT(NODE("recovering", "1"))}, 0, "note * store node n is recovering*"},
+        {"doctor", {AGENT(VACANCY("store_error", "9"))}, 0, HEALTHY},
+        {"doctor",
+         {AGENT(VACANCY("store_error", "10"))},
+         1,
+         "wrong * k/e have failed for 10 s (store_error)*"},
+        {"doctor", {AGENT(VACANCY("store_full", "10"))}, 1, "wrong *(store_full)*"},
+        {"doctor", {AGENT(VACANCY("lock_delay", "10"))}, 0, HEALTHY},
+        {"doctor", {AGENT("process_open_fds 90\nprocess_max_fds 100")}, 0, HEALTHY},
+        {"doctor",
+         {AGENT("process_open_fds 91\nprocess_max_fds 100")},
+         1,
+         "wrong * 91 of 100 file descriptors*"},
+        {"doctor", {AGENT("process_open_fds 91")}, 0, HEALTHY},
+        {"doctor", {AGENT("election_agent_store_wait_seconds 1")}, 0, "note * hold-off for about 1 s*"},
+        {"doctor", {READY("200 election_agent_standby 1\n")}, 0, "note * agent is in standby*"},
+        {"doctor", {READY("404"), ELECTION}, 0, "note * cannot read /metrics*version unknown*"},
+        {"doctor", {READY("garbage"), ELECTION}, 0, "note * cannot read /metrics*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void waiting_continues_until_the_quorum_is_known_to_be_complete(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor --wait 1m", {AGENT(NODE("recovering", "1")), READY("404"), ELECTION, AGENT("")}, 0, HEALTHY},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_missing_permission_is_no_fault_of_the_agent(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor", {READY("200"), EVENTS DENIED}, 0, HEALTHY "note * permission denied*"},
+        {"doctor", {READY("200"), EVENTS "401"}, 1, HEALTHY "wrong * HTTP 401; check --bearer\n"},
+        {"doctor", {READY("200"), EVENTS UNAVAILABLE}, 1, HEALTHY "wrong * HTTP 412; no quorum\n"},
+        {"doctor", {READY("200"), EVENTS "500"}, 1, HEALTHY "wrong * HTTP 500\n"},
+        {"doctor", {READY("200"), EVENTS "garbage"}, 1, HEALTHY "wrong * event stream failed*"},
+        {"doctor",
+         {READY("200"), EVENTS "stream {}", "POST -> " DENIED},
+         0,
+         HEALTHY "note * permission denied*"},
+        {"doctor", {READY("200"), EVENTS "stream {}", "POST -> 405"}, 0, HEALTHY "note * read-only*"},
+        {"doctor",
+         {READY("200"), EVENTS "stream {}", "POST -> " UNAVAILABLE},
+         1,
+         HEALTHY "wrong * test election failed: no quorum\n"},
+        {"doctor",
+         {READY("200"), EVENTS "stream {}", "POST -> garbage"},
+         1,
+         HEALTHY "wrong * test election failed: *HTTP*"},
+        {"doctor", {READY("200"), EVENTS "stream {}\n{}", GRANT("1"), "DELETE -> " DENIED}, 0, HEALTHY},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void split_brain_needs_two_leases_at_the_same_time(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor --host @,@",
+         {AGENT(""), AGENT(""), GRANT("1"), GRANT("1"), GRANT("1"), RESIGN, RESIGN},
+         0,
+         HEALTHY},
+        {"doctor --host @,@",
+         {AGENT(""), AGENT(""), GRANT("1"), GRANT("2"), GRANT("1"), RESIGN, RESIGN},
+         1,
+         HEALTHY "wrong * split brain*"},
+        {"doctor --host @,@",
+         {AGENT(""), AGENT(""), GRANT("1"), GRANT("2"), GRANT("2"), RESIGN, RESIGN},
+         0,
+         HEALTHY},
+        {"doctor --host @,@", {AGENT(""), AGENT(""), GRANT("1"), GRANT(""), RESIGN, RESIGN}, 0, HEALTHY},
+        {"doctor --host @,@",
+         {AGENT(""), AGENT(""), GRANT("1"), "POST -> " UNAVAILABLE, RESIGN, RESIGN},
+         1,
+         HEALTHY "wrong * no quorum\n"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void different_versions_are_noted(void **state)
+{
+    static const struct script_row rows[] = {
+        {"doctor --host @,@",
+         {READY("200 " VERSION("8") "\n"), EVENTS DENIED, AGENT(VERSION("8"))},
+         0,
+         HEALTHY},
+        {"doctor --host @,@",
+         {READY("200 " VERSION("8") "\n"), EVENTS DENIED, AGENT(VERSION("9"))},
+         0,
+         HEALTHY "note agents agents run different versions*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_agent_must_be_ready),
+        cmocka_unit_test(metrics_become_findings),
+        cmocka_unit_test(waiting_continues_until_the_quorum_is_known_to_be_complete),
+        cmocka_unit_test(a_missing_permission_is_no_fault_of_the_agent),
+        cmocka_unit_test(split_brain_needs_two_leases_at_the_same_time),
+        cmocka_unit_test(different_versions_are_noted),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

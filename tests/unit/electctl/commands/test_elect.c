@@ -1,0 +1,161 @@
+/* The commands that change a lease. */
+#include "script.h"
+
+#define LEASE "200 {'leader':'a.0123456789abcdef','token':'7'}"
+#define INFO  "GET /elections/default/e -> "
+#define GET   "GET /election/default/e -> "
+#define PROBE "DELETE *'token':'1' -> "
+
+static void an_invalid_argument_sends_no_request(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect campaign e a 99", {0}, 2, "*for seconds, write 99s\n"},
+        {"elect campaign e a 0", {0}, 2, "*expected a positive duration*"},
+        {"elect campaign e a 2147483648", {0}, 2, "*expected a positive duration*"},
+        {"elect campaign e a 1500us", {0}, 2, "*expected a duration*"},
+        {"elect campaign e a 1s --past x", {0}, 2, "*--past 'x': expected a fencing token*"},
+        {"elect extend e a x", {0}, 2, "*term 'x'*"},
+        {"elect extend e a 1s x", {0}, 2, "*retries 'x'*"},
+        {"elect extend e a 1s 1 x", {0}, 2, "*retry_interval 'x'*"},
+        {"elect extend e a 1s --token x", {0}, 2, "*--token 'x'*"},
+        {"elect resign e a --token x", {0}, 2, "*--token 'x'*"},
+        {"elect handover e a x", {0}, 2, "*term 'x'*"},
+        {"elect handover e a 1s --token x", {0}, 2, "*--token 'x'*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_campaign_succeeds_only_if_it_is_elected(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect campaign e a 100",
+         {"POST *'term':100 -> 200 {'elected':true,'leader':'a','token':'7','expires_in':90}"},
+         0,
+         "a is elected, token 7, for 90 ms\n"},
+        {"elect campaign e a 2147483647",
+         {"POST -> 200 {'leader':'b','token':'7'}"},
+         1,
+         "b leads, token 7\n"},
+        {"elect campaign e a 1s", {"POST -> 200 {}"}, 1, "not elected; no leader is known\n"},
+        {"elect campaign e a 1s -o json", {"POST -> 200 {}"}, 1, "{}\n"},
+        {"elect campaign e a 1s",
+         {"POST -> 200 {'blocked':'standby'}"},
+         1,
+         "not elected; agent in standby: *"},
+        {"elect campaign e a 1s",
+         {"POST -> 200 {'blocked':'lock_delay','blocked_for':2000}"},
+         1,
+         "not elected; lock delay for 2.0 s, until *"},
+        {"elect campaign e a 1s",
+         {"POST -> 200 {'blocked':'lock_delay','blocked_for':2147483648}"},
+         1,
+         "not elected; lock delay: *"},
+        {"elect campaign e a 1s",
+         {"POST -> 200 {'blocked':'unknown','blocked_for':2000}"},
+         1,
+         "not elected; no leader is known\n"},
+        {"elect campaign e a 1s", {"POST -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_renewal_or_resignation_reports_its_result(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect extend e a 1s 2", {"PATCH *'retries':2 -> " LEASE}, 0, "a has renewed, token 7\n"},
+        {"elect extend e a 1s 2 30ms",
+         {"PATCH *'retry_interval':30 -> " NOT_FOUND},
+         1,
+         "electctl: not found\n"},
+        {"elect resign e a -o json", {"DELETE -> 200 {}"}, 0, "{}\n"},
+        {"elect resign e a -o json", {"DELETE -> " NOT_FOUND}, 1, "{'message':'not found'}\n"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_terminal_is_warned_if_two_leaders_can_overlap(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect resign e a", {"DELETE -> 200 {}"}, 0, "a has resigned\n*warning: *step-down*", true},
+        {"elect resign e a", {"DELETE -> 200 {}"}, 0, "a has resigned\n", false},
+        {"elect resign e a --token 7", {"DELETE *'token':'7' -> 200 {}"}, 0, "a has resigned\n", true},
+        {"elect resign e a", {"DELETE -> " NOT_FOUND}, 1, "electctl: not found\n", true},
+        {"elect handover e b 1s",
+         {INFO LEASE, "PUT -> " LEASE},
+         0,
+         "b leads now, token 7\n*warning: *--drain*",
+         true},
+        {"elect handover e b 1s", {INFO NOT_FOUND, "PUT -> " LEASE}, 0, "b leads now, token 7\n", true},
+        {"elect handover e b 1s --drain 2s",
+         {INFO LEASE, "PUT *:2000 -> " LEASE},
+         0,
+         "b leads now, token 7\n",
+         true},
+        {"elect handover e b 1s --token 7",
+         {INFO LEASE, "PUT *'token':'7' -> " LEASE},
+         0,
+         "b leads now, token 7\n",
+         true},
+        {"elect handover e b 1s", {INFO LEASE, "PUT -> " UNAVAILABLE}, 3, "electctl: no quorum\n", true},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_handover_keeps_its_condition(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect handover e b 1s --from a",
+         {INFO LEASE, "PUT *'from':'a.0123456789abcdef' -> " LEASE},
+         0,
+         "b leads now*"},
+        {"elect handover e b 1s --from c",
+         {INFO LEASE, "PUT *'from':'c' -> 409 {'message':'held'}"},
+         1,
+         "electctl: held\n"},
+        {"elect handover e b 1s --from a", {INFO DENIED, "PUT *'from':'a' -> " LEASE}, 0, "b leads now*"},
+        {"elect handover e b 1s", {INFO "garbage"}, 3, "electctl: *check that --host*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+static void a_step_down_stops_at_the_first_failure(void **state)
+{
+    static const struct script_row rows[] = {
+        {"elect step-down e", {GET NOT_FOUND}, 1, "electctl: not found\n"},
+        {"elect step-down e", {GET LEASE, PROBE DENIED}, 2, "electctl: denied\n"},
+        {"elect step-down e",
+         {GET LEASE, PROBE "403 {'message':'auth.bind_candidate'}"},
+         2,
+         "*use the admin role\n"},
+        {"elect step-down e --from c",
+         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'c' -> 409 {'message':'held'}"},
+         1,
+         "electctl: held\n"},
+        {"elect step-down e",
+         {GET LEASE, PROBE NOT_FOUND, "PUT -> 200 {}", "DELETE -> " UNAVAILABLE},
+         3,
+         "electctl: no quorum\n"},
+        {"elect step-down e --drain 2s",
+         {GET LEASE, PROBE NOT_FOUND, "PUT *:2000 -> 200 {}", "DELETE -> 200 {}"},
+         0,
+         "a.0123456789abcdef has stepped down\n"},
+        {"elect step-down e --from a -o json",
+         {GET LEASE, PROBE NOT_FOUND, "PUT *'from':'a.0123456789abcdef' -> 200 {}", "DELETE -> 200 {}"},
+         0,
+         "{'previous':'a.0123456789abcdef'}\n"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(an_invalid_argument_sends_no_request),
+        cmocka_unit_test(a_campaign_succeeds_only_if_it_is_elected),
+        cmocka_unit_test(a_renewal_or_resignation_reports_its_result),
+        cmocka_unit_test(a_terminal_is_warned_if_two_leaders_can_overlap),
+        cmocka_unit_test(a_handover_keeps_its_condition),
+        cmocka_unit_test(a_step_down_stops_at_the_first_failure),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
