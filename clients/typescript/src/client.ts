@@ -1,3 +1,5 @@
+import timers from 'node:timers/promises'
+
 import { Endpoint } from './endpoint.js'
 import { NotLeaderError, UnavailableError } from './errors.js'
 import { callLocal } from './local.js'
@@ -8,12 +10,21 @@ import { onAbort } from './timing.js'
 const MAX_RESPONSE_LENGTH = 64 * 1024
 const MAX_ATTEMPTS = 5
 const MIN_HEDGE_MS = 100
+const TIMEOUT_STEPS = 20
 
 interface Request {
   method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
   body?: object
   timeoutMs: number
   signal?: AbortSignal
+}
+
+/**
+ * A server may have closed an idle connection while the event loop was blocked. The loop needs one
+ * iteration to read that, and another to remove the connection, after the rest of the current one.
+ */
+async function noticeClosedConnections(): Promise<void> {
+  for (let iteration = 0; iteration < 3; iteration++) await timers.setImmediate()
 }
 
 /** Sends the requests of one election, and fails over between endpoints. */
@@ -39,6 +50,10 @@ export class Client {
     for (const endpoint of this.#endpoints) endpoint.close()
   }
 
+  get bearer(): string {
+    return this.#bearer
+  }
+
   /** The number of failed calls after which every known address has been tried. */
   get targets(): number {
     return this.#endpoints.length * Math.max(...this.#endpoints.map((one) => one.addresses))
@@ -60,6 +75,7 @@ export class Client {
     if (this.#config.local) {
       return callLocal(this.#config, request.method, { ...request.body }, request.signal)
     }
+    if (this.#config.mayBlock) await noticeClosedConnections()
     const first = this.index
     const ended = new AbortController()
     try {
@@ -111,11 +127,13 @@ export class Client {
       }
       const fail = (why: string) => reject(errors[0] ?? new UnavailableError(`${origin}: ${why}`))
       const silence = `no response within ${Math.round(timeoutMs)} ms${this.#config.hint}`
-      const timer = setTimeout(fail, timeoutMs, silence)
+      // However long the event loop is blocked, that uses up only one step.
+      let steps = this.#config.mayBlock ? TIMEOUT_STEPS : 1
+      const timer = setInterval(() => --steps === 0 && fail(silence), timeoutMs / steps)
       const hedges = setInterval(attempt, Math.max(timeoutMs / MAX_ATTEMPTS, MIN_HEDGE_MS))
       const unsubscribe = onAbort(signal, () => fail('canceled'))
       onAbort(ended, () => {
-        clearTimeout(timer)
+        clearInterval(timer)
         clearInterval(hedges)
         unsubscribe()
       })

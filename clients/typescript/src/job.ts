@@ -7,14 +7,19 @@ import type { Client } from './client.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
 import type { Plan, Result, Running } from './job-plan.js'
 import { formatRecord, formatTime, type JobRecord, parseRecord, RecordError } from './job-record.js'
-import { type Lease, LeaseCanceledError } from './lease.js'
+import { type Backup, type Lease, LeaseCanceledError } from './lease.js'
 import { Monitor } from './monitor.js'
 import type { Config } from './options.js'
+import { startBackup } from './renewal-thread.js'
 import { Session } from './session.js'
 import { onAbort, startStopwatch, type Stopwatch } from './timing.js'
 
 const MAX_JITTER_MS = 250
 const NO_LEASE: Holder = { fencingToken: 0, remaining: () => 0 }
+
+// Each enabled instance slows down every promise of the process, so all jobs share this one.
+const context = new AsyncLocalStorage<Lease>()
+let holders = 0
 
 /** The function of a job. It must throw or reject unless it has completed its work. */
 export type JobWork = (lease: Lease, scheduledAt: Date) => unknown
@@ -33,7 +38,7 @@ interface Task {
 export class Job {
   readonly monitor: Monitor
   readonly #session: Session
-  readonly #context = new AsyncLocalStorage<Lease>()
+  #backup?: Backup
   #lease?: Lease
   #wait = { since: 0, until: 0 } // from the end of the last check to the next one
   #unregistered?: Stopwatch // since a campaign to register the job was lost
@@ -54,7 +59,7 @@ export class Job {
 
   /** Whether the caller is part of the current run, which may be waiting for it. */
   isCaller(): boolean {
-    return this.#lease !== undefined && this.#context.getStore() === this.#lease
+    return this.#lease !== undefined && context.getStore() === this.#lease
   }
 
   msUntilCheck(now: number): number {
@@ -96,12 +101,13 @@ export class Job {
       ...checkpointOf(this.config, this.client, session.name, lease),
       write: () => Promise.reject(new ConfigError(rejection)),
     })
-    const unsubscribe = onAbort(this.task.canceled, () => this.#context.run(lease, lease.cancel))
+    const unsubscribe = onAbort(this.task.canceled, () => context.run(lease, lease.cancel))
+    holders++
     const done = new AbortController()
     let background: Promise<void>[] = []
     try {
       if (!(await session.confirm(lease))) return undefined
-      return await this.#context.run(lease, () => {
+      return await context.run(lease, () => {
         background = [
           session.keepRenewing(lease, done.signal),
           reportEnd(this.config, lease, done.signal, { quiet: true }),
@@ -114,7 +120,8 @@ export class Job {
       await Promise.all(background)
       unsubscribe()
       this.#lease = undefined
-      this.#context.disable() // while enabled, it slows down every promise of the process
+      this.#backup?.stop?.()
+      if (--holders === 0) context.disable()
       await session.resign(lease, 0)
     }
   }
@@ -124,6 +131,10 @@ export class Job {
     const decision = this.plan.decide(await this.#read(lease), Date.now())
     if (decision.action === 'wait') return decision.until
     if (this.task.closed.aborted || !lease.isValid()) return undefined
+    if (decision.action === 'run') {
+      this.#backup = startBackup(this.config, this.client, this.#session.renewalOf(lease))
+      lease.withBackup(this.#backup)
+    }
     await this.#write(lease, decision.record)
     const stored =
       decision.action === 'run' ? await this.#run(lease, decision.record) : decision.record
@@ -167,11 +178,13 @@ export class Job {
     const { work, timeoutMs } = this.task
     const call = () => lease.isValid() && work(lease, scheduledAt)
     let failure: { error: unknown } | undefined
+    this.#backup?.setTimeout?.(timeoutMs)
     try {
       await (timeoutMs ? lease.watchdog(timeoutMs, call) : call())
     } catch (error) {
       failure = { error }
     }
+    this.#backup?.setTimeout?.(undefined)
     if (lease.timedOut()) return { result: 'timeout', error: lease.timedOut() }
     if (lease.isValid()) return { result: failure ? 'failed' : 'succeeded', ...failure }
     // Work that stops early also returns normally.

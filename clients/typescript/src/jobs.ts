@@ -78,7 +78,10 @@ export class Jobs {
     const other = ELECTION_ONLY.find((option) => option in options)
     if (other) throw new ConfigError(`${other}: does not apply to jobs`)
     if (afterRun !== undefined) checkFunction('afterRun', afterRun)
-    this.#config = resolveOptions('jobs', { ...rest, priority: WORST_PRIORITY })
+    this.#config = {
+      ...resolveOptions('jobs', { ...rest, priority: WORST_PRIORITY }),
+      mayBlock: true,
+    }
     this.#client = new Client(this.#config, 'lease')
     setMaxListeners(0, this.#closed.signal, this.#canceled.signal, this.#finished.signal)
   }
@@ -88,7 +91,6 @@ export class Jobs {
    *
    * @param name The name of the job, and of its election.
    * @param schedule A cron expression with five fields, a name such as `@daily`, or `@every 30s`.
-   * @param work Must not block the event loop, because its lease could then expire.
    * @throws ConfigError if an argument is invalid, or the name is in use.
    * @throws ElectionError if the jobs are already running.
    */

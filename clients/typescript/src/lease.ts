@@ -32,6 +32,17 @@ export interface CheckpointStore {
   write(value: string): Promise<boolean>
 }
 
+/** Keeps a job's lease while the event loop is blocked. */
+export interface Backup {
+  remaining(): number
+  isLost?(): boolean
+  /** Reports a renewal by the main thread. */
+  renewed?(sent: Stopwatch, validityMs: number): void
+  /** Ends the renewals after this time. Undefined restores the default limit. */
+  setTimeout?(ms: number | undefined): void
+  stop?(): void
+}
+
 function inMemory(): CheckpointStore {
   let stored: string | undefined
   return {
@@ -57,6 +68,7 @@ export class Lease {
   #checkpoint = inMemory()
   #config?: Config
   #timeout?: Error
+  #backup?: Backup
 
   /** Aborted with a {@link LeaseCanceledError} when the work must stop. */
   readonly signal: AbortSignal = this.#controller.signal
@@ -71,7 +83,12 @@ export class Lease {
   }
 
   /** The milliseconds until the lease expires, including the grace period. */
-  readonly remaining = (): number => Math.max(0, this.#validityMs - this.#sent())
+  readonly remaining = (): number => {
+    if (this.#backup?.isLost?.()) this.revoke('lost')
+    const ms = Math.max(0, this.#validityMs - this.#sent(), this.#backup?.remaining() ?? 0)
+    if (ms === 0) this.#backup = undefined // a late renewal must not revive the lease
+    return ms
+  }
 
   /** Signals the work to stop. A running election then resigns and campaigns again. */
   readonly cancel = (reason: CancelReason = 'closed'): void => {
@@ -133,6 +150,13 @@ export class Lease {
   }
 
   /** @internal */
+  withBackup(backup: Backup | undefined): this {
+    this.#backup = backup
+    backup?.renewed?.(this.#sent, this.#validityMs)
+    return this
+  }
+
+  /** @internal */
   age(): number {
     return this.#sent()
   }
@@ -144,6 +168,7 @@ export class Lease {
       this.#sent = sent
       this.#validityMs = validityMs
       this.#graceMs = graceMs
+      this.#backup?.renewed?.(sent, validityMs)
       this.#changed.abort()
       this.#changed = new AbortController()
     }
@@ -152,6 +177,7 @@ export class Lease {
   /** @internal */
   revoke(reason: CancelReason): void {
     this.#validityMs = 0
+    this.#backup = undefined
     this.cancel(reason)
   }
 

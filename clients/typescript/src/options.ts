@@ -81,6 +81,7 @@ export function resolveOptions(election: string, options: ElectionOptions) {
   const texts = listEndpoints(endpoints)
   const local = texts.includes(LOCAL)
   const tls = local ? undefined : loadTls(tlsOptions, caFile)
+  const token = local ? {} : bearerSource(bearer, bearerFile)
   return {
     path: pathOf(kind, election),
     endpoints: texts.map((text) => parseEndpoint(text, tls ? 'https' : 'http')),
@@ -102,7 +103,10 @@ export function resolveOptions(election: string, options: ElectionOptions) {
       min_tenure: duration('minTenureMs', minTenureMs),
       lock_delay: duration('lockDelayMs', lockDelayMs),
     },
-    loadBearer: local ? () => '' : bearerLoader(bearer, bearerFile),
+    loadBearer: bearerLoader(token.bearer, token.file),
+    bearerFile: token.file,
+    /** Whether a blocked event loop is expected, and must not make requests fail. */
+    mayBlock: false,
     tls,
     log: createLog(`${kind}/${election}`, logger),
   }
@@ -174,13 +178,15 @@ interface Tls {
   /** Elections with the same identity may share connections. */
   identity?: object
   options(reload: boolean): ConnectionOptions
+  /** Returns the settings in a form that a worker thread can receive, or throws. */
+  forThread(): { tls: ConnectionOptions; caFile?: string }
 }
 
 function loadTls(tls?: ConnectionOptions, caFile?: string): Tls | undefined {
   if (tls && caFile) throw new ConfigError('caFile and tls are mutually exclusive')
   if (tls) {
     const options = load('tls', () => ({ secureContext: createSecureContext(tls), ...tls }))
-    return { identity: tls, options: () => options }
+    return { identity: tls, options: () => options, forThread: () => ({ tls: copyTls(tls) }) }
   }
   const file = caFile || process.env.ELECTION_TLS_CA
   if (!file) return undefined
@@ -194,7 +200,18 @@ function loadTls(tls?: ConnectionOptions, caFile?: string): Tls | undefined {
       }
       return { ca }
     },
+    forThread: () => ({ tls: { ca }, caFile: file }),
   }
+}
+
+/** Omitting an option such as checkServerIdentity could send the token to an untrusted server. */
+function copyTls(tls: ConnectionOptions): ConnectionOptions {
+  for (const [option, value] of Object.entries(tls)) {
+    if (typeof value === 'function' || (option === 'secureContext' && value)) {
+      throw new ConfigError(`tls.${option} cannot be passed to a thread`)
+    }
+  }
+  return { ...tls }
 }
 
 function readCa(file: string): Buffer {
@@ -203,8 +220,12 @@ function readCa(file: string): Buffer {
   return ca
 }
 
+function bearerSource(bearer?: string, file?: string): { bearer?: string; file?: string } {
+  if (bearer || file) return { bearer, file }
+  return { bearer: process.env.ELECTION_BEARER, file: process.env.ELECTION_BEARER_FILE }
+}
+
 function bearerLoader(bearer?: string, file?: string): () => string {
-  if (!bearer && !file) ({ ELECTION_BEARER: bearer, ELECTION_BEARER_FILE: file } = process.env)
   if (bearer && file) throw new ConfigError('bearer and bearerFile are mutually exclusive')
   if (!bearer && !file) return () => ''
   const option = file ? `bearerFile "${file}"` : 'bearer'

@@ -242,10 +242,15 @@ export class Session {
     }
   }
 
+  /** Returns the request that renews the lease. */
+  renewalOf(lease: Lease): object {
+    const priority = this.config.priority + (this.retiring ? 1 : 0)
+    return { leader: this.#name, token: lease.fencingToken, term: this.config.termMs, priority }
+  }
+
   async #renew(lease: Lease, signal: AbortSignal): Promise<void> {
     const { termMs, graceMs } = this.config
-    const priority = this.config.priority + (this.retiring ? 1 : 0)
-    const body = { leader: this.#name, token: lease.fencingToken, term: termMs, priority }
+    const body = this.renewalOf(lease)
     const sent = startStopwatch()
     const reply = await this.client.call({ method: 'PATCH', body, timeoutMs: termMs / 6, signal })
     lease.extend(sent, reply.expiresInMs, graceMs)

@@ -11,7 +11,7 @@ const MAX_TIMER_MS = 2 ** 31 - 1 // a longer timer would fire immediately
 /** Returns the milliseconds that have elapsed since it was started. */
 export type Stopwatch = () => number
 
-function bootTime(): number {
+export function bootTime(): number {
   try {
     return process.platform === 'linux' ? os.uptime() * 1000 : Date.now()
   } catch {

@@ -1,0 +1,130 @@
+// Keeps the leases of jobs while the event loop is blocked. One worker thread serves all runs of
+// the process, exists only while they do, and renews a lease only when the main thread is late.
+import threads from 'node:worker_threads'
+
+import type { Client } from './client.js'
+import { messageOf } from './errors.js'
+import type { Backup } from './lease.js'
+import type { Config } from './options.js'
+import { type Message, type Renewal, SLOTS, SOURCE, type WorkerData } from './renewal-worker.js'
+import { bootTime } from './timing.js'
+
+const HEARTBEAT_MS = 250
+/** Without a timeout, an endless loop would keep a job from every other process. */
+export const limits = { maxBlockedMs: 10 * 60_000 }
+
+const now = () => Number(process.hrtime.bigint() / 1_000_000n) // the same clock on every thread
+const share = (length: number) => new BigInt64Array(new SharedArrayBuffer(8 * length))
+const load = (slots: BigInt64Array, slot: number) => Number(Atomics.load(slots, slot))
+
+function store(slots: BigInt64Array, slot: number, value: number): void {
+  Atomics.store(slots, slot, BigInt(Math.floor(Math.min(value, Number.MAX_SAFE_INTEGER))))
+}
+
+let current: Thread | undefined
+let warned = false
+
+function warn({ log }: Config, error: unknown): void {
+  if (warned) return
+  warned = true
+  const message = 'cannot start the renewal thread; a job that blocks the event loop may be repeated'
+  log('warn', message, { error: messageOf(error) })
+}
+
+class Thread {
+  readonly #worker: threads.Worker
+  readonly #timer: NodeJS.Timeout
+  readonly #groups = new WeakMap<object, number>()
+  readonly #leases = new Set<number>()
+  #lastId = 0
+
+  constructor(config: Config) {
+    const workerData: WorkerData = { heartbeat: share(1), ...limits }
+    const beat = () => store(workerData.heartbeat, 0, now())
+    beat()
+    this.#worker = new threads.Worker(SOURCE, {
+      eval: true,
+      workerData,
+      // The application's preloaded modules and loaders must not run a second time.
+      execArgv: [],
+      env: { ...process.env, NODE_OPTIONS: '' },
+      resourceLimits: { maxYoungGenerationSizeMb: 1 },
+    })
+    this.#worker.on('error', (error) => {
+      warn(config, error)
+      this.#stop()
+    })
+    this.#worker.unref()
+    this.#timer = setInterval(beat, HEARTBEAT_MS).unref()
+  }
+
+  /** Returns a function that ends the renewals. */
+  keep(config: Config, renewal: Renewal): () => void {
+    const id = ++this.#lastId
+    try {
+      this.#post({ type: 'keep', group: this.#configure(config), id, renewal })
+      this.#leases.add(id)
+    } finally {
+      if (this.#leases.size === 0) this.#stop()
+    }
+    return () => {
+      if (!this.#leases.delete(id)) return
+      if (this.#leases.size === 0) this.#stop()
+      else this.#post({ type: 'release', id })
+    }
+  }
+
+  /** Sends the settings once for all jobs that share them, because certificates can be large. */
+  #configure({ endpoints, termMs, bearerFile, tls }: Config): number {
+    let group = this.#groups.get(endpoints)
+    if (group) return group
+    group = ++this.#lastId
+    const settings = { urls: endpoints.map(String), termMs, bearerFile, ...tls?.forThread() }
+    this.#post({ type: 'configure', group, settings })
+    this.#groups.set(endpoints, group)
+    return group
+  }
+
+  #post(message: Message): void {
+    this.#worker.postMessage(message)
+  }
+
+  #stop(): void {
+    if (current === this) current = undefined
+    clearInterval(this.#timer)
+    void this.#worker.terminate()
+  }
+}
+
+/**
+ * Starts the renewals of one lease. The caller may block immediately afterward.
+ *
+ * @param body The request that renews the lease.
+ */
+export function startBackup(config: Config, client: Client, body: object): Backup | undefined {
+  if (config.local) return { remaining: () => config.termMs } // such a lease never expires
+  try {
+    const slots = share(Object.keys(SLOTS).length)
+    const { bearer, index } = client
+    current ??= new Thread(config)
+    const stop = current.keep(config, { path: config.path, body, bearer, index, slots })
+    return {
+      stop,
+      remaining: () =>
+        Math.min(load(slots, SLOTS.EXPIRES) - now(), load(slots, SLOTS.EXPIRES_BOOT) - bootTime()),
+      isLost: () => load(slots, SLOTS.LOST) !== 0,
+      setTimeout: (ms) => store(slots, SLOTS.TIMEOUT, ms === undefined ? 0 : now() + ms),
+      renewed(sent, validityMs) {
+        // The age is read last, so that a pause between the readings shortens the lease.
+        const [monotonic, boot, age] = [now(), bootTime(), sent()]
+        if (monotonic - age < load(slots, SLOTS.RENEWED)) return
+        store(slots, SLOTS.RENEWED, monotonic - age)
+        store(slots, SLOTS.EXPIRES, monotonic - age + validityMs)
+        store(slots, SLOTS.EXPIRES_BOOT, boot - age + validityMs)
+      },
+    }
+  } catch (error) {
+    warn(config, error)
+    return undefined
+  }
+}

@@ -1,0 +1,225 @@
+// The program of the thread that renewal-thread.ts starts, and the data that the two share.
+//
+// The program is text, because a bundler would not copy a separate file, and a minifier or a
+// coverage tool can make the source of a function depend on its module.
+import type { ConnectionOptions } from 'node:tls'
+
+/** The indexes of a lease's shared BigInt64Array. Times are milliseconds of `process.hrtime`. */
+export const SLOTS = {
+  EXPIRES: 0,
+  /** The same deadline by the boot clock, which also runs during suspend. */
+  EXPIRES_BOOT: 1,
+  /** When the last successful renewal was sent. */
+  RENEWED: 2,
+  /** When the job's timeout ends, or 0. */
+  TIMEOUT: 3,
+  /** 1 once an agent has rejected a renewal. */
+  LOST: 4,
+}
+
+export interface WorkerData {
+  /** Holds the time at which the main thread's event loop last ran. */
+  heartbeat: BigInt64Array
+  maxBlockedMs: number
+}
+
+/** What the jobs of one `Jobs` have in common. */
+export interface Settings {
+  urls: string[]
+  termMs: number
+  bearerFile?: string
+  caFile?: string
+  tls?: ConnectionOptions
+}
+
+export interface Renewal {
+  path: string
+  body: object
+  bearer: string
+  /** The endpoint that works. */
+  index: number
+  slots: BigInt64Array
+}
+
+export type Message =
+  | { type: 'configure'; group: number; settings: Settings }
+  | { type: 'keep'; group: number; id: number; renewal: Renewal }
+  | { type: 'release'; id: number }
+
+export const SOURCE = String.raw`
+'use strict'
+const { parentPort, workerData } = require('node:worker_threads')
+const { readFileSync } = require('node:fs')
+const { uptime } = require('node:os')
+
+const { EXPIRES, EXPIRES_BOOT, RENEWED, TIMEOUT, LOST } = ${JSON.stringify(SLOTS)}
+const LATE = 0.4 // of a term; the main thread renews after a third
+const MAX_RETRY_MS = 800
+const MAX_SOCKETS = 16
+const MAX_RESPONSE_LENGTH = 64 * 1024
+
+const now = () => Number(process.hrtime.bigint() / 1000000n)
+const load = (slots, slot) => Number(Atomics.load(slots, slot))
+const store = (slots, slot, value) => Atomics.store(slots, slot, BigInt(Math.floor(value)))
+
+function bootTime() {
+  try {
+    return process.platform === 'linux' ? uptime() * 1000 : Date.now()
+  } catch {
+    return Date.now()
+  }
+}
+
+// A file may be in the middle of an update, so its previous content stays in use.
+function reread(file, previous) {
+  try {
+    return (file && readFileSync(file, 'utf8').trim()) || previous
+  } catch {
+    return previous
+  }
+}
+
+class Endpoint {
+  connections = 0
+
+  constructor(url, settings) {
+    this.url = new URL(url)
+    this.settings = settings
+  }
+
+  // Starts each connection at another address, because a faulty agent may accept connections.
+  lookup = (hostname, options, callback) => {
+    require('node:dns').lookup(hostname, { ...options, all: true }, (error, addresses) => {
+      if (error) return callback(error, [])
+      const first = this.connections++ % addresses.length
+      callback(null, [...addresses.slice(first), ...addresses.slice(0, first)])
+    })
+  }
+
+  tlsOptions() {
+    const { tls, caFile } = this.settings
+    this.context ??= require('node:tls').createSecureContext({ ...tls, ca: reread(caFile, tls?.ca) })
+    return { ...tls, ca: undefined, secureContext: this.context }
+  }
+
+  // Calls back with the status and the fields of a JSON response, or never.
+  send(method, { path, bearer }, body, callback) {
+    const secure = this.url.protocol === 'https:'
+    const { Agent, request } = require(secure ? 'node:https' : 'node:http')
+    const sent = request(this.url, {
+      lookup: this.lookup,
+      ...(secure && this.tlsOptions()),
+      agent: (this.agent ??= new Agent({ keepAlive: true, maxSockets: MAX_SOCKETS })),
+      autoSelectFamily: true,
+      method,
+      path: this.url.pathname.replace(/\/+$/, '') + path,
+      headers: {
+        accept: 'application/json',
+        'content-type': 'application/json',
+        ...(bearer && { authorization: 'Bearer ' + bearer }),
+      },
+    })
+    const timer = setTimeout(() => sent.destroy(), this.settings.termMs / 6)
+    sent.on('close', () => clearTimeout(timer))
+    sent.on('error', () => sent.socket?.authorizationError && (this.context = undefined))
+    sent.on('response', (response) => {
+      const { socket, statusCode } = response
+      let text = ''
+      response.setEncoding('utf8').on('data', (chunk) => {
+        if ((text += chunk).length > MAX_RESPONSE_LENGTH) sent.destroy()
+      })
+      response.on('end', () => {
+        if (statusCode !== 200) socket.destroy() // a new connection may reach a healthier agent
+        callback(statusCode, parse(text))
+      })
+    })
+    return sent.end(JSON.stringify(body))
+  }
+}
+
+function parse(text) {
+  try {
+    return { ...JSON.parse(text) }
+  } catch {
+    return {}
+  }
+}
+
+class Keeper {
+  requests = new Set()
+
+  constructor(group, renewal) {
+    Object.assign(this, group, renewal)
+    // A request that has no response by the next step is joined by one to the next endpoint.
+    this.timer = setInterval(() => this.step(), Math.min(this.termMs / 20, MAX_RETRY_MS))
+  }
+
+  stop() {
+    clearInterval(this.timer)
+    this.abandonRequests()
+  }
+
+  abandonRequests() {
+    for (const request of this.requests) request.destroy()
+    this.requests.clear()
+  }
+
+  isHeld() {
+    const { slots } = this
+    const expired = now() >= load(slots, EXPIRES) || bootTime() >= load(slots, EXPIRES_BOOT)
+    return !expired && !load(slots, LOST)
+  }
+
+  step() {
+    const { heartbeat, maxBlockedMs } = workerData
+    if (now() >= (load(this.slots, TIMEOUT) || load(heartbeat, 0) + maxBlockedMs)) return
+    if (now() - load(this.slots, RENEWED) >= LATE * this.termMs && this.isHeld()) this.renew()
+  }
+
+  renew() {
+    const { slots } = this
+    const [sent, sentBoot] = [now(), bootTime()]
+    this.send('PATCH', this.body, (status, reply) => {
+      // A status without a code may come from a proxy, and implies nothing about the lease.
+      if (['HELD', 'NOT_FOUND'].includes(reply.code)) store(slots, LOST, 1)
+      const validityMs = Math.min(Number(reply.expires_in), this.termMs)
+      if (status !== 200 || !(validityMs > 0) || !this.isHeld()) return false
+      store(slots, EXPIRES, sent + validityMs)
+      store(slots, EXPIRES_BOOT, sentBoot + validityMs)
+      store(slots, RENEWED, sent)
+      return true
+    })
+  }
+
+  // The next request goes to the next endpoint, unless the callback returns true.
+  send(method, body, accept) {
+    const index = this.index++ % this.endpoints.length
+    const request = this.endpoints[index].send(method, this, body, (status, reply) => {
+      if (!this.requests.delete(request)) return
+      if (status === 401) {
+        const bearer = reread(this.bearerFile, '')
+        if (/^[!-~]+$/.test(bearer)) this.bearer = bearer
+      }
+      if (!accept(status, reply)) return
+      this.index = index
+      this.abandonRequests()
+    })
+    this.requests.add(request.on('error', () => this.requests.delete(request)))
+  }
+}
+
+const groups = new Map()
+const keepers = new Map()
+
+parentPort.on('message', ({ type, group, id, settings, renewal }) => {
+  if (type === 'configure') {
+    const endpoints = settings.urls.map((url) => new Endpoint(url, settings))
+    groups.set(group, { ...settings, endpoints })
+  } else if (type === 'keep') {
+    keepers.set(id, new Keeper(groups.get(group), renewal))
+  } else {
+    keepers.get(id).stop()
+    keepers.delete(id)
+  }
+})
+`
