@@ -119,7 +119,7 @@ class Endpoint {
         ...(bearer && { authorization: 'Bearer ' + bearer }),
       },
     })
-    const timer = setTimeout(() => sent.destroy(), this.settings.termMs / 6)
+    const timer = setTimeout(() => sent.destroy(), this.settings.termMs / 3)
     sent.on('close', () => clearTimeout(timer))
     sent.on('error', () => sent.socket?.authorizationError && (this.context = undefined))
     sent.on('response', (response) => {

@@ -1,0 +1,145 @@
+// Runs the test vectors that all client libraries share.
+import assert from 'node:assert/strict'
+import { createHash } from 'node:crypto'
+import { readFileSync } from 'node:fs'
+import os from 'node:os'
+import { test } from 'node:test'
+
+import { ConfigError, ElectionError, shardOf } from 'election-agent-client'
+import { WorkFailures } from '../dist/failures.js'
+import { Plan } from '../dist/job-plan.js'
+import { formatRecord, parseRecord } from '../dist/job-record.js'
+import { Schedule } from '../dist/schedule.js'
+
+process.env.TZ = 'Asia/Tokyo' // the zone of the process must not matter
+
+const read = (name) => readFileSync(new URL(`../../testdata/${name}.json`, import.meta.url), 'utf8')
+const errorWith = (type, text) => (error) => error instanceof type && error.message.includes(text)
+
+/** Names the row that fails. */
+function each(rows, check) {
+  assert.ok(rows.length > 0)
+  for (const row of rows) {
+    try {
+      check(row)
+    } catch (cause) {
+      throw new Error(`${JSON.stringify(row)}: ${cause.message}`, { cause })
+    }
+  }
+}
+
+test('shard keys', () => {
+  each(Object.entries(JSON.parse(read('shard_keys')).keys), ([key, digest]) => {
+    for (const count of [1, 7, 255]) assert.equal(shardOf(key, count), parseInt(digest, 16) % count)
+  })
+})
+
+const schedules = JSON.parse(read('schedules'))
+
+test('scheduled times', () => {
+  each(schedules.times, (row) => {
+    const schedule = new Schedule(row.schedule, row.zone)
+    const [at, latest, next] = [row.at, row.latest, row.next].map((time) => Date.parse(time) / 1000)
+    assert.deepEqual([schedule.latest(at), schedule.next(at)], [latest, next])
+  })
+})
+
+test('the stored text of a schedule', () => {
+  each(schedules.stored, (row) => assert.equal(new Schedule(row.schedule, row.zone).text, row.text))
+})
+
+test('an invalid schedule is rejected with its cause', () => {
+  each(schedules.invalid, ({ schedule, zone, error }) => {
+    assert.throws(() => new Schedule(schedule, zone).next(1.75e9), errorWith(ConfigError, error))
+  })
+})
+
+const failingWork = JSON.parse(read('failing_work'))
+
+for (const [title, { sharded, steps }] of Object.entries(failingWork.cases)) {
+  test(`failing work: ${title}`, (t) => {
+    let now = 0
+    // The method is read-only in Node.js 18.
+    Object.defineProperty(performance, 'now', { value: () => now, configurable: true })
+    t.after(() => delete performance.now)
+    t.mock.method(os, 'uptime', () => now / 1000)
+    t.mock.method(Date, 'now', () => now)
+    const work = new WorkFailures(failingWork.term_ms, sharded)
+    each(steps, (step) => {
+      now = step.at_ms
+      if (step.event === 'check') {
+        assert.deepEqual([work.count(), work.yields()], [step.failures, step.yields])
+      } else if (step.event === 'began') {
+        work.began(step.election)
+      } else {
+        const pause = work.ended(step.election, step.event === 'failed')
+        const [low, high] = step.pause_ms ?? [0, failingWork.term_ms]
+        assert.ok(low <= pause && pause <= high, `the pause is ${pause} ms`)
+      }
+    })
+  })
+}
+
+// A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
+const decisions = JSON.parse(
+  read('job_decisions').replace(
+    /@(\d+) ([\d:]{8})(\.\d+)?/g,
+    (_, day, time, fraction = '.000') => `2025-03-${day.padStart(2, '0')}T${time}${fraction}Z`,
+  ),
+)
+const recordOf = (value) => (typeof value === 'string' && decisions.records[value]) || value
+const parse = (value) =>
+  value ? parseRecord(typeof value === 'string' ? value : JSON.stringify(value)) : undefined
+
+for (const [title, job] of Object.entries(decisions.cases)) {
+  test(`job decisions: ${title}`, () => {
+    const { schedule = '0 2 * * *', host = 'a', attempts = 7 } = job
+    const plan = new Plan(new Schedule(schedule), host, attempts, Date.parse(job.added))
+    let stored, run
+    const stores = (record, expected) => {
+      stored = recordOf(expected)
+      assert.deepEqual(JSON.parse(formatRecord(record)), stored)
+    }
+    each(job.steps, (step) => {
+      const now = Date.parse(step.now)
+      if ('record' in step) stored = recordOf(step.record)
+      if ('pause' in step) {
+        assert.equal(plan.pause(now), step.pause)
+      } else if ('error' in step) {
+        assert.throws(() => parse(stored), errorWith(ElectionError, step.error))
+      } else if ('wait' in step) {
+        const until = Date.parse(step.wait)
+        assert.deepEqual(plan.decide(parse(stored), now), { action: 'wait', until })
+      } else if ('finished' in step) {
+        stores(plan.finish(run, step.result, step.duration_ms, 'a.1', now), step.finished)
+      } else {
+        const { action, record } = plan.decide(parse(stored), now)
+        assert.equal(action, 'run' in step ? 'run' : 'register')
+        if (action === 'run') run = record
+        stores(record, step[action])
+      }
+    })
+  })
+}
+
+test('a damaged record is an error or gives a decision', () => {
+  const seed = process.env.EA_TEST_SEED ?? '1'
+  let draws = 0
+  const below = (n) => createHash('sha256').update(`${seed} ${draws++}`).digest().readUInt32BE() % n
+  const text = JSON.stringify(recordOf('succeeded on 1'))
+  const damages = ['', ...'09-"{}[],:.eZ\\', 'null', '1e99']
+  const [schedule, now] = [new Schedule('0 2 * * *'), Date.parse('2025-03-02T02:00:00Z')]
+  const texts = Array.from({ length: 300 }, () => below(text.length)).map(
+    (index) => text.slice(0, index) + damages[below(damages.length)] + text.slice(index + below(4)),
+  )
+  const outcomes = new Set()
+  each(texts, (damaged) => {
+    try {
+      outcomes.add(new Plan(schedule, 'a', 7, now - 1).decide(parseRecord(damaged), now).action)
+    } catch (error) {
+      if (!(error instanceof ElectionError)) throw error
+      outcomes.add('error')
+    }
+  })
+  assert.ok(outcomes.has('error') && outcomes.has('run'))
+})
