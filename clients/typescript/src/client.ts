@@ -1,16 +1,15 @@
 import timers from 'node:timers/promises'
 
 import { Endpoint } from './endpoint.js'
-import { NotLeaderError, UnavailableError } from './errors.js'
+import { forbiddenStreams, NotLeaderError, UnavailableError } from './errors.js'
 import { callLocal } from './local.js'
 import type { Config } from './options.js'
 import { decode, type Reply } from './reply.js'
-import { onAbort } from './timing.js'
+import { onAbort, setSteppedTimeout } from './timing.js'
 
 const MAX_RESPONSE_LENGTH = 64 * 1024
 const MAX_ATTEMPTS = 5
 const MIN_HEDGE_MS = 100
-const TIMEOUT_STEPS = 20
 
 interface Request {
   method: 'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'
@@ -54,6 +53,10 @@ export class Client {
     return this.#bearer
   }
 
+  reloadBearer(): void {
+    this.#bearer = this.#config.loadBearer()
+  }
+
   /** The number of failed calls after which every known address has been tried. */
   get targets(): number {
     return this.#endpoints.length * Math.max(...this.#endpoints.map((one) => one.addresses))
@@ -93,7 +96,7 @@ export class Client {
   }
 
   /** Calls the listener whenever the event stream has data. Rejects when the stream ends. */
-  async listen(index: number, signal: AbortSignal, listener: () => void): Promise<never> {
+  async listen(index: number, signal: AbortSignal, listener: (chunk: string) => void) {
     const endpoint = this.#endpoints[index % this.#endpoints.length]
     const status = await endpoint.send({
       method: 'GET',
@@ -101,9 +104,11 @@ export class Client {
       headers: this.#headers('text/event-stream'),
       fresh: true,
       signal,
-      onData: (_, status) => status === 200 && listener(),
+      onData: (chunk, status) => status === 200 && listener(chunk),
     })
-    throw new UnavailableError(`${endpoint.url.origin}: HTTP ${status}: event stream ended`)
+    const error = new UnavailableError(`${endpoint.url.origin}: HTTP ${status}: event stream ended`)
+    if (status === 403) forbiddenStreams.add(error)
+    throw error
   }
 
   /** Resolves to the first definite result. Timers and attempts run until `ended` is aborted. */
@@ -127,13 +132,12 @@ export class Client {
       }
       const fail = (why: string) => reject(errors[0] ?? new UnavailableError(`${origin}: ${why}`))
       const silence = `no response within ${Math.round(timeoutMs)} ms${this.#config.hint}`
-      // However long the event loop is blocked, that uses up only one step.
-      let steps = this.#config.mayBlock ? TIMEOUT_STEPS : 1
-      const timer = setInterval(() => --steps === 0 && fail(silence), timeoutMs / steps)
+      const start = this.#config.mayBlock ? setSteppedTimeout : setTimeout
+      const timer = start(() => fail(silence), timeoutMs)
       const hedges = setInterval(attempt, Math.max(timeoutMs / MAX_ATTEMPTS, MIN_HEDGE_MS))
       const unsubscribe = onAbort(signal, () => fail('canceled'))
       onAbort(ended, () => {
-        clearInterval(timer)
+        clearTimeout(timer)
         clearInterval(hedges)
         unsubscribe()
       })
@@ -161,7 +165,7 @@ export class Client {
     const bearer = this.#bearer
     let response = await send()
     if (response.status === 401) {
-      this.#bearer = this.#config.loadBearer()
+      this.reloadBearer()
       if (this.#bearer !== bearer) response = await send()
     }
     return decode(endpoint.url.origin, method, response, this.#config.hint)

@@ -1,6 +1,6 @@
 export { Election, type Status } from './election.js'
 export { AuthError, ConfigError, ElectionError, UnavailableError } from './errors.js'
-export type { JobWork } from './job.js'
+export type { JobWork } from './job-call.js'
 export { type JobOptions, Jobs, type JobsOptions, type JobsStatus, type JobStatus } from './jobs.js'
 export { type CancelReason, Lease, LeaseCanceledError, type Work } from './lease.js'
 export type { Leader } from './observer.js'

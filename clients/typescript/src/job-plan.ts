@@ -1,7 +1,8 @@
 // Decides when a job runs, and what its record becomes. Has no I/O and no clock.
 //
-// Times are Unix times in milliseconds. Only the latest past time of the schedule can run.
-import { type Attempt, cut, type JobRecord } from './job-record.js'
+// Times are Unix times in milliseconds. Only the latest past time of the schedule can run, and
+// after it a time that an operator has requested.
+import { type Attempt, cut, EMPTY_RECORD, errorLine, type JobRecord } from './job-record.js'
 import type { Schedule } from './schedule.js'
 import { clamp } from './timing.js'
 
@@ -12,10 +13,19 @@ const MAX_CLOCK_AHEAD = 5 * MINUTE
 const MIN_LATENESS = 5 * MINUTE
 const MAX_LATENESS = 12 * 60 * MINUTE
 const MAX_BACKOFF_EXPONENT = 12 // over seven years
+const TAKEOVER_DELAY = 5 * SECOND
+const HISTORY_LENGTH = 30
+const RUNNER = 'service'
 const HOST_BYTES = 64
 const EXIT_STATUS = { succeeded: 0, failed: 1, aborted: 75, timeout: 124 }
 
 export type Result = keyof typeof EXIT_STATUS
+
+export interface Outcome {
+  result: Result
+  durationMs: number
+  error?: string
+}
 
 /** A record with a running attempt. */
 export type Running = JobRecord & { attempt: Attempt }
@@ -30,6 +40,8 @@ export type Decision =
 export class Plan {
   readonly #host: string
   #finished?: number // a scheduled time, in case the record is lost
+  #disruptedAt: number
+  #takeoverAt = Infinity
 
   constructor(
     readonly schedule: Schedule,
@@ -38,35 +50,81 @@ export class Plan {
     private addedAt: number,
   ) {
     this.#host = cut(name, HOST_BYTES)
+    this.#disruptedAt = addedAt
   }
 
   decide(stored: JobRecord | undefined, now: number): Decision {
     this.addedAt = Math.min(this.addedAt, now) // the clock may have been set back
-    const scheduled = this.latest(now)
-    const schedule = this.schedule.text
-    const isRegistered = stored?.schedule === schedule && stored.dueAt !== 0
-    const record = isRegistered
-      ? stored
-      : { ...stored, schedule, dueAt: this.#dueAt(scheduled, stored?.attempt) }
+    let scheduled = this.latest(now)
+    const record = this.#registered(stored ?? EMPTY_RECORD, scheduled)
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
     // repeat a run each time that it checks.
     const trusted = now - scheduled < MINUTE ? withoutFuture(record, now) : record
     if (isFinished(trusted, scheduled)) this.#finished = scheduled
-    const startAt = this.#startAt(trusted, scheduled)
+    let startAt = this.#finished === scheduled ? Infinity : this.#startAt(trusted, scheduled)
+    const { requestedAt, pausedUntil } = record
+    if (startAt === Infinity && requestedAt > scheduled && !isFinished(trusted, requestedAt)) {
+      scheduled = requestedAt
+      startAt = this.#startAt(trusted, requestedAt)
+    }
 
-    if (startAt <= now) return { action: 'run', record: this.#start(trusted, scheduled, now) }
-    if (!isRegistered) return { action: 'register', record }
-    return { action: 'wait', until: Math.min(this.next(now), now + CHECK_INTERVAL, startAt) }
+    const until = Math.min(this.next(now), now + CHECK_INTERVAL, Math.max(startAt, pausedUntil))
+    if (until <= now) return { action: 'run', record: this.#start(trusted, scheduled, now) }
+    return record === stored ? { action: 'wait', until } : { action: 'register', record }
   }
 
-  /** Returns the record with the result of the run. */
-  finish(run: Running, result: Result, durationMs: number, candidate: string, now: number) {
-    const attempt = { ...run.attempt, result, status: EXIT_STATUS[result], durationMs }
+  /** Records that a request has failed, or that the process has started its checks. */
+  disrupted(now: number): void {
+    this.#disruptedAt = now
+    this.#takeoverAt = Infinity
+  }
+
+  /** Like `decide`, but a runner that may have shared an outage can take its lease back. */
+  decideAsLeader(stored: JobRecord | undefined, now: number): Decision {
+    const decision = this.decide(stored, now)
+    const last = stored?.attempt
+    if (decision.action !== 'run' || last?.result !== 'running') return decision
+    if (this.#disruptedAt < last.startedAt) return decision
+    this.#takeoverAt = Math.min(this.#takeoverAt, now + TAKEOVER_DELAY)
+    return now < this.#takeoverAt ? { action: 'wait', until: this.#takeoverAt } : decision
+  }
+
+  /** Returns the stored record with the outcome, or undefined if the outcome is obsolete. */
+  finish(
+    run: Running,
+    stored: JobRecord | undefined,
+    { result, durationMs, error = '' }: Outcome,
+    candidate: string,
+    now: number,
+  ): JobRecord | undefined {
+    const status = EXIT_STATUS[result]
+    const attempt = { ...run.attempt, result, status, durationMs, error: errorLine(error) }
+    const { period, host, startedAt } = attempt
+    const succeeded = result === 'succeeded'
+    let record = this.#registered(stored ?? run, period)
+    const last = record.attempt
+    if (isFinished(record, period)) return undefined
+    if (!last || last.period < period) {
+      record = withAttempt(record, attempt) // the store has lost the attempt
+    } else if (last.host === host && last.startedAt === startedAt) {
+      if (!succeeded) attempt.number = last.number // 0 if an operator has requested a retry
+    } else if (succeeded) {
+      record = withAttempt(record, attempt)
+    } else {
+      return undefined
+    }
     // After a failure, dueAt stays, so that the job becomes overdue.
-    if (result !== 'succeeded') return { ...run, attempt }
-    const success = { invokedAt: attempt.period, finishedAt: now, host: this.#host, candidate }
-    return { ...run, dueAt: this.#dueAt(attempt.period, attempt), success, attempt }
+    if (!succeeded) return { ...record, attempt, lastFailure: undefined }
+    return {
+      ...record,
+      attempt,
+      success: { invokedAt: period, finishedAt: now, host, candidate },
+      dueAt: this.#dueAt(period, attempt),
+      nextAt: this.next(period),
+      requestedAt: record.requestedAt > period ? record.requestedAt : 0,
+      pausedUntil: record.pausedUntil > startedAt ? record.pausedUntil : 0,
+    }
   }
 
   /** Returns the time to wait after a lost campaign or an error. */
@@ -82,14 +140,24 @@ export class Plan {
     return this.schedule.next(Math.floor(time / SECOND)) * SECOND
   }
 
+  /** Returns the same object if the job needs no registration. */
+  #registered(record: JobRecord, scheduled: number): JobRecord {
+    const schedule = this.schedule.text
+    const isCurrent = record.schedule === schedule && record.dueAt !== 0
+    if (isCurrent && record.runner === RUNNER) return record
+    const dueAt = isCurrent ? record.dueAt : this.#dueAt(scheduled, record.attempt)
+    return { ...record, schedule, dueAt, runner: RUNNER, nextAt: this.next(scheduled) }
+  }
+
   /** Returns when this process may start an attempt, or Infinity if no run is owed. */
-  #startAt({ attempt, dueAt }: JobRecord, scheduled: number): number {
-    if (this.#finished === scheduled) return Infinity
+  #startAt({ attempt, dueAt, requestedAt }: JobRecord, scheduled: number): number {
     if (attempt?.period !== scheduled) {
       // A new or rescheduled job does not run on deployment, but a missed run does.
       const wasMissed = dueAt < this.#dueAt(scheduled)
-      return this.addedAt < scheduled || wasMissed ? scheduled : Infinity
+      const isRequested = requestedAt > 0 && requestedAt <= scheduled
+      return this.addedAt < scheduled || wasMissed || isRequested ? scheduled : Infinity
     }
+    if (attempt.number === 0) return scheduled // an operator has requested a retry
     if (attempt.number >= this.attempts) return Infinity
     // A running attempt is retried too, because only the lease shows whether it is alive.
     const backoff = SECOND * 5 ** clamp(attempt.number - 1, 0, MAX_BACKOFF_EXPONENT)
@@ -108,8 +176,10 @@ export class Plan {
       invokedAt: scheduled,
       startedAt: now,
       durationMs: 0,
+      error: '',
     }
-    return { ...record, attempt }
+    const requestedAt = record.requestedAt >= scheduled ? record.requestedAt : 0
+    return withAttempt({ ...record, nextAt: this.next(scheduled), requestedAt }, attempt)
   }
 
   /** Returns when the run after `scheduled` is overdue. */
@@ -122,6 +192,24 @@ export class Plan {
 
 function pauseAfter(sinceScheduled: number): number {
   return clamp(Math.floor(sinceScheduled / 10), SECOND, 5 * SECOND)
+}
+
+/** Replaces the attempt, and moves the old one into the history and the last failure. */
+function withAttempt(record: JobRecord, attempt: Attempt): Running {
+  const last = record.attempt
+  let { lastFailure, history } = record
+  if (last && last.period !== attempt.period) {
+    history = (history + historyLetter(last, lastFailure)).slice(-HISTORY_LENGTH)
+  }
+  if (last && last.result !== 'succeeded') {
+    lastFailure = last.result === 'running' ? { ...last, result: 'lost' } : last
+  }
+  return { ...record, attempt, lastFailure, history }
+}
+
+function historyLetter(attempt: Attempt, failure?: Attempt): string {
+  if (attempt.result !== 'succeeded') return 'f'
+  return attempt.number > 1 || failure?.period === attempt.period ? 'r' : 's'
 }
 
 /** Drops what a host with a wrong clock has recorded. It would stop the job until that time. */

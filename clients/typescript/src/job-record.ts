@@ -4,6 +4,8 @@
 import { ElectionError } from './errors.js'
 
 const CANDIDATE_BYTES = 240
+const ERROR_BYTES = 120
+const SHORT_ERROR_BYTES = 40
 const RECORD_BYTES = 1024
 const MAX_NUMBER = 2 ** 40
 const TIME = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(?:\.(\d{3})\d*)?Z$/
@@ -22,6 +24,7 @@ export interface Attempt {
   invokedAt: number
   startedAt: number
   durationMs: number
+  error: string
 }
 
 /** Lacks the member `forgotten`, so every write clears it. */
@@ -31,6 +34,27 @@ export interface JobRecord {
   dueAt: number
   success?: { invokedAt: number; finishedAt: number; host: string; candidate: string }
   attempt?: Attempt
+  /** "service" or "command". */
+  runner: string
+  /** The next scheduled time, for readers that cannot evaluate the schedule. */
+  nextAt: number
+  /** One more scheduled time, from `electctl jobs run`. */
+  requestedAt: number
+  pausedUntil: number
+  /** Before `attempt`, and only while that has not failed. */
+  lastFailure?: Attempt
+  /** A letter for each time that ran before that of `attempt`. */
+  history: string
+}
+
+export const EMPTY_RECORD: JobRecord = {
+  schedule: '',
+  dueAt: 0,
+  runner: '',
+  nextAt: 0,
+  requestedAt: 0,
+  pausedUntil: 0,
+  history: '',
 }
 
 type Members = Record<string, unknown>
@@ -44,6 +68,12 @@ export const formatTime = (time: number) => new Date(time).toISOString()
 export function cut(text: string, size: number): string {
   const buffer = Buffer.alloc(size)
   return buffer.toString('utf8', 0, buffer.write(text))
+}
+
+/** Returns the first line. Control characters become spaces, because agents reject a NUL. */
+export function errorLine(text: string): string {
+  const [line] = cut(text, ERROR_BYTES).split(/[\r\n]/)
+  return line.replace(/[\0-\x1f\x7f]/g, ' ')
 }
 
 /** Ignores unknown members, as electctl does. Errors do not quote the text of a checkpoint. */
@@ -60,26 +90,48 @@ export function parseRecord(text: string): JobRecord {
   if (success.finishedAt && !success.invokedAt) invalid('invoked_at')
   const dueAt = timeOf(job, 'due_at')
   if (!dueAt && !success.invokedAt) invalid('due_at') // an older electctl stores only the success
-  const attempt = objectOf(job, 'attempt')
   return {
     schedule: stringOf(job, 'schedule'),
     dueAt,
     success: success.invokedAt ? success : undefined,
-    attempt: attempt && {
-      result: stringOf(attempt, 'result') || invalid('result'),
-      period: 'period' in attempt ? timeOf(attempt, 'period') : invalid('period'),
-      status: numberOf(attempt, 'status'),
-      number: numberOf(attempt, 'number'),
-      host: stringOf(attempt, 'host'),
-      invokedAt: timeOf(attempt, 'invoked_at'),
-      startedAt: timeOf(attempt, 'started_at'),
-      durationMs: numberOf(attempt, 'duration_ms'),
-    },
+    attempt: attemptOf(job, 'attempt'),
+    runner: stringOf(job, 'runner'),
+    nextAt: timeOf(job, 'next_at'),
+    requestedAt: timeOf(job, 'requested_at'),
+    pausedUntil: timeOf(job, 'paused_until'),
+    lastFailure: attemptOf(job, 'last_failure'),
+    history: stringOf(job, 'history'),
   }
 }
 
-export function formatRecord({ schedule, dueAt, success, attempt }: JobRecord): string {
-  const root = {
+export function formatRecord(record: JobRecord): string {
+  let text = ''
+  for (const form of shorterForms(record)) {
+    text = toJson(form)
+    if (Buffer.byteLength(text) <= RECORD_BYTES) break
+  }
+  return text
+}
+
+/** Yields the record, and then omits more and more of the members that no decision needs. */
+function* shorterForms(record: JobRecord): Generator<JobRecord> {
+  yield record
+  yield (record = cutErrors(record, SHORT_ERROR_BYTES))
+  const success = record.success && { ...record.success, candidate: '' }
+  yield (record = { ...record, success })
+  yield (record = { ...record, lastFailure: undefined })
+  yield (record = { ...cutErrors(record, 0), history: '', nextAt: 0 })
+  yield { ...record, success: success && { ...success, host: '' } }
+}
+
+function cutErrors(record: JobRecord, size: number): JobRecord {
+  const shorten = (attempt?: Attempt) => attempt && { ...attempt, error: cut(attempt.error, size) }
+  return { ...record, attempt: shorten(record.attempt), lastFailure: shorten(record.lastFailure) }
+}
+
+function toJson({ success, ...job }: JobRecord): string {
+  const optionalTime = (time: number) => (time ? formatTime(time) : undefined)
+  return JSON.stringify({
     ...(success && {
       invoked_at: formatTime(success.invokedAt),
       finished_at: formatTime(success.finishedAt),
@@ -87,23 +139,47 @@ export function formatRecord({ schedule, dueAt, success, attempt }: JobRecord): 
       candidate: cut(success.candidate, CANDIDATE_BYTES),
     }),
     job: {
-      schedule,
-      due_at: formatTime(dueAt),
-      attempt: attempt && {
-        result: attempt.result,
-        status: attempt.status,
-        number: attempt.number,
-        host: attempt.host,
-        period: formatTime(attempt.period),
-        invoked_at: formatTime(attempt.invokedAt),
-        started_at: formatTime(attempt.startedAt),
-        duration_ms: attempt.durationMs,
-      },
+      schedule: job.schedule,
+      due_at: formatTime(job.dueAt),
+      runner: job.runner || undefined,
+      next_at: optionalTime(job.nextAt),
+      requested_at: optionalTime(job.requestedAt),
+      paused_until: optionalTime(job.pausedUntil),
+      history: job.history || undefined,
+      attempt: job.attempt && membersOf(job.attempt),
+      last_failure: job.lastFailure && membersOf(job.lastFailure),
     },
+  })
+}
+
+function membersOf(attempt: Attempt): Members {
+  return {
+    result: attempt.result,
+    status: attempt.status,
+    number: attempt.number,
+    host: attempt.host,
+    period: formatTime(attempt.period),
+    invoked_at: formatTime(attempt.invokedAt),
+    started_at: formatTime(attempt.startedAt),
+    duration_ms: attempt.durationMs,
+    error: attempt.error || undefined,
   }
-  const text = JSON.stringify(root)
-  // Only long names with many escapes exceed the limit.
-  return Buffer.byteLength(text) > RECORD_BYTES ? JSON.stringify({ ...root, candidate: '' }) : text
+}
+
+function attemptOf(job: Members, name: string): Attempt | undefined {
+  const attempt = objectOf(job, name)
+  if (!attempt) return undefined
+  return {
+    result: stringOf(attempt, 'result') || invalid('result'),
+    period: 'period' in attempt ? timeOf(attempt, 'period') : invalid('period'),
+    status: numberOf(attempt, 'status'),
+    number: numberOf(attempt, 'number'),
+    host: stringOf(attempt, 'host'),
+    invokedAt: timeOf(attempt, 'invoked_at'),
+    startedAt: timeOf(attempt, 'started_at'),
+    durationMs: numberOf(attempt, 'duration_ms'),
+    error: stringOf(attempt, 'error'),
+  }
 }
 
 function parseObject(text: string): Members {

@@ -3,17 +3,22 @@ import { inspect } from 'node:util'
 
 import { Client } from './client.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
-import { Job, type JobWork } from './job.js'
+import { Job, type Runtime } from './job.js'
+import type { JobWork } from './job-call.js'
+import { followCommands } from './job-commands.js'
 import { Plan } from './job-plan.js'
+import { Slots } from './job-slots.js'
 import { warnAboutLimits } from './limits.js'
 import { CLOSED_MESSAGE } from './monitor.js'
 import { type Config, createLog, type ElectionOptions, pathOf, resolveOptions } from './options.js'
 import { Schedule } from './schedule.js'
 import { WORST_PRIORITY } from './session.js'
-import { onAbort, sleep } from './timing.js'
+import { onAbort, sleep, startStopwatch, type Stopwatch } from './timing.js'
 import { checkLimit } from './watchdog.js'
 
 const CLOSE_TIMEOUT_MS = 30 * 60_000
+const SLOW_CLOSE_MS = 5000
+const MIN_RECHECK_INTERVAL_MS = 60_000
 const MAX_SLEEP_MS = 10_000 // the wall clock can be set at any time
 const ELECTION_ONLY = [
   'graceMs',
@@ -29,6 +34,10 @@ export interface JobsOptions extends Omit<ElectionOptions, (typeof ELECTION_ONLY
   name?: string
   /** Called and awaited after each call of a job. Its errors are only logged. */
   afterRun?: () => unknown
+  /** The most runs in progress at a time. A job that waits holds no lease. Default: no limit. */
+  maxRuns?: number
+  /** Stores the first line of an error's message in the job's record, and not only its type. */
+  errorMessages?: boolean
 }
 
 export interface JobOptions {
@@ -66,7 +75,11 @@ export class Jobs {
   readonly #closed = new AbortController()
   readonly #canceled = new AbortController()
   readonly #finished = new AbortController()
+  readonly #runtime: Runtime
   #started = false
+  #changed = new AbortController() // wakes the timer, which then replaces it
+  #missedCommands = false
+  #rechecked?: Stopwatch // since a reconnection caused a check of all jobs
 
   /**
    * Validates the options without contacting an agent.
@@ -74,10 +87,21 @@ export class Jobs {
    * @throws ConfigError if an option is invalid.
    */
   constructor(options: JobsOptions = {}) {
-    const { afterRun, ...rest } = (this.#options = { ...options })
+    const { afterRun, maxRuns, errorMessages = false, ...rest } = (this.#options = { ...options })
     const other = ELECTION_ONLY.find((option) => option in options)
     if (other) throw new ConfigError(`${other}: does not apply to jobs`)
     if (afterRun !== undefined) checkFunction('afterRun', afterRun)
+    if (maxRuns !== undefined) checkCount('maxRuns', maxRuns)
+    if (typeof errorMessages !== 'boolean') {
+      throw new ConfigError(`errorMessages: must be a boolean, got ${inspect(errorMessages)}`)
+    }
+    this.#runtime = {
+      closed: this.#closed.signal,
+      canceled: this.#canceled.signal,
+      slots: new Slots(maxRuns ?? Infinity),
+      errorMessages,
+      onOutage: () => this.#disrupted(),
+    }
     this.#config = {
       ...resolveOptions('jobs', { ...rest, priority: WORST_PRIORITY }),
       mayBlock: true,
@@ -107,9 +131,7 @@ export class Jobs {
     const config = { ...this.#config, path, log: createLog(`${kind}/${name}`, logger) }
     if (this.#jobs.has(name)) throw new ConfigError(`name: job "${name}" has already been added`)
     checkFunction('work', work)
-    if (!Number.isInteger(attempts) || attempts < 1) {
-      throw new ConfigError(`attempts: must be an integer of at least 1, got ${inspect(attempts)}`)
-    }
+    checkCount('attempts', attempts)
     if (timeoutMs !== undefined) checkLimit('timeoutMs', timeoutMs)
     let plan
     try {
@@ -119,9 +141,9 @@ export class Jobs {
       throw new ConfigError(`invalid schedule for job "${name}": ${messageOf(error)}`)
     }
     warnAboutLimits(config, name)
-    const signals = { closed: this.#closed.signal, canceled: this.#canceled.signal }
+    const task = { work, timeoutMs, afterRun }
     const client = new Client(config, 'lease', this.#client)
-    this.#jobs.set(name, new Job(config, client, plan, { work, timeoutMs, afterRun, ...signals }))
+    this.#jobs.set(name, new Job(config, client, plan, task, this.#runtime))
   }
 
   /**
@@ -180,10 +202,16 @@ export class Jobs {
   /** Checks each job when it is due. Resolves once closed, and after the last check. */
   async #serve(): Promise<void> {
     const checks = new Map<Job, Promise<void>>()
-    let changed = new AbortController()
-    onAbort(this.#closed.signal, () => changed.abort())
+    this.#disrupted()
+    if (this.#jobs.size > 0 && !this.#config.local) this.#followCommands()
+    onAbort(this.#closed.signal, () => this.#changed.abort())
     while (!this.#closed.signal.aborted) {
-      changed = new AbortController()
+      this.#changed = new AbortController()
+      if (this.#missedCommands && (this.#rechecked?.() ?? Infinity) >= MIN_RECHECK_INTERVAL_MS) {
+        this.#missedCommands = false
+        this.#rechecked = startStopwatch()
+        this.#markAllStale()
+      }
       let sleepMs = MAX_SLEEP_MS
       for (const job of this.#jobs.values()) {
         if (checks.has(job)) continue
@@ -194,14 +222,48 @@ export class Jobs {
         }
         const check = job.check().finally(() => {
           checks.delete(job)
-          changed.abort()
+          this.#changed.abort()
         })
         checks.set(job, check)
       }
-      await sleep(sleepMs, changed.signal)
+      await sleep(sleepMs, this.#changed.signal)
     }
+    void this.#reportSlowClose()
     await Promise.all(checks.values())
     for (const job of this.#jobs.values()) job.client.close()
+  }
+
+  #disrupted(): void {
+    const now = Date.now()
+    for (const job of this.#jobs.values()) job.plan.disrupted(now)
+  }
+
+  #followCommands(): void {
+    const config = { ...this.#config, path: `/elections/${encodeURIComponent(this.#config.kind)}` }
+    let snapshots = 0
+    void followCommands(new Client(config, 'lookup', this.#client), this.#closed.signal, {
+      onCommand: (name) => {
+        const job = this.#jobs.get(name)
+        if (job) job.isStale = true
+        this.#changed.abort()
+      },
+      onSnapshot: () => {
+        if (snapshots++ > 0) this.#missedCommands = true
+        else this.#markAllStale() // does not count as a reconnection
+        this.#changed.abort()
+      },
+    })
+  }
+
+  #markAllStale(): void {
+    for (const job of this.#jobs.values()) job.isStale = true
+  }
+
+  async #reportSlowClose(): Promise<void> {
+    await sleep(SLOW_CLOSE_MS, this.#finished.signal)
+    const running = [...this.#jobs].filter(([, job]) => job.run).map(([name]) => name)
+    if (running.length === 0 || this.#canceled.signal.aborted) return
+    this.#config.log('warn', 'close is waiting for jobs', { jobs: running.sort().join(', ') })
   }
 
   async #waitForRuns(timeoutMs: number): Promise<void> {
@@ -213,6 +275,11 @@ export class Jobs {
     log('warn', 'close timed out; the lease is held until the work returns or the process exits')
     this.#finished.abort()
   }
+}
+
+function checkCount(option: string, value: number): void {
+  if (Number.isInteger(value) && value >= 1) return
+  throw new ConfigError(`${option}: must be an integer of at least 1, got ${inspect(value)}`)
 }
 
 function checkFunction(option: string, value: unknown): void {

@@ -73,8 +73,16 @@ export class Lease {
   /** Aborted with a {@link LeaseCanceledError} when the work must stop. */
   readonly signal: AbortSignal = this.#controller.signal
 
+  /** The scheduled time of the job's last success. Undefined before that, and outside a job. */
+  readonly lastSuccess?: Date
+
   /** @param fencingToken A number that is greater than the token of every earlier leader. */
-  constructor(readonly fencingToken: number) {}
+  constructor(
+    readonly fencingToken: number,
+    options?: { lastSuccess?: Date },
+  ) {
+    this.lastSuccess = options?.lastSuccess
+  }
 
   /** Whether the work may continue. Unlike `signal`, correct while the event loop is blocked. */
   readonly isValid = (): boolean => {
@@ -150,9 +158,9 @@ export class Lease {
   }
 
   /** @internal */
-  withBackup(backup: Backup | undefined): this {
+  withBackup(backup: Backup): this {
     this.#backup = backup
-    backup?.renewed?.(this.#sent, this.#validityMs)
+    backup.renewed?.(this.#sent, this.#validityMs)
     return this
   }
 

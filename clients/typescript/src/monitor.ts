@@ -13,6 +13,7 @@ export class Monitor {
   lastContact?: Date
   lastError?: Error
   lastErrorTime?: Date
+  onRequestFailed?: (error: unknown) => void
   readonly work: WorkFailures
   /** The overridden options that were logged. */
   readonly overridden: Set<string>
@@ -42,6 +43,7 @@ export class Monitor {
   /** Logs each cause once a minute. */
   requestFailed(error: unknown): void {
     this.record(error)
+    this.onRequestFailed?.(error)
     for (const [cause, age] of this.#logged) if (age() >= REPEAT_MS) this.#logged.delete(cause)
     const message = messageOf(error)
     const cause = message.replace(/retry in \d+ m?s/, '') // a countdown is not a new cause

@@ -96,18 +96,14 @@ class Thread {
   }
 }
 
-/**
- * Starts the renewals of one lease. The caller may block immediately afterward.
- *
- * @param body The request that renews the lease.
- */
-export function startBackup(config: Config, client: Client, body: object): Backup | undefined {
+/** Starts the renewals of one lease. The caller may block immediately afterward. */
+export function startBackup(config: Config, client: Client, bodies: Renewal['bodies']): Backup {
   if (config.local) return { remaining: () => config.termMs } // such a lease never expires
   try {
     const slots = share(Object.keys(SLOTS).length)
     const { bearer, index } = client
     current ??= new Thread(config)
-    const stop = current.keep(config, { path: config.path, body, bearer, index, slots })
+    const stop = current.keep(config, { path: config.path, bodies, bearer, index, slots })
     return {
       stop,
       remaining: () =>
@@ -125,6 +121,6 @@ export function startBackup(config: Config, client: Client, body: object): Backu
     }
   } catch (error) {
     warn(config, error)
-    return undefined
+    return { remaining: () => 0 }
   }
 }

@@ -34,7 +34,8 @@ export interface Settings {
 
 export interface Renewal {
   path: string
-  body: object
+  /** The requests that renew the lease, and that replace it once it has ended. */
+  bodies: { renewal: object; campaign: object }
   bearer: string
   /** The endpoint that works. */
   index: number
@@ -54,6 +55,7 @@ const { uptime } = require('node:os')
 
 const { EXPIRES, EXPIRES_BOOT, RENEWED, TIMEOUT, LOST } = ${JSON.stringify(SLOTS)}
 const LATE = 0.4 // of a term; the main thread renews after a third
+const BLOCKED_MS = 500
 const MAX_RETRY_MS = 800
 const MAX_SOCKETS = 16
 const MAX_RESPONSE_LENGTH = 64 * 1024
@@ -145,6 +147,9 @@ function parse(text) {
   }
 }
 
+// A status without a code may come from a proxy, and implies nothing about the lease.
+const hasEnded = (reply) => ['HELD', 'NOT_FOUND'].includes(reply.code)
+
 class Keeper {
   requests = new Set()
 
@@ -173,15 +178,44 @@ class Keeper {
   step() {
     const { heartbeat, maxBlockedMs } = workerData
     if (now() >= (load(this.slots, TIMEOUT) || load(heartbeat, 0) + maxBlockedMs)) return
-    if (now() - load(this.slots, RENEWED) >= LATE * this.termMs && this.isHeld()) this.renew()
+    if (!this.isHeld()) {
+      if (now() - load(heartbeat, 0) >= BLOCKED_MS) this.reclaim()
+    } else if (this.isLate(load(this.slots, RENEWED))) {
+      this.renew()
+    }
+  }
+
+  isLate(renewed) {
+    return now() - renewed >= LATE * this.termMs
+  }
+
+  // Holds a new lease after an outage. The main thread recovers it by sending the same campaign.
+  reclaim() {
+    const { renewal, campaign } = this.bodies
+    const { grant } = this
+    const sent = now()
+    if (!grant) {
+      this.send('POST', campaign, (status, reply) => {
+        if (status !== 200 || reply.elected !== true) return false
+        this.grant = { token: Number(reply.token), renewed: -Infinity }
+        return true
+      })
+    } else if (this.isLate(grant.renewed)) {
+      const body = { ...renewal, leader: campaign.candidate, token: grant.token }
+      this.send('PATCH', body, (status, reply) => {
+        if (hasEnded(reply)) this.grant = undefined
+        if (status !== 200 || !(reply.expires_in > 0)) return false
+        grant.renewed = sent
+        return true
+      })
+    }
   }
 
   renew() {
     const { slots } = this
     const [sent, sentBoot] = [now(), bootTime()]
-    this.send('PATCH', this.body, (status, reply) => {
-      // A status without a code may come from a proxy, and implies nothing about the lease.
-      if (['HELD', 'NOT_FOUND'].includes(reply.code)) store(slots, LOST, 1)
+    this.send('PATCH', this.bodies.renewal, (status, reply) => {
+      if (hasEnded(reply)) store(slots, LOST, 1)
       const validityMs = Math.min(Number(reply.expires_in), this.termMs)
       if (status !== 200 || !(validityMs > 0) || !this.isHeld()) return false
       store(slots, EXPIRES, sent + validityMs)

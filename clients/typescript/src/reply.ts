@@ -16,7 +16,7 @@ export interface Reply {
   options: Record<(typeof OPTIONS)[number], number>
 }
 
-function parseObject(text: string): Record<string, unknown> | undefined {
+export function parseObject(text: string): Record<string, unknown> | undefined {
   try {
     return { ...(JSON.parse(text) as object) }
   } catch {

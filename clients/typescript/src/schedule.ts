@@ -6,7 +6,10 @@ import { ConfigError } from './errors.js'
 const MAX_BYTES = 200
 const DAY = 86_400
 const HORIZON = 41 * 366 * DAY // February 29 can take 40 years to fall on a given day of the week
-const UNITS: Record<string, number> = { s: 1, m: 60, h: 3600 }
+const EXTRA_FIELDS_HINT =
+  '; remove the seconds field (first in Spring and Quartz) and the year field (sixth in' +
+  ' EventBridge, seventh in Quartz), and write days of the week as names, because 1 is Sunday in' +
+  ' Quartz and EventBridge'
 const UTC_NAMES = ['UTC', 'GMT', 'Etc/UTC', 'Etc/GMT']
 // ICU also accepts names that electctl does not know. Its BST is Bangladesh, and its AST is Alaska.
 const NONSTANDARD_ZONE = /^(?!CET|EET|EST|GMT|HST|MET|MST|PRC|ROC|ROK|UCT|UTC|WET)[A-Z]{3}$|^[+-]/i
@@ -100,10 +103,11 @@ function neverMatches(): never {
 
 /** The multiples of an interval since 1970. */
 function every(text: string): Times {
-  const match = /^(\d+)([smh])$/.exec(text)
-  const interval = match ? Number(match[1]) * UNITS[match[2]] : 0
+  const match = /^(?:(\d+)h)?(?:(\d+)m)?(?:(\d+)s)?$/.exec(text)
+  const [, hours = 0, minutes = 0, seconds = 0] = match ?? []
+  const interval = Number(hours) * 3600 + Number(minutes) * 60 + Number(seconds)
   if (interval === 0 || interval > 366 * DAY) {
-    const expected = 'an integer with the unit s, m or h, from 1s to 8784h'
+    const expected = 'integers with the units h, m and s, such as 90s or 1h30m, from 1s to 8784h'
     throw new ConfigError(`@every: expected ${expected}, got "${text}"`)
   }
   return { first: (start) => floorTo(start - 1, interval) + interval }
@@ -125,7 +129,7 @@ class Cron implements Times {
   ) {
     if (words.length !== FIELDS.length) {
       const fields = FIELDS.map((field) => field.name).join(', ')
-      const hint = words.length === 6 ? '; remove the seconds field of Spring and Quartz' : ''
+      const hint = [6, 7].includes(words.length) ? EXTRA_FIELDS_HINT : ''
       throw new ConfigError(`expected 5 fields (${fields}), got ${words.length}${hint}`)
     }
     const texts = words.map((word) => (word === '?' ? '*' : word))

@@ -20,10 +20,13 @@ import {
 
 const MAX_WAIT_MS = 20_000 // below the idle timeout of common proxies
 const MAX_MARGIN_MS = 5000
+const RECLAIM_MARGIN_MS = 3000 // less than the time for which others let a job's runner go first
 const MAX_WAITED_MS = 3_600_000
 const MIN_STARTUP_ATTEMPTS = 3
 export const WORST_PRIORITY = 1_000_000 // takes a vacant election, but preempts nobody
 const NO_LEASE = Number.MAX_SAFE_INTEGER // a fencing token that no lease has
+
+const newCampaignId = () => randomInt(1, 2 ** 48)
 
 /** The protocol between one candidate and the agents: campaign, renew and resign, with retries. */
 export class Session {
@@ -39,6 +42,7 @@ export class Session {
   readonly decided = new AbortController()
   #name = ''
   #campaignId = 0
+  #reserved?: { candidate: string; campaign_id: number }
   #past = 0
   #failures = 0
   #pauseMs = 0 // before the next campaign
@@ -77,17 +81,37 @@ export class Session {
   async campaignOnce(): Promise<Lease | undefined> {
     if (this.stop.aborted) return undefined
     this.#beginCampaign()
-    const wait = this.config.exactName ? 1 : 0 // "exclusive" requires a wait
     try {
-      const reply = await this.#sendCampaign(wait, MAX_MARGIN_MS, 0)
-      this.#succeeded()
-      if (reply.elected) return this.#newLease(reply.token)
-      if (!reply.leader) this.client.skip(this.client.index) // the agent may be in standby
-      return undefined
+      return await this.#tryCampaign(MAX_MARGIN_MS, this.stop)
     } catch (error) {
       if (error instanceof UnavailableError) await this.#withdraw() // it may have won
       throw error
     }
+  }
+
+  /**
+   * Returns the request that `campaignAgain` will send once this lease is retired. If another
+   * thread sends it first, `campaignAgain` recovers that grant.
+   */
+  reserveCampaign(lease: Lease): object {
+    this.#reserved = { candidate: this.#newName(), campaign_id: newCampaignId() }
+    return { ...this.#campaignOf(this.#leastWait, 0), ...this.#reserved, past: lease.fencingToken }
+  }
+
+  /** Continues as a new candidate, and returns the request that resigns the old one's lease. */
+  retire(lease: Lease): object {
+    lease.revoke('expiring')
+    const leader = this.#name
+    this.#past = lease.fencingToken
+    this.#name = this.#reserved?.candidate ?? this.#newName()
+    this.#campaignId = this.#reserved?.campaign_id ?? newCampaignId()
+    this.#reserved = undefined
+    return { leader, token: lease.fencingToken }
+  }
+
+  /** Like `campaignOnce`, after `retire`. It never withdraws, and also works once stopped. */
+  campaignAgain(): Promise<Lease | undefined> {
+    return this.#tryCampaign(RECLAIM_MARGIN_MS)
   }
 
   /** Renews until `done` is aborted or the lease has ended. */
@@ -161,12 +185,29 @@ export class Session {
     return undefined
   }
 
+  get #leastWait(): number {
+    return this.config.exactName ? 1 : 0 // "exclusive" requires a wait
+  }
+
+  async #tryCampaign(timeoutMs: number, signal?: AbortSignal): Promise<Lease | undefined> {
+    const body = this.#campaignOf(this.#leastWait, 0)
+    const reply = await this.client.call({ method: 'POST', body, timeoutMs, signal })
+    this.#succeeded()
+    if (reply.elected) return this.#newLease(reply.token)
+    if (!reply.leader) this.client.skip(this.client.index) // the agent may be in standby
+    return undefined
+  }
+
   #beginCampaign(): void {
-    const { name, exactName } = this.config
     // The agent treats requests with the same name as one candidate. The name lasts until a
     // resignation, so a campaign recovers a grant whose response was lost.
-    this.#name ||= exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
-    this.#campaignId = randomInt(1, 2 ** 48)
+    this.#name ||= this.#newName()
+    this.#campaignId = newCampaignId()
+  }
+
+  #newName(): string {
+    const { name, exactName } = this.config
+    return exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
   }
 
   #newLease(token: number): Lease {
@@ -196,30 +237,30 @@ export class Session {
     const marginMs = this.accepted ? clamp(termMs / 6, 2000, MAX_MARGIN_MS) : MAX_MARGIN_MS
     const { index } = this.client
     const elapsed = startStopwatch()
-    const reply = await this.#sendCampaign(wait, marginMs, waitedMs)
+    const reply = await this.client.call({
+      method: 'POST',
+      body: this.#campaignOf(wait, waitedMs),
+      timeoutMs: wait + marginMs,
+      signal: this.stop,
+    })
     if (reply.elected || elapsed() >= wait / 2) return reply
     this.client.skip(index)
     throw new UnavailableError('campaign returned early; the agent may be in standby')
   }
 
-  #sendCampaign(wait: number, marginMs: number, waitedMs: number): Promise<Reply> {
+  #campaignOf(wait: number, waitedMs: number): object {
     const { campaignFields, exactName, termMs, priority } = this.config
-    return this.client.call({
-      method: 'POST',
-      body: {
-        ...campaignFields,
-        candidate: this.#name,
-        term: termMs,
-        campaign_id: this.#campaignId,
-        priority: this.monitor.work.yields() ? WORST_PRIORITY : priority,
-        exclusive: Boolean(exactName),
-        past: this.#past,
-        wait,
-        waited: Math.round(Math.min(waitedMs, MAX_WAITED_MS)),
-      },
-      timeoutMs: wait + marginMs,
-      signal: this.stop,
-    })
+    return {
+      ...campaignFields,
+      candidate: this.#name,
+      term: termMs,
+      campaign_id: this.#campaignId,
+      priority: this.monitor.work.yields() ? WORST_PRIORITY : priority,
+      exclusive: Boolean(exactName),
+      past: this.#past,
+      wait,
+      waited: Math.round(Math.min(waitedMs, MAX_WAITED_MS)),
+    }
   }
 
   /** Ends the campaign, which a proxy may keep open, and releases a lease that it has won. */
@@ -232,12 +273,12 @@ export class Session {
   }
 
   /** Renews once: a grant has no usable deadline, because it may have been delayed. */
-  async confirm(lease: Lease): Promise<boolean> {
+  async confirm(lease: Lease, stop = this.stop): Promise<boolean> {
     try {
-      await this.#renew(lease, this.stop)
-      return lease.isValid() && !this.stop.aborted
+      await this.#renew(lease, stop)
+      return lease.isValid() && !stop.aborted
     } catch (error) {
-      if (!this.stop.aborted) this.#failed(error)
+      if (!stop.aborted) this.#failed(error)
       return false
     }
   }

@@ -6,6 +6,7 @@ const TICK_MS = 250
 export const MIN_BACKOFF_MS = 100
 /** A lease must not expire in a backoff after the store has recovered. */
 export const MAX_RENEWAL_BACKOFF_MS = 800
+const TIMEOUT_STEPS = 20
 const MAX_TIMER_MS = 2 ** 31 - 1 // a longer timer would fire immediately
 
 /** Returns the milliseconds that have elapsed since it was started. */
@@ -42,6 +43,29 @@ export function onAbort(signal: AbortSignal | undefined, listener: () => void): 
 /** Resolves to true after the delay, or to false as soon as the signal is aborted. */
 export function sleep(ms: number, signal?: AbortSignal, { ref = true } = {}): Promise<boolean> {
   return timers.setTimeout(clamp(ms, 0, MAX_TIMER_MS), true, { signal, ref }).catch(() => false)
+}
+
+/** Resolves to whether the promise has settled before a stepped timeout. */
+export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<boolean> {
+  return new Promise((resolve) => {
+    const timer = setSteppedTimeout(() => resolve(false), ms)
+    const settled = () => {
+      clearInterval(timer)
+      resolve(true)
+    }
+    promise.then(settled, settled)
+  })
+}
+
+/** Like setTimeout, but a blocked event loop uses up only one step, however long it lasts. */
+export function setSteppedTimeout(callback: () => void, ms: number): NodeJS.Timeout {
+  let steps = TIMEOUT_STEPS
+  const timer = setInterval(() => {
+    if (--steps > 0) return
+    clearInterval(timer)
+    callback()
+  }, Math.ceil(ms / steps))
+  return timer
 }
 
 const sleepers = new Set<(now: Reading) => void>()

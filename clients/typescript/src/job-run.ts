@@ -1,0 +1,151 @@
+// One run of a job: holds a lease while the function runs, and then stores the result.
+import { ConfigError, ElectionError, messageOf } from './errors.js'
+import { call, describeError, type Ending, type Task } from './job-call.js'
+import type { Outcome, Plan, Running } from './job-plan.js'
+import { formatTime, type JobRecord, RecordError } from './job-record.js'
+import type { JobSession } from './job-session.js'
+import type { Lease } from './lease.js'
+import type { Monitor } from './monitor.js'
+import type { Config } from './options.js'
+import {
+  between,
+  MAX_RENEWAL_BACKOFF_MS,
+  onAbort,
+  settlesWithin,
+  sleep,
+  startStopwatch,
+  type Stopwatch,
+} from './timing.js'
+
+const retryDelayMs = (sinceLastTry: Stopwatch) =>
+  between(MAX_RENEWAL_BACKOFF_MS / 2, MAX_RENEWAL_BACKOFF_MS) - sinceLastTry()
+
+/** The parts of its job that a run needs. */
+interface Owner {
+  config: Config
+  plan: Plan
+  task: Task
+  session: JobSession
+  monitor: Monitor
+  runtime: { closed: AbortSignal; errorMessages: boolean }
+  failed(error: unknown): void
+}
+
+export class Run {
+  /** Resolves once `afterRun` has settled, which can be later than `perform`. */
+  cleanup?: Promise<void>
+  readonly #elapsed = startStopwatch()
+
+  constructor(
+    private readonly job: Owner,
+    private readonly record: Running,
+    private readonly lease: Lease,
+  ) {}
+
+  /** Resolves to the record with the result, if it was stored. */
+  async perform(): Promise<JobRecord | undefined> {
+    const { config, task, session, monitor, runtime } = this.job
+    const { attempt, success } = this.record
+    const { timeoutMs } = task
+    const returned = new AbortController()
+    const holding = this.#holdUntil(returned.signal)
+    if (timeoutMs) session.limitProtection(() => timeoutMs - this.#elapsed())
+    const lastSuccess = success && new Date(success.invokedAt)
+    const ending = await call(task, this.lease, new Date(attempt.period), lastSuccess)
+    session.limitProtection(undefined)
+    returned.abort()
+    const error = describeError(ending, runtime.errorMessages)
+    const outcome = { result: ending.result, durationMs: Math.floor(this.#elapsed()), error }
+    const endedAt = Date.now()
+    await holding
+    const cleanUp = () => (this.cleanup ??= this.#cleanUp(ending))
+    const stored = await this.#storeResult(outcome, endedAt, cleanUp)
+    if (!(await settlesWithin(cleanUp(), config.termMs))) {
+      const message = 'after_run has not returned within one term; leaving the job to others'
+      monitor.record(new ElectionError(message))
+      config.log('error', message)
+    }
+    return stored
+  }
+
+  /** Keeps other processes from starting the job until the function has returned. */
+  async #holdUntil(returned: AbortSignal): Promise<void> {
+    const { lease, job } = this
+    // Nothing needs attention while the first lease is valid.
+    await new Promise<void>((resolve) => {
+      for (const signal of [returned, lease.signal]) onAbort(signal, () => resolve())
+    })
+    for (let timeoutStored = false; !returned.aborted; ) {
+      const began = startStopwatch()
+      try {
+        const isHeld = job.session.isHeld() || (await job.session.reclaim())
+        if (isHeld && lease.timedOut() && !timeoutStored) {
+          // The watchdog may end the process before the function returns.
+          const durationMs = Math.floor(this.#elapsed())
+          await this.#store({ result: 'timeout', durationMs }, Date.now())
+          timeoutStored = true
+        }
+      } catch (error) {
+        job.failed(error)
+      }
+      // Canceled work may never settle, and must not keep the process alive.
+      await sleep(retryDelayMs(began), returned, { ref: false })
+    }
+  }
+
+  /** Retries through an outage of any length, or for one term after `close`. */
+  async #storeResult(outcome: Outcome, endedAt: number, cleanUp: () => unknown) {
+    const { config, session, monitor, runtime } = this.job
+    let failure: unknown
+    for (let closing: Stopwatch | undefined; !closing || closing() < config.termMs; ) {
+      const began = startStopwatch()
+      if (runtime.closed.aborted) closing ??= began
+      try {
+        const isHeld = session.isHeld() || (await session.reclaim())
+        if (isHeld) return await this.#store(outcome, endedAt)
+        failure = new ElectionError('the lease has ended, and could not be taken back')
+      } catch (error) {
+        failure = error
+        if (error instanceof ConfigError || error instanceof RecordError) break
+        monitor.requestFailed(error)
+      }
+      cleanUp() // the application's connections must not wait for the store
+      await sleep(retryDelayMs(began))
+    }
+    monitor.record(failure)
+    const message = 'cannot record the result of the job; the run may be repeated'
+    config.log('error', message, { result: outcome.result, error: messageOf(failure) })
+    return undefined
+  }
+
+  async #store(outcome: Outcome, endedAt: number): Promise<JobRecord | undefined> {
+    const { plan, session } = this.job
+    // No other process can have written while the run's own lease lasts.
+    const stored = this.lease.remaining() > 0 ? this.record : await session.readRecord()
+    const record = plan.finish(this.record, stored, outcome, session.candidate, endedAt)
+    if (record) await session.writeRecord(record)
+    return record
+  }
+
+  async #cleanUp(ending: Ending): Promise<void> {
+    const { config, task } = this.job
+    try {
+      if (ending.result !== 'succeeded') this.#reportFailure(ending)
+      await task.afterRun?.()
+    } catch (error) {
+      config.log('error', 'after_run failed', { error: messageOf(error) }, error)
+    }
+  }
+
+  #reportFailure({ result, thrown }: Ending): void {
+    const { config, plan, monitor } = this.job
+    const { period, number } = this.record.attempt
+    const { error } = thrown ?? {
+      error: new ElectionError('the run was canceled before it completed'),
+    }
+    monitor.record(error)
+    const outlook = number < plan.attempts ? 'it will be retried' : 'no attempts left'
+    const fields = { result, scheduled_at: formatTime(period), attempt: number }
+    config.log('error', `job failed; ${outlook}`, { ...fields, error: messageOf(error) }, error)
+  }
+}

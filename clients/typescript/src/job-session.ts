@@ -1,0 +1,140 @@
+// The requests for one job's lease and record.
+import { checkpointOf } from './checkpoint.js'
+import type { Client } from './client.js'
+import { NotLeaderError } from './errors.js'
+import { formatRecord, type JobRecord, parseRecord } from './job-record.js'
+import { type Backup, type Lease, LeaseCanceledError } from './lease.js'
+import type { Monitor } from './monitor.js'
+import type { Config } from './options.js'
+import { startBackup } from './renewal-thread.js'
+import { Session } from './session.js'
+
+const NEVER = new AbortController().signal
+
+/** Holds at most one lease at a time, and renews it in the background. */
+export class JobSession {
+  readonly #session: Session
+  #held?: { lease: Lease; done: AbortController; renewals?: Promise<void> }
+  #expired?: object // resigns a lease that the store may still have
+  #backup?: Backup
+  #untilTimeout?: () => number
+
+  constructor(
+    private readonly config: Config,
+    private readonly client: Client,
+    private readonly monitor: Monitor,
+    private readonly closed: AbortSignal,
+  ) {
+    this.#session = new Session(config, client, monitor, closed)
+    // The successor would have to repeat the run. Renewals still carry a priority, without which a
+    // private agent rejects them once its launcher has exited.
+    this.#session.preemptible = false
+  }
+
+  get candidate(): string {
+    return this.#session.name
+  }
+
+  /** The latest grant, until it is released. */
+  get lease(): Lease | undefined {
+    return this.#held?.lease
+  }
+
+  /** Whether a lease is still held, even if it is canceled. */
+  isHeld(): boolean {
+    return (this.lease?.remaining() ?? 0) > 0
+  }
+
+  /** Campaigns once. Call `release` afterward, whatever the result. */
+  async acquire(): Promise<Lease | undefined> {
+    const lease = await this.#session.campaignOnce()
+    return lease && (await this.#hold(lease, this.closed)) ? lease : undefined
+  }
+
+  /** Keeps the job from other processes until `release`, even while the event loop is blocked. */
+  protect(lease: Lease): void {
+    const previous = this.#backup
+    this.#backup = startBackup(this.config, this.client, {
+      renewal: this.#session.renewalOf(lease),
+      campaign: this.#session.reserveCampaign(lease),
+    })
+    lease.withBackup(this.#backup)
+    this.limitProtection(this.#untilTimeout)
+    previous?.stop?.()
+  }
+
+  /** @param untilTimeout Returns the milliseconds until the job's timeout, if one applies. */
+  limitProtection(untilTimeout: (() => number) | undefined): void {
+    this.#untilTimeout = untilTimeout
+    this.#backup?.setTimeout?.(untilTimeout?.())
+  }
+
+  /**
+   * Replaces a lease that has ended, and resolves to whether that succeeded. The old lease is
+   * resigned only after a lost campaign, so that a failing resignation cannot delay the campaigns.
+   */
+  async reclaim(): Promise<boolean> {
+    const old = await this.#stopRenewing()
+    if (old) this.#expired = this.#session.retire(old)
+    let lease = await this.#session.campaignAgain()
+    if (!lease && this.#expired) {
+      const timeoutMs = this.config.resignTimeoutMs
+      try {
+        await this.client.call({ method: 'DELETE', body: this.#expired, timeoutMs })
+      } catch (error) {
+        if (!(error instanceof NotLeaderError)) throw error
+      }
+      this.#expired = undefined
+      lease = await this.#session.campaignAgain()
+    }
+    if (!lease || !(await this.#hold(lease, NEVER))) return false
+    this.protect(lease)
+    return true
+  }
+
+  async release(): Promise<void> {
+    const lease = await this.#stopRenewing()
+    this.#backup?.stop?.()
+    this.#backup = undefined
+    if (lease) await this.#session.resign(lease, 0)
+  }
+
+  /** Needs no lease. Retries for as long as `remaining` returns more than 0. */
+  async readRecord(remaining = () => 0): Promise<JobRecord | undefined> {
+    const text = await this.#checkpoint(0, remaining).read()
+    this.monitor.lastContact = new Date()
+    return text === undefined ? undefined : parseRecord(text)
+  }
+
+  /** Needs the lease, which may be canceled. Retries as `readRecord` does. */
+  async writeRecord(record: JobRecord, remaining = () => 0): Promise<void> {
+    const { lease } = this
+    const checkpoint = lease && this.#checkpoint(lease.fencingToken, remaining)
+    if (await checkpoint?.write(formatRecord(record))) return
+    lease?.revoke('lost')
+    throw new LeaseCanceledError('lost')
+  }
+
+  #checkpoint(fencingToken: number, remaining: () => number) {
+    const config = { ...this.config, graceMs: 0 }
+    return checkpointOf(config, this.client, this.candidate, { fencingToken, remaining })
+  }
+
+  async #hold(lease: Lease, stop: AbortSignal): Promise<boolean> {
+    const done = new AbortController()
+    this.#held = { lease, done }
+    this.#expired = undefined
+    const confirmed = await this.#session.confirm(lease, stop)
+    if (confirmed) this.#held.renewals = this.#session.keepRenewing(lease, done.signal)
+    else lease.revoke('closed')
+    return confirmed
+  }
+
+  async #stopRenewing(): Promise<Lease | undefined> {
+    const held = this.#held
+    this.#held = undefined
+    held?.done.abort()
+    await held?.renewals
+    return held?.lease
+  }
+}
