@@ -1,102 +1,140 @@
-"""The parts of Jobs and the watchdog that the shared tests cannot reach through their protocol."""
+"""Jobs that block the event loop of Node.js. clients/typescript/test has the tests that need no agent."""
+import contextlib
+import json
+import pathlib
+import shutil
+import signal
+import socket
+import subprocess
+
 import pytest
 
+from fault_proxy import forward, unavailable
 from harness import sdk
+from harness.agent import free_port
+from harness.program import BUILD, Program
+from job_programs import last_attempt
 
-PRELUDE = """
-import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { Election, Jobs, Lease } from 'election-agent-client'
-const lines = [], log = (line) => lines.push(line), logger = { info() {}, warn: log, error: log }
-"""
+pytestmark = pytest.mark.timed
 
-
-def run(script):
-    """The process must exit by itself."""
-    sdk.execute("node", "--input-type=module", "-e", PRELUDE + script, cwd=sdk.library("typescript"), ELECTION_ENDPOINTS="local://")
+SOURCE = pathlib.Path(__file__).parent / "jobs/blocking.mjs"
+TERM = 6
 
 
-def test_invalid_arguments_name_their_cause():
-    run("""
-        const rejects = (call, message) => assert.rejects(async () => call(), { name: 'ConfigError', message })
-        await rejects(() => new Jobs({ priority: 0 }), /priority: does not apply to jobs/)
-        await rejects(() => new Jobs({ afterRun: 1 }), /afterRun: must be a function/)
-        await rejects(() => new Jobs().add('', '@daily', log), /name: must be a string/)
-        await rejects(() => new Jobs().add('a', '@daily'), /work: must be a function/)
-        await rejects(() => new Jobs().add('a', undefined, log), /invalid schedule for job "a": must be a string/)
-        await rejects(() => new Jobs().add('a', '@daily', log, { timezone: 'UTC' }), /unknown option "timezone"/)
-        await rejects(() => new Jobs().close({ timeoutMs: NaN }), /timeoutMs: must be 0 or more/)
-        await rejects(() => new Lease(1).watchdog('60', assert.fail), /watchdog: must be a positive number/)
-    """)
+@pytest.fixture
+def start(bare_rig):
+    """Starts blocking.mjs, and waits until its event loop is blocked."""
+    def launch(endpoints=None, command=None, env=None, **options):
+        words = [*(command or sdk.program("typescript", SOURCE)), json.dumps({"termMs": TERM * 1000, **options}, default=str)]
+        variables = sdk.environment(ELECTION_ENDPOINTS=endpoints or bare_rig.agent.url, **env or {})
+        program = Program().run(*words, cwd=bare_rig.directory, env=variables, stdin=subprocess.PIPE, start_new_session=True)
+        bare_rig.programs.append(program)
+        program.wait_for(lambda: "blocked" in program.log, "the job to block", 60)
+        return program
+    return launch
 
 
-def test_zones_that_only_icu_knows_are_rejected():
-    """For ICU, BST is Bangladesh and AST is Alaska. electctl and the other libraries reject these names."""
-    run("""
-        const add = (zone) => new Jobs().add('a', '@daily', log, { zone })
-        for (const zone of ['BST', 'bst', 'AST', 'IST', 'PST', '+02:00']) assert.throws(() => add(zone), /unknown time zone/, zone)
-        for (const zone of ['CET', 'EST', 'GB', 'Japan', 'Etc/GMT+2', 'EST5EDT']) add(zone)
-    """)
+def finish(program, *commands):
+    """Ends the blocking job after these commands, and returns the report. The process must exit by itself."""
+    program.write_line("\n".join([*commands, "return"]))
+    assert program.ended(60) == 0, program.output
+    return json.loads(next(line for line in program.log if line.startswith('{"valid"')))
 
 
-def test_the_countdown_of_a_hold_off_is_logged_once():
-    run("""
-        const { Monitor } = await import('./node_modules/election-agent-client/dist/monitor.js')
-        for (const unit of ['ms', 's']) {  // PostgreSQL and Redis
-            const monitor = new Monitor({ log: (level, message, { error }) => log(error) })
-            for (const left of [10, 9]) monitor.requestFailed(new Error(`hold-off; retry in ${left} ${unit}`))
-        }
-        assert.deepEqual(lines, ['hold-off; retry in 10 ms', 'hold-off; retry in 10 s'])
-    """)
+def healthy(runs=1):
+    return {"valid": True, "starts": runs, "successes": runs, "threads": 1, "messages": []}
 
 
-def test_a_logger_that_rejects_does_not_end_the_process():
-    run("""
-        const reject = async (line) => { log(line); throw new Error('the log server is down') }
-        const jobs = new Jobs({ logger: { info: reject, warn: reject, error: reject }, afterRun: () => jobs.close() })
-        jobs.add('report', '@every 1s', () => assert.fail('out of paper'))
-        await jobs.run()
-        assert.ok(lines.some((line) => line.startsWith('job failed')))
-    """)
+def token(agent):
+    return agent.json("GET", "/election/default/report")[1].get("token")
 
 
-def test_run_fails_if_its_watchdog_fires_although_the_work_returns():
-    run("""
-        let calls = 0
-        const work = ({ watchdog, signal }) => ++calls === 1 && watchdog(1, () => once(signal, 'abort'))
-        await assert.rejects(new Election('work', { logger }).run(work), /watchdog limit of 1 ms/)
-        assert.equal(await new Lease(1).watchdog(Infinity, () => 'result'), 'result')
-    """)
+def test_a_thread_renews_under_exec_without_the_preloaded_modules(start, tmp_path):
+    (tmp_path / "preload.cjs").write_text("require('node:assert').ok(require('node:worker_threads').isMainThread)")
+    node, *rest = sdk.program("typescript", SOURCE)
+    command = [BUILD / "election-agent", "exec", "--store=memory", "--", node, "--require=./preload.cjs", *rest]
+    program = start("local://", command, env={"NODE_OPTIONS": "--require=./preload.cjs"})
+    assert finish(program, "renewal") == healthy()
 
 
-def test_local_keeps_kinds_apart():
-    run("""
-        await new Election('work', { kind: 'a', logger }).run((lease) => lease.writeCheckpoint('of a'))
-        assert.equal(await new Election('work', { kind: 'b', logger }).run((lease) => lease.readCheckpoint()), undefined)
-    """)
+@pytest.mark.thorough
+def test_all_runs_outlast_a_term_with_tls_a_rotated_token_and_failing_endpoints(bare_rig, start, pki, tmp_path):
+    url = bare_rig.secure_agent(pki, AUTH_TOKENS_FILE=bare_rig.tokens_file(old="candidate *"))
+    relay = bare_rig.relay(int(url.rpartition(":")[2]))
+    (tmp_path / "bearer").write_text("old\n")
+    with socket.socket() as refusing:
+        refusing.bind(("127.0.0.1", port := free_port()))
+        endpoints = f"https://localhost:{relay.port},https://127.0.0.1:{port},{url}"
+        program = start(endpoints, others=20, termMs=9000, caFile=pki / "ca.crt", bearerFile="bearer")
+        relay.silent.add(0)
+        (tmp_path / "bearer").write_text("new\n")
+        bare_rig.tokens_file(new="candidate *")
+        bare_rig.servers[-1].signal(signal.SIGHUP)
+        program.write_line("term")
+        program.wait_for(lambda: "term" in program.log, "a term to pass", 60)
+        relay.silent.clear()
+        assert {**finish(program), "messages": []} == healthy(21)
 
 
-def test_a_second_close_shortens_the_timeout_and_ends_run_although_a_job_never_settles():
-    run("""
-        const jobs = new Jobs({ logger, termMs: 1000 }), shutdown = new AbortController()
-        const started = new Promise((resolve) => jobs.add('hangs', '@every 1s', (lease) => new Promise(() => resolve(lease)), { timeoutMs: 1e9 }))
-        const running = jobs.run({ signal: shutdown.signal })
-        const lease = await started
-        shutdown.abort()
-        assert.ok(!lease.signal.aborted && jobs.status().running)
-        await Promise.all([jobs.close({ timeoutMs: 0 }), running])
-        assert.ok(lease.signal.aborted && !jobs.status().running)
-        assert.equal(lines.filter((line) => line.startsWith('close timed out')).length, 1)
-    """)
+@pytest.mark.thorough
+def test_minified_bundles_renew_with_a_client_certificate(bare_rig, start, pki, tmp_path):
+    url = bare_rig.secure_agent(pki, TLS_CLIENT_CA=pki / "ca.crt")
+    shutil.copy(SOURCE, tmp_path)
+    programs = []
+    for kind, file in ("esm", "bundle.mjs"), ("cjs", "bundle.cjs"):
+        sdk.execute(sdk.node_tools() / ".bin/esbuild", SOURCE.name, "--bundle", "--minify", "--keep-names", "--target=es2020", "--platform=node",
+                    f"--format={kind}", f"--outfile={file}", cwd=tmp_path, NODE_PATH=sdk.project("typescript") / "node_modules")
+        programs.append(start(url, ["node", file], kind=kind, pki=pki))
+        programs[-1].write_line("renewal")
+    assert [finish(program) for program in programs] == [healthy()] * 2
 
 
-def test_after_run_can_await_close():
-    run("""
-        const jobs = new Jobs({ logger, termMs: 600_000, afterRun: () => jobs.close({ timeoutMs: 60_000 }).then(() => log('closed')) })
-        jobs.add('report', '@every 1s', (lease) => lease.signal.addEventListener('abort', () => log('released')))
-        await jobs.run()
-        assert.deepEqual(lines.slice(-2), ['closed', 'released'])
-    """)
+@pytest.mark.thorough
+def test_a_tls_option_that_a_thread_cannot_use_is_reported_once(bare_rig, start, pki):
+    report = finish(start(bare_rig.secure_agent(pki), pki=pki, pinned=True, others=2, termMs=600000))
+    [message] = report["messages"]
+    assert "cannot start the renewal thread" in message and "tls.checkServerIdentity" in message and report["successes"] == 3
+
+
+@pytest.mark.thorough
+def test_renewals_end_at_the_timeout_or_else_after_continuous_blocking(bare_rig, start, tmp_path):
+    module = sdk.library("typescript") / "node_modules/election-agent-client/dist/renewal-thread.js"
+    (tmp_path / "limit.cjs").write_text(f"require({json.dumps(str(module))}).limits.maxBlockedMs = 1000")
+    short_limit = {"NODE_OPTIONS": "--require=./limit.cjs"}
+    programs = [start(kind="a", timeoutMs=1000), start(kind="b", env=short_limit), start(kind="c", env=short_limit, timeoutMs=600000)]
+    for program in programs:
+        program.write_line("term")
+    for kind, program in zip("ab", programs):
+        program.wait_for(lambda: bare_rig.agent.json("GET", f"/election/{kind}/report")[0] == 404, "the lease to expire", 60)
+    assert [finish(program)["valid"] for program in programs] == [False, False, True]
+
+
+@pytest.mark.thorough
+def test_closed_connections_and_a_response_that_arrives_during_the_block_are_not_failures(bare_rig, start):
+    idle, busy = start(bare_rig.proxy.url, kind="idle"), start(kind="busy", reading=True)
+    for connection in list(bare_rig.proxy.connections):
+        with contextlib.suppress(OSError):
+            connection.shutdown(socket.SHUT_RDWR)
+    assert finish(idle) == finish(busy, "term") == healthy()
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("exact", [False, True])
+def test_the_thread_takes_the_lease_back(bare_rig, start, exact):
+    agent, proxy = bare_rig.agent, bare_rig.proxy
+    program = start(proxy.url, unaware=True, name="a", exactName=exact)
+    first = token(agent)
+    if exact:
+        assert agent.json("DELETE", "/election/default/report", {"leader": "a"})[0] == 200
+    else:
+        proxy.default = unavailable
+        program.wait_for(lambda: not token(agent), "the lease to expire", 60)
+        proxy.default = forward
+    program.wait_for(lambda: token(agent) not in (None, first), "a new lease", 60)
+    second = int(token(agent))
+    program.wait_for(lambda: any(one.body.get("token") == second for one in list(proxy.requests)), "its renewal", 60)
+    assert finish(program)["starts"] == 1 and last_attempt(agent) == ("succeeded", 0, 1, "a")
+    assert [one.body["token"] for one in proxy.requests if one.method == "PUT"][-1] == second
 
 
 @pytest.mark.thorough
@@ -108,7 +146,8 @@ def test_released_uses_of_lease_and_the_new_types_compile(tmp_path):
         export const leases: Lease[] = [new Expired(1), { fencingToken: 1, isValid: () => true } as Lease]
         export const result: Promise<number> = new Lease(1).watchdog(1, async () => 1)
         const work: JobWork = (lease, at) => lease.fencingToken + at.getTime()
-        new Jobs({ termMs: 1000 }).add('report', '@daily', work, { zone: 'UTC', attempts: 1, timeoutMs: 1 })
+        export const since: Date | undefined = new Lease(1, { lastSuccess: new Date() }).lastSuccess
+        new Jobs({ termMs: 1000, maxRuns: 1, errorMessages: true }).add('report', '@daily', work, { zone: 'UTC', attempts: 1, timeoutMs: 1 })
         export const status: JobsStatus = new Jobs().status()
     """)
     sdk.execute(sdk.TSC, "--noEmit", "--strict", "--skipLibCheck", "--module", "node16", "--target", "es2022", "main.mts", cwd=tmp_path)

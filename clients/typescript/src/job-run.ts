@@ -1,4 +1,5 @@
 // One run of a job: holds a lease while the function runs, and then stores the result.
+import { reportEnd } from './candidate.js'
 import { ConfigError, ElectionError, messageOf } from './errors.js'
 import { call, describeError, type Ending, type Task } from './job-call.js'
 import type { Outcome, Plan, Running } from './job-plan.js'
@@ -71,6 +72,7 @@ export class Run {
   /** Keeps other processes from starting the job until the function has returned. */
   async #holdUntil(returned: AbortSignal): Promise<void> {
     const { lease, job } = this
+    void reportEnd(job.config, lease, returned, { quiet: true, isHeld: () => job.session.isHeld() })
     // Nothing needs attention while the first lease is valid.
     await new Promise<void>((resolve) => {
       for (const signal of [returned, lease.signal]) onAbort(signal, () => resolve())

@@ -118,16 +118,11 @@ export class Job {
   async #hold(lease: Lease, mayRun: boolean): Promise<number | undefined> {
     current.add((this.#lease = lease))
     const unsubscribe = onAbort(this.runtime.canceled, () => context.run(lease, lease.cancel))
-    const report = lease.canceled().then((reason) => {
-      const isPlanned = reason === 'closed' || reason === 'preempted'
-      if (!isPlanned) this.config.log('warn', 'stepping down', { reason })
-    })
     try {
       return await this.#act(lease, mayRun)
     } finally {
       lease.cancel()
       unsubscribe()
-      await report
     }
   }
 

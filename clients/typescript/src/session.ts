@@ -128,6 +128,7 @@ export class Session {
       } catch (error) {
         if (error instanceof NotLeaderError) {
           this.monitor.record(error)
+          this.config.log('info', 'renewal rejected', { error: error.message })
           lease.revoke('lost')
         } else if (!done.aborted) {
           await sleep(Math.min(this.#failed(error), MAX_RENEWAL_BACKOFF_MS), done, options)

@@ -2,6 +2,8 @@ import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
 
 import { Election, Jobs, Lease } from 'election-agent-client'
+import { call } from '../dist/job-call.js'
+import { eventParser } from '../dist/job-commands.js'
 import { test, waitFor } from './support.mjs'
 
 const SCHEDULE = '@every 8784h'
@@ -28,9 +30,11 @@ async function runOnce(options, work, jobsOptions, jobOptions) {
 
 test('invalid arguments name their cause', async ({ options }) => {
   const jobs = new Jobs(options)
-  for (const [call, message] of [
+  for (const [action, message] of [
     [() => new Jobs({ priority: 0 }), /priority: does not apply to jobs/],
     [() => new Jobs({ afterRun: 1 }), /afterRun: must be a function/],
+    [() => new Jobs({ maxRuns: 0 }), /maxRuns: must be an integer of at least 1, got 0/],
+    [() => new Jobs({ errorMessages: 'false' }), /errorMessages: must be a boolean/],
     [() => jobs.add('', '@daily', assert.fail), /name: must be a string/],
     [() => jobs.add('a', '@daily'), /work: must be a function/],
     [() => jobs.add('a', undefined, assert.fail), /invalid schedule for job "a": must be a string/],
@@ -38,7 +42,7 @@ test('invalid arguments name their cause', async ({ options }) => {
     [() => jobs.close({ timeoutMs: NaN }), /timeoutMs: must be 0 or more/],
     [() => new Lease(1).watchdog('60', assert.fail), /watchdog: must be a positive number/],
   ]) {
-    await assert.rejects(async () => call(), { name: 'ConfigError', message })
+    await assert.rejects(async () => action(), { name: 'ConfigError', message })
   }
 })
 
@@ -72,7 +76,7 @@ test('runs share one AsyncLocalStorage until the last one ends', async ({ t, opt
   }
   jobs.supervise()
   await waitFor(() => ends.a && ends.b)
-  assert.equal(new Set(run.mock.calls.map((call) => call.this)).size, 1)
+  assert.equal(new Set(run.mock.calls.map((one) => one.this)).size, 1)
   ends.a()
   await recordOf(options, 'a')
   assert.equal(disable.mock.callCount(), 0)
@@ -109,4 +113,113 @@ test('a blocked event loop keeps the lease', async ({ options, lines }) => {
   }
   assert.equal((await runOnce(options, work, { termMs: 1000 })).job.attempt.result, 'succeeded')
   assert.deepEqual(lines, [])
+})
+
+test('after a cancellation, only a function that cannot know of it succeeds', async () => {
+  for (const [use, expected] of [
+    [() => {}, 'succeeded'],
+    [({ lastSuccess }) => lastSuccess, 'succeeded'],
+    [(lease) => lease, 'succeeded'],
+    [(lease) => assert.ok(lease instanceof Lease), 'succeeded'],
+    [({ fencingToken }) => fencingToken, 'aborted'],
+    [({ signal }) => signal, 'aborted'],
+    [(lease) => lease.isValid(), 'aborted'],
+    [(lease) => lease.remaining(), 'aborted'],
+    [(lease) => ({ ...lease }), 'aborted'],
+    [() => Promise.reject(undefined), 'aborted'],
+  ]) {
+    const lease = new Lease(1)
+    const ending = call({ work: use }, lease, new Date())
+    lease.cancel('lost')
+    assert.equal((await ending).result, expected, String(use))
+    assert.deepEqual(await call({ work: assert.fail }, lease, new Date()), { result: 'aborted' })
+  }
+})
+
+test('lastSuccess is the scheduled time of the last success', async ({ options }) => {
+  const seen = []
+  const record = { invoked_at: '1999-01-01T00:00:00Z', finished_at: '1999-01-01T00:05:00Z' }
+  const lastSuccess = new Date(record.invoked_at)
+  const work = (lease) => seen.push(lease.lastSuccess)
+  await runOnce(options, work)
+  await runOnce(options, work, {}, { record })
+  work(new Lease(1, { lastSuccess }))
+  assert.deepEqual(seen, [undefined, lastSuccess, lastSuccess])
+})
+
+test('the record has the type of an error, and its message on request', async ({ options }) => {
+  class PaperError extends Error {}
+  for (const [error, type, withMessage] of [
+    [new TypeError('secret\nsecond line'), 'TypeError', 'TypeError: secret'],
+    [new PaperError(), 'PaperError', 'PaperError'],
+    [Object.assign(new PaperError('a\0b'), { name: 'error' }), 'PaperError', 'PaperError: a b'],
+    [new DOMException('slow', 'TimeoutError'), 'TimeoutError', 'TimeoutError: slow'],
+    ['text', 'string', 'string: text'],
+    [{ password: 'secret' }, 'object', 'object'],
+    [undefined, 'undefined', 'undefined'],
+  ]) {
+    for (const errorMessages of [undefined, true]) {
+      const { attempt } = (await runOnce(options, () => Promise.reject(error), { errorMessages })).job
+      assert.deepEqual([attempt.result, attempt.error], ['failed', errorMessages ? withMessage : type])
+    }
+  }
+})
+
+test('jobs wait for maxRuns in order and without a lease', async ({ options, own }) => {
+  const jobs = own(new Jobs({ ...options, maxRuns: 2 }))
+  const ends = {}
+  for (const name of 'abcd') {
+    await addDue(jobs, options, () => new Promise((resolve) => (ends[name] = resolve)), { name })
+  }
+  jobs.supervise()
+  await waitFor(() => ends.a && ends.b)
+  assert.equal((await recordOf(options, 'c')).job.attempt, undefined)
+  ends.b()
+  await waitFor(() => ends.c)
+  await Promise.all([jobs.close(), ends.a(), ends.c()])
+  assert.deepEqual(Object.keys(ends), ['a', 'b', 'c'])
+})
+
+test('a hung afterRun releases the lease', async ({ options, logged, own }) => {
+  let end
+  const afterRun = () => new Promise((resolve) => (end = resolve))
+  const jobs = own(new Jobs({ ...options, termMs: 500, afterRun }))
+  await addDue(jobs, options, () => {})
+  jobs.supervise()
+  await waitFor(() => end)
+  assert.equal((await recordOf(options)).job.attempt.result, 'succeeded')
+  assert.equal(logged('after_run has not returned').length, 1)
+  end()
+})
+
+test('a timeout is stored before the function returns', async ({ options }) => {
+  let stored = false
+  const work = ({ readCheckpoint }) =>
+    waitFor(async () => (stored = (await readCheckpoint()).includes('"result":"timeout"')))
+  const { job } = await runOnce(options, work, {}, { timeoutMs: 1 })
+  assert.ok(stored)
+  assert.deepEqual([job.attempt.result, job.last_failure], ['timeout', undefined])
+})
+
+test('commands are found in an event stream, however it is split', () => {
+  const data = (action, election, leader) => `data: ${JSON.stringify({ action, election, leader })}`
+  const stream = [
+    ': keepalive',
+    'data: null',
+    'data: {"action":',
+    data('complete'),
+    data('elected', 'a', 'electctl/jobs.1'),
+    data('resigned', 'b', 'web.1'),
+    data('resigned', 'c', 1),
+    data('resigned', 'd', 'electctl/jobs.1'),
+    data('expired', 'e', 'electctl/jobs.1'),
+    '',
+  ].join('\r\n\r\n')
+  for (let size = 1; size <= stream.length; size *= 2) {
+    const seen = []
+    const parse = eventParser({ onCommand: (job) => seen.push(job), onSnapshot: () => seen.push('*') })
+    for (let start = 0; start < stream.length; start += size) parse(stream.slice(start, start + size))
+    assert.deepEqual(seen, ['*', 'd', 'e'])
+    assert.throws(() => parse('x'.repeat(70_000)), /too large/)
+  }
 })

@@ -98,22 +98,27 @@ for (const [title, job] of Object.entries(decisions.cases)) {
     let stored, run
     const stores = (record, expected) => {
       stored = recordOf(expected)
-      assert.deepEqual(JSON.parse(formatRecord(record)), stored)
+      assert.deepEqual(record ? JSON.parse(formatRecord(record)) : null, stored)
     }
     each(job.steps, (step) => {
       const now = Date.parse(step.now)
       if ('record' in step) stored = recordOf(step.record)
-      if ('pause' in step) {
+      const decide = () => plan['leader' in step ? 'decideAsLeader' : 'decide'](parse(stored), now)
+      if ('disrupted' in step) {
+        plan.disrupted(now)
+      } else if ('pause' in step) {
         assert.equal(plan.pause(now), step.pause)
       } else if ('error' in step) {
         assert.throws(() => parse(stored), errorWith(ElectionError, step.error))
       } else if ('wait' in step) {
         const until = Date.parse(step.wait)
-        assert.deepEqual(plan.decide(parse(stored), now), { action: 'wait', until })
+        assert.deepEqual(decide(), { action: 'wait', until })
       } else if ('finished' in step) {
-        stores(plan.finish(run, step.result, step.duration_ms, 'a.1', now), step.finished)
+        const outcome = { result: step.result, durationMs: step.duration_ms, error: step.message }
+        const current = 'record' in step ? parse(stored) : run
+        stores(plan.finish(run, current, outcome, 'a.1', now), step.finished)
       } else {
-        const { action, record } = plan.decide(parse(stored), now)
+        const { action, record } = decide()
         assert.equal(action, 'run' in step ? 'run' : 'register')
         if (action === 'run') run = record
         stores(record, step[action])

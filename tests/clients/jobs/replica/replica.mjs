@@ -46,9 +46,10 @@ async function perform(action, lease) {
   }
 }
 
-function afterRun() {
+async function afterRun() {
   emit('after_run')
   if (options.after_run === 'fail') throw new Error('cannot clean up')
+  while (options.after_run === 'hang' && !opened) await sleep(20)
 }
 
 async function step(lease, limit, action) {
@@ -64,16 +65,19 @@ async function work(lease) {
 }
 
 const shared = { name: options.name, termMs: Number(options.term), exactName: 'exact_name' in options, logger: { info: log, warn: log, error: log } }
-const jobs = new Jobs({ afterRun, ...shared })
+const jobs = new Jobs({ afterRun, maxRuns: numberOrDefault(options.max_runs), errorMessages: 'error_messages' in options, ...shared })
 const election = new Election('work', { graceMs: numberOrDefault(options.grace), ...shared })
 
 const commands = {
   add(job, action, attempts, timeout, ...schedule) {
     async function run(lease, scheduledAt) {
       const at = scheduledAt.getTime() / 1000
-      emit('started', { job, at, token: lease.fencingToken })
+      const token = action === 'unaware' ? null : lease.fencingToken
+      emit('started', { job, at, token, last_success: lease.lastSuccess ? lease.lastSuccess / 1000 : null })
+      const unchecked = action === 'unaware' || action === 'fenced'
+      while (unchecked && !opened) await sleep(20)
       await perform(action, lease)
-      if (lease.isValid()) emit('completed', { job, at })
+      if (unchecked || lease.isValid()) emit('completed', { job, at })
     }
     try {
       jobs.add(job, schedule.join(' '), run, { attempts: numberOrDefault(attempts), timeoutMs: numberOrDefault(timeout) })
