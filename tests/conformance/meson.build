@@ -6,15 +6,15 @@ server_clock = shared_library(
   'server_clock.c',
   name_prefix: '',
   native: meson.is_cross_build(), # the servers are not emulated
-  c_args: ['-D_GNU_SOURCE', '-Wno-unused-parameter'], # project arguments do not apply to a native target
-  override_options: ['b_sanitize=none', 'b_lundef=true'],
+  c_args: ['-D_GNU_SOURCE', '-DNO_COVERAGE', '-Wno-unused-parameter'], # project arguments do not apply to a native target
+  override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=true'],
 )
 shared_library(
   'slow_recv',
   'slow_recv.c',
   name_prefix: '',
   c_args: '-U_FORTIFY_SOURCE',
-  override_options: ['b_sanitize=none', 'b_lundef=true'],
+  override_options: ['b_sanitize=none', 'b_coverage=false', 'b_lundef=true'],
 )
 conformance_exe = executable(
   'conformance',
