@@ -76,7 +76,8 @@ export class JobSession {
   async reclaim(): Promise<boolean> {
     const old = await this.#stopRenewing()
     if (old) this.#expired = this.#session.retire(old)
-    let lease = await this.#session.campaignAgain()
+    const token = this.#backup?.takeGrant?.()
+    let lease = token ? this.#session.newLease(token) : await this.#session.campaignAgain()
     if (!lease && this.#expired) {
       const timeoutMs = this.config.resignTimeoutMs
       try {

@@ -40,6 +40,8 @@ export interface Backup {
   renewed?(sent: Stopwatch, validityMs: number): void
   /** Ends the renewals after this time. Undefined restores the default limit. */
   setTimeout?(ms: number | undefined): void
+  /** Returns, only once, the fencing token of a lease that has replaced this one, or 0. */
+  takeGrant?(): number
   stop?(): void
 }
 

@@ -109,6 +109,7 @@ export function startBackup(config: Config, client: Client, bodies: Renewal['bod
       remaining: () =>
         Math.min(load(slots, SLOTS.EXPIRES) - now(), load(slots, SLOTS.EXPIRES_BOOT) - bootTime()),
       isLost: () => load(slots, SLOTS.LOST) !== 0,
+      takeGrant: () => Number(Atomics.exchange(slots, SLOTS.GRANT, 0n)),
       setTimeout: (ms) => store(slots, SLOTS.TIMEOUT, ms === undefined ? 0 : now() + ms),
       renewed(sent, validityMs) {
         // The age is read last, so that a pause between the readings shortens the lease.

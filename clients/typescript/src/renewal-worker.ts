@@ -15,6 +15,8 @@ export const SLOTS = {
   TIMEOUT: 3,
   /** 1 once an agent has rejected a renewal. */
   LOST: 4,
+  /** The fencing token of a lease that the thread has won after this one ended, or 0. */
+  GRANT: 5,
 }
 
 export interface WorkerData {
@@ -53,7 +55,7 @@ const { parentPort, workerData } = require('node:worker_threads')
 const { readFileSync } = require('node:fs')
 const { uptime } = require('node:os')
 
-const { EXPIRES, EXPIRES_BOOT, RENEWED, TIMEOUT, LOST } = ${JSON.stringify(SLOTS)}
+const { EXPIRES, EXPIRES_BOOT, RENEWED, TIMEOUT, LOST, GRANT } = ${JSON.stringify(SLOTS)}
 const LATE = 0.4 // of a term; the main thread renews after a third
 const BLOCKED_MS = 500
 const MAX_RETRY_MS = 800
@@ -189,15 +191,16 @@ class Keeper {
     return now() - renewed >= LATE * this.termMs
   }
 
-  // Holds a new lease after an outage. The main thread recovers it by sending the same campaign.
+  // Holds a new lease after an outage, until the main thread adopts it.
   reclaim() {
     const { renewal, campaign } = this.bodies
     const { grant } = this
     const sent = now()
     if (!grant) {
       this.send('POST', campaign, (status, reply) => {
-        if (status !== 200 || reply.elected !== true) return false
+        if (reply.elected !== true || !Number.isSafeInteger(+reply.token)) return false
         this.grant = { token: Number(reply.token), renewed: -Infinity }
+        store(this.slots, GRANT, this.grant.token)
         return true
       })
     } else if (this.isLate(grant.renewed)) {

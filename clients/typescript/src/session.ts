@@ -89,10 +89,7 @@ export class Session {
     }
   }
 
-  /**
-   * Returns the request that `campaignAgain` will send once this lease is retired. If another
-   * thread sends it first, `campaignAgain` recovers that grant.
-   */
+  /** Returns the campaign of the candidate that follows `retire`, for another thread to send. */
   reserveCampaign(lease: Lease): object {
     this.#reserved = { candidate: this.#newName(), campaign_id: newCampaignId() }
     return { ...this.#campaignOf(this.#leastWait, 0), ...this.#reserved, past: lease.fencingToken }
@@ -165,7 +162,7 @@ export class Session {
         const reply = await this.#poll(waited())
         this.#succeeded()
         this.#reportOverrides(reply)
-        if (reply.elected) return this.#newLease(reply.token)
+        if (reply.elected) return this.newLease(reply.token)
         if (reply.leader && reply.leader !== leader) {
           leader = reply.leader
           this.decided.abort()
@@ -194,7 +191,7 @@ export class Session {
     const body = this.#campaignOf(this.#leastWait, 0)
     const reply = await this.client.call({ method: 'POST', body, timeoutMs, signal })
     this.#succeeded()
-    if (reply.elected) return this.#newLease(reply.token)
+    if (reply.elected) return this.newLease(reply.token)
     if (!reply.leader) this.client.skip(this.client.index) // the agent may be in standby
     return undefined
   }
@@ -211,7 +208,8 @@ export class Session {
     return exactName ? name : `${name}.${randomBytes(6).toString('hex')}`
   }
 
-  #newLease(token: number): Lease {
+  /** Returns the unconfirmed lease for a grant to this candidate. */
+  newLease(token: number): Lease {
     const lease = new Lease(token).withConfig(this.config)
     return lease.withCheckpoint(checkpointOf(this.config, this.client, this.#name, lease))
   }
