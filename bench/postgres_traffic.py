@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Measures what idle replicas under `election-agent exec` cost PostgreSQL: one election, the default term, no leader change.
+"""Measures what idle replicas cost PostgreSQL while no leader changes. Without options, it measures the rows of the manual.
 
 A query is one round trip. Bytes are those of the PostgreSQL protocol, without TLS and TCP headers. A month has 30 days.
 """
@@ -10,27 +10,64 @@ import os
 import signal
 import socket
 import sys
+import tempfile
 import time
 
-from common import BUILD, ROOT, print_table, wait_for
+from common import BUILD, ROOT, Agent, print_table, wait_for
 from harness.postgres import PASSWORD, PgBouncer, Postgres
 from harness.program import Program
 from harness.replicated import Endpoint
 
-REPLICA = """import signal
-from election_agent import Election
-Election("job").supervise(lambda lease: print("elected", flush=True))
-print("started", flush=True)
+REPLICA = r"""import os, signal, sys
+from election_agent import Election, Jobs, Shards
+term = int(sys.argv[1])
+def work(*_):
+    os.write(1, b"elected\n")
+%s
+os.write(1, b"started\n")
 signal.pause()"""
+JOBS = """jobs = Jobs(term=term)
+for i in range(20):
+    jobs.add(f"job-{i}", "0 %d * * *", work)
+jobs.supervise()""" % ((time.gmtime().tm_hour + 12) % 24)  # none is due during the measurement
 MONTH_S = 30 * 86400
-# By number of replicas: GB a month from the database, and commits per second.
-TARGETS = {1: (1.7, 0.3), 3: (6.5, 0.5), 50: (125, 5.5)}
+
+
+@dataclasses.dataclass(frozen=True)
+class Workload:
+    title: str
+    code: str
+    leases: int
+    seconds: int
+
+
+WORKLOADS = {
+    "election": Workload("1 election", 'Election("job", term=term).supervise(work)', leases=1, seconds=60),
+    "jobs": Workload("20 daily jobs", JOBS, leases=0, seconds=300),  # a replica reads each job every 5 minutes
+    "shards": Workload("64 shards", 'Shards("orders", 64, term=term).supervise(work)', leases=64, seconds=60),
+}
+
+
+@dataclasses.dataclass(frozen=True)
+class Setup:
+    workload: str
+    replicas: int
+    term_s: int = 15
+    shared_agents: int = 0  # with 0, each replica runs under exec
+
+
+MANUAL = [Setup("election", 1), Setup("election", 3), Setup("election", 50), Setup("jobs", 3),
+          Setup("shards", 3), Setup("shards", 3, 60), Setup("shards", 3, 15, 2),
+          Setup("shards", 30), Setup("shards", 30, 60), Setup("shards", 30, 15, 2), Setup("shards", 30, 60, 2)]
+# GB a month from the database, and commits per second.
+TARGETS = {Setup("election", 1): (1.7, 0.3), Setup("election", 3): (6.5, 0.5), Setup("election", 50): (125, 5.5)}
 
 
 @dataclasses.dataclass
 class Counts:
     queries: int = 0
     received_bytes: int = 0
+    sent_bytes: int = 0
 
 
 class CountingProxy(Endpoint):
@@ -39,66 +76,102 @@ class CountingProxy(Endpoint):
         super().__init__(target)
 
     def relay(self, data: bytes, source: socket.socket, sink: socket.socket) -> None:
-        if source.getsockname()[1] != self.port:
-            counts = self.counts.setdefault(source, Counts())
+        counts = self.counts.setdefault(source, Counts())
+        if source.getsockname()[1] == self.port:
+            counts.sent_bytes += len(data)
+        else:
             counts.received_bytes += len(data)
             counts.queries += data.count(b"Z\0\0\0\5I")  # ReadyForQuery
         sink.sendall(data)
 
 
-def stop(replica: Program) -> None:
-    replica.signal(signal.SIGTERM)
-    replica.ended(60)
+def stop(replicas: list[Program]) -> None:
+    for replica in replicas:
+        replica.signal(signal.SIGTERM)
+    for replica in replicas:
+        replica.ended(120)
 
 
-def measure(count: int, pooled: bool, options: argparse.Namespace) -> tuple[float, float, float]:
-    """Returns queries per second, commits per second, and GB a month from the database."""
+def start_replicas(stack: contextlib.ExitStack, setup: Setup, port: int) -> list[Program]:
+    url = f"postgres://app:{PASSWORD}@127.0.0.1:{port}/app?sslmode=disable&gssencmode=disable"
+    endpoints = []
+    for _ in range(setup.shared_agents):
+        agent = Agent(stack.enter_context(tempfile.TemporaryDirectory()), DRIVER=None, STORE=url, KEY_PREFIX="election.ela")
+        stack.callback(agent.stop)
+        endpoints.append(agent.start().url)
+    prefix = [] if endpoints else [BUILD / "election-agent", "exec", "--"]
+    replicas: list[Program] = []
+    stack.callback(stop, replicas)
+    for i in range(setup.replicas):
+        env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src")}
+        env |= {"ELECTION_ENDPOINTS": endpoints[i % len(endpoints)]} if endpoints else {"EA_STORE": url, "EA_KEY_PREFIX": "election.ela"}
+        replica = Program().run(*prefix, sys.executable, "-Bc", REPLICA % WORKLOADS[setup.workload].code, setup.term_s, env=env)
+        replicas.append(replica)
+        replica.wait_for(lambda: "started" in replica.log, "the replica to start", 60)
+    return replicas
+
+
+def measure(setup: Setup, options: argparse.Namespace) -> list[float]:
+    """Returns the queries, commits, bytes from the database and bytes to it, each per second."""
     def totals() -> list[float]:
         commits = int(server.sql("SELECT pg_snapshot_xmax(pg_current_snapshot())"))
-        counts = list(proxy.counts.values())
-        return [time.monotonic(), sum(one.queries for one in counts), commits, sum(one.received_bytes for one in counts)]
+        queries, received, sent = map(sum, zip(*map(dataclasses.astuple, list(proxy.counts.values()))))
+        return [time.monotonic(), queries, commits, received, sent]
 
-    def elections() -> int:
-        return sum(replica.output.splitlines().count("elected") for replica in replicas)
+    def leases() -> int:
+        return sum(replica.log.count("elected") for replica in replicas)
 
+    def is_stable_for(seconds: int) -> bool:
+        count = leases()
+        time.sleep(seconds)
+        return leases() == count and all(replica.running() for replica in replicas)
+
+    workload, connections = WORKLOADS[setup.workload], setup.replicas + setup.shared_agents + 30
     with contextlib.ExitStack() as stack:
-        server = stack.enter_context(Postgres(max_connections=count + 30, autovacuum="off")).start()
-        proxy = CountingProxy(stack.enter_context(PgBouncer(server, max_client_conn=count + 30)).start() if pooled else server)
+        server = stack.enter_context(Postgres(max_connections=connections, autovacuum="off")).start()
+        proxy = CountingProxy(stack.enter_context(PgBouncer(server, max_client_conn=connections)).start() if options.pgbouncer else server)
         stack.callback(proxy.stop)
-        env = {"PATH": os.environ["PATH"], "PYTHONPATH": str(ROOT / "clients/python/src"), "PYTHONDONTWRITEBYTECODE": "1", "PGPASSWORD": PASSWORD,
-               "EA_KEY_PREFIX": "election.ela", "EA_STORE": f"postgres://app@127.0.0.1:{proxy.port}/app?sslmode=disable&gssencmode=disable"}
-        replicas: list[Program] = []
-        for _ in range(count):
-            replica = Program().run(BUILD / "election-agent", "exec", "--", sys.executable, "-c", REPLICA, env=env)
-            stack.callback(stop, replica)
-            replicas.append(replica)
-            replica.wait_for(lambda: "started" in replica.output, "the replica to start", 60)
-        wait_for(elections, "a leader", 60)
-        time.sleep(options.settle_seconds)
+        replicas = start_replicas(stack, setup, proxy.port)
+        wait_for(lambda: leases() >= workload.leases, "the leaders", 60)
+        time.sleep(2 * setup.term_s)  # a new member takes its shards after a term and a third
+        if not any(is_stable_for(options.settle_seconds) for _ in range(10)):
+            raise SystemExit(f"leaders keep changing or a replica has exited: {setup}")
         before = totals()
-        time.sleep(options.seconds)
-        seconds, queries, commits, received = (after - start for start, after in zip(before, totals()))
-        if elections() != 1 or not all(replica.running() for replica in replicas):
-            raise SystemExit(f"the leader changed or a replica exited during the measurement of {count} replicas")
-    return queries / seconds, commits / seconds, received / seconds * MONTH_S / 1e9
+        if not is_stable_for(options.seconds or max(workload.seconds, 2 * setup.term_s)):
+            raise SystemExit(f"a leader changed or a replica exited during the measurement: {setup}")
+        seconds, *changes = (after - start for start, after in zip(before, totals()))
+    return [change / seconds for change in changes]
+
+
+def positive(text: str) -> int:
+    if int(text) < 1:
+        raise argparse.ArgumentTypeError(f"must be at least 1, got {text}")
+    return int(text)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--replicas", type=int, nargs="+", default=list(TARGETS), help="numbers of replicas")
-    parser.add_argument("--seconds", type=int, default=60, help="duration of each measurement")
-    parser.add_argument("--settle-seconds", type=int, default=30, help="wait before each measurement")
+    parser.add_argument("--only", nargs="+", choices=list(WORKLOADS), default=list(WORKLOADS), help="workloads")
+    parser.add_argument("--replicas", type=positive, nargs="+", help="numbers of replicas, instead of the rows of the manual")
+    parser.add_argument("--term", type=positive, help="with --replicas: term in seconds (default: 15)")
+    parser.add_argument("--shared-agents", type=positive, help="with --replicas: use this many shared agents instead of exec")
+    parser.add_argument("--pgbouncer", action="store_true", help="connect through PgBouncer")
+    parser.add_argument("--seconds", type=positive, help="duration of each measurement (default: 60 or two terms, and 300 for jobs)")
+    parser.add_argument("--settle-seconds", type=positive, default=40, help="time without a leader change before each measurement")
     options = parser.parse_args()
-    if min(options.replicas) < 1 or options.seconds < 1 or options.settle_seconds < 0:
-        parser.error("--replicas and --seconds must be at least 1, and --settle-seconds at least 0")
+    if options.replicas:
+        setups = [Setup(name, count, options.term or Setup.term_s, options.shared_agents or 0) for name in options.only for count in options.replicas]
+    elif options.term or options.shared_agents:
+        parser.error("--term and --shared-agents require --replicas")
+    else:
+        setups = [setup for setup in MANUAL if setup.workload in options.only]
     rows = []
-    for count in options.replicas:
-        for pooled in False, True:
-            queries, commits, gigabytes = measure(count, pooled, options)
-            target_gigabytes, target_commits = TARGETS.get(count, ("", ""))
-            rows.append([f"{count}, {'PgBouncer' if pooled else 'direct'}", f"{queries:.1f}", f"{gigabytes:.1f}", str(target_gigabytes),
-                         f"{commits:.2f}", str(target_commits)])
-    print_table(["Replicas", "Queries/s", "GB a month from the database", "Target", "Commits/s", "Target"], rows)
+    for setup in setups:
+        queries, commits, *traffic = measure(setup, options)
+        rows.append([WORKLOADS[setup.workload].title, str(setup.replicas), f"{setup.shared_agents} shared" if setup.shared_agents else "exec",
+                     str(setup.term_s), f"{queries:.1f}", f"{commits:.2f}", *(f"{rate * MONTH_S / 1e9:.1f}" for rate in traffic),
+                     "%s GB received, %s commits/s" % TARGETS[setup] if setup in TARGETS else ""])
+    print_table(["Workload", "Replicas", "Agents", "Term (s)", "Queries/s", "Commits/s", "Received (GB/month)", "Sent (GB/month)", "Target"], rows)
 
 
 if __name__ == "__main__":
