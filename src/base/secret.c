@@ -4,6 +4,7 @@
 
 #include "base/mem.h"
 #include "base/postgres_url.h"
+#include "base/redis_url.h"
 
 #define PORT_DIGITS_MAX 5
 #define USER_BYTES_MAX  64
@@ -243,14 +244,9 @@ static bool begins_url(struct str s)
 {
     size_t quote = s.n > 0 && (s.p[0] == '"' || s.p[0] == '\'');
     s = str_from(s.p + quote, s.n - quote);
-    static const struct str schemes[] = {STR_INIT("redis://"), STR_INIT("rediss://"), STR_INIT("unix://")};
-    for (size_t i = 0; i < sizeof schemes / sizeof schemes[0]; i++) {
-        if (str_eq_nocase(scheme_of(s), schemes[i])) {
-            return true;
-        }
-    }
     enum postgres_form form = postgres_url_form(s, NULL);
-    return form == POSTGRES_FORM_URL || form == POSTGRES_FORM_JDBC;
+    return redis_url_scheme(s) != REDIS_SCHEME_NONE || form == POSTGRES_FORM_URL ||
+           form == POSTGRES_FORM_JDBC;
 }
 
 static size_t skip_spaces(struct str s, size_t at)
@@ -289,10 +285,16 @@ bool secret_next_url(struct str *rest, struct str *url)
 /* Stricter than secret_is_likely(), so that the process list keeps ordinary URLs and user@host. */
 static bool has_password(const char *text)
 {
+    static const char *const names[] = {"password", "oauth_client_secret", "scram_client_key",
+                                        "scram_server_key"};
+    for (size_t i = 0; i < ARRAY_LENGTH(names); i++) {
+        const char *name = strcasestr(text, names[i]);
+        if (name != NULL && strchr(name, '=') != NULL) {
+            return true;
+        }
+    }
     const char *at = strrchr(text, '@');
-    const char *word = strcasestr(text, "password");
-    return (word != NULL && strchr(word, '=') != NULL) ||
-           (at != NULL && memchr(text, ':', (size_t)(at - text)) != NULL);
+    return at != NULL && memchr(text, ':', (size_t)(at - text)) != NULL;
 }
 
 static void hide_argument(char *argument, bool follows_bearer_flag)

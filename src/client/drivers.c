@@ -178,6 +178,8 @@ static const struct driver {
 } drivers[] = {
     {"redis://", &store_redis_ops, configure_redis},
     {"rediss://", &store_redis_ops, configure_redis},
+    {"valkey://", &store_redis_ops, configure_redis},
+    {"valkeys://", &store_redis_ops, configure_redis},
     {"unix://", &store_redis_ops, configure_redis},
     {"postgres://", &store_postgres_ops, configure_postgres},
     {"postgresql://", &store_postgres_ops, configure_postgres},

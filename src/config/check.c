@@ -2,6 +2,7 @@
 
 #include <strings.h>
 
+#include "base/redis_url.h"
 #include "base/secret.h"
 #include "config/value.h"
 
@@ -127,7 +128,7 @@ static enum err check_metrics(struct config *config, const struct config_io *io,
 static bool has_tls_url(const struct config *config)
 {
     for (size_t i = 0; i < config->redis_urls.n; i++) {
-        if (strncasecmp(config->redis_urls.items[i], "rediss:", 7) == 0) {
+        if (redis_url_scheme(str_of(config->redis_urls.items[i])) == REDIS_SCHEME_TLS) {
             return true;
         }
     }

@@ -183,7 +183,7 @@ static bool resembles_store_url(struct str value)
     const char *end = memmem(value.p, value.n, "://", 3);
     char *scheme = mem_text(str_from(value.p, end != NULL ? (size_t)(end - value.p) : 0));
     bool found = strcasestr(scheme, "redis") != NULL || strcasestr(scheme, "postgres") != NULL ||
-                 strcasestr(scheme, "unix") != NULL;
+                 strcasestr(scheme, "valkey") != NULL || strcasestr(scheme, "unix") != NULL;
     mem_free(scheme);
     return found || postgres_url_form(value, NULL) != POSTGRES_FORM_NONE;
 }

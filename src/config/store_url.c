@@ -2,6 +2,7 @@
 
 #include "base/mem.h"
 #include "base/postgres_url.h"
+#include "base/redis_url.h"
 #include "config/value.h"
 
 static const struct store_scheme {
@@ -10,24 +11,25 @@ static const struct store_scheme {
     bool is_url; /* SCHEME://..., as opposed to NAME[:ARGUMENT] */
     const struct config_row *argument;
 } schemes[] = {
-    {"redis", "redis", true, NULL},
-    {"rediss", "redis", true, NULL},
-    {"unix", "redis", true, NULL},
     {"kubernetes", "kubernetes", false, &config_rows[CONFIG_SETTING_kube_lease_namespace]},
     {"embedded", "embedded", false, &config_rows[CONFIG_SETTING_embedded_path]},
     {"memory", "memory", false, NULL},
 };
 
 /*
- * Returns the scheme of a store.url value, or NULL if it is unknown. Sets *rest to the text after "NAME:" or
- * "NAME://".
+ * Returns the scheme of a store.url value, or NULL if it is unknown. For a store that is not
+ * a URL, sets *rest to the text after "NAME:" or "NAME://".
  */
 static const struct store_scheme *find_scheme(struct str text, struct str *rest)
 {
     static const struct store_scheme postgres = {"postgres", "postgres", true, NULL};
+    static const struct store_scheme redis = {"redis", "redis", true, NULL};
     struct str name = STR("");
+    *rest = text;
+    if (redis_url_scheme(text) != REDIS_SCHEME_NONE) {
+        return &redis;
+    }
     if (postgres_url_form(text, NULL) != POSTGRES_FORM_NONE) {
-        *rest = text;
         return &postgres;
     }
     str_split(&text, ':', &name);
@@ -36,7 +38,7 @@ static const struct store_scheme *find_scheme(struct str text, struct str *rest)
     for (size_t i = 0; i < ARRAY_LENGTH(schemes); i++) {
         const struct store_scheme *scheme = &schemes[i];
         if (str_eq_nocase(name, str_of(scheme->name))) {
-            bool valid = scheme->is_url ? slashes : scheme->argument != NULL || rest->n == 0;
+            bool valid = scheme->argument != NULL || rest->n == 0;
             return valid ? scheme : NULL;
         }
     }
@@ -100,10 +102,10 @@ static enum err apply(struct config *config, struct error *error)
         scheme = find_scheme(str_of(urls->items[i]), &rest);
         if (scheme == NULL) {
             /* The value is not echoed: text that is not a known URL cannot be masked reliably. */
-            return error_set(
-                error, EA_CONFIG,
-                "unknown store; expected a redis://, rediss://, unix://, postgres:// or postgresql:// "
-                "URL, kubernetes[:NAMESPACE], embedded[:DIRECTORY] or memory");
+            return error_set(error, EA_CONFIG,
+                             "unknown store; expected a " REDIS_SCHEME_NAMES
+                             ", unix://, postgres:// or postgresql:// "
+                             "URL, kubernetes[:NAMESPACE], embedded[:DIRECTORY] or memory");
         }
         if (urls->n > 1 && strcmp(scheme->driver, "redis") != 0) {
             return error_set(error, EA_CONFIG,

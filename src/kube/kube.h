@@ -87,6 +87,9 @@ const char *kube_namespace(const struct kube *kube);
 /* Returns the server's URL for use in messages, such as "https://10.0.0.1:443". */
 const char *kube_server(const struct kube *kube);
 
+/* Returns true if the kubeconfig sets insecure-skip-tls-verify. */
+bool kube_skips_verification(const struct kube *kube);
+
 struct loop *kube_loop(const struct kube *kube);
 
 /* Returns true if the latest reads or the latest writes have all failed. Requires shares_backoff. */

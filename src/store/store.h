@@ -73,8 +73,8 @@ struct store_options {
     int64_t max_term_ms; /* The longest term that a request may specify (the setting lease.max_term). */
     /*
      * The caller only reads. A store that does not exist yet is not created, and appears empty until another
-     * process creates it. On PostgreSQL nothing is written, so the SELECT privilege is enough. On Redis, only
-     * the creation of the store ID is omitted.
+     * process creates it. On PostgreSQL nothing is written, so the SELECT privilege is enough. On Redis, the
+     * store ID is not created, but the process takes part in recovery. See also redis_options.waits_for_layout.
      */
     bool read_only;
     /*

@@ -52,7 +52,7 @@ def test_a_deployment_that_is_well_stays_as_it_is(agents, servers, clock):  # no
     code, found = findings(ctl, "--redis", urls(nodes))
     assert code == YES and (found == {} if is_new(nodes[0]) else "before Redis 7.0" in found.pop(("redis", "note")) and found == {}), found
     code, out, _ = ctl.run("doctor", "--redis", urls(nodes), advance=60)
-    assert code == YES and out.count("ok ") == 6 and "key layout flat" in out
+    assert code == YES and out.count("ok ") == 11 and out.count("local connection is not encrypted") == 5 and "key layout flat" in out
 
 
 def test_a_command_that_agents_do_without_is_no_fault(agents, servers, clock):  # noqa: F811

@@ -3,11 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "agent_client/agent_client.h"
+#include "base/transport.h"
 #include "core/names.h"
 #include "electctl/doctor/doctor.h"
 #include "electctl/doctor/metrics_parser.h"
 #include "electctl/output.h"
 #include "electctl/request.h"
+#include "http/client/endpoint.h"
 #include "store/store.h"
 
 #define REQUEST_TIMEOUT_MS INT64_C(5000)
@@ -320,7 +323,20 @@ static void read_store_id(struct agent_check *check, char id[STORE_ID_BYTES])
     }
 }
 
-static void examine(struct agent_check *check)
+/* electctl has no option to skip verification, so a response over TLS proves it. */
+static void report_transport(struct agent_check *check, struct str host)
+{
+    struct http_endpoint endpoints[HTTP_ENDPOINTS_MAX];
+    unsigned n;
+    if (http_endpoints_parse(endpoints, &n, host, AGENT_DEFAULT_PORT, &(struct error){0}) == EA_OK) {
+        struct transport_finding finding =
+            transport_describe(endpoints[0].tls ? TRANSPORT_TLS_VERIFIED : TRANSPORT_PLAINTEXT,
+                               endpoints[0].host, "set tls.cert and tls.key on the agent, and use https://");
+        report(check, finding.is_safe ? GRADE_GOOD : GRADE_NOTE, "%s", finding.text);
+    }
+}
+
+static void examine(struct agent_check *check, struct str host)
 {
     char version[SAMPLE_LABEL_BYTES];
     request_send(&check->agent, "GET", STR("/readyz"), STR(""), &check->response);
@@ -348,6 +364,7 @@ static void examine(struct agent_check *check)
             check_event_delivery(check);
         }
     }
+    report_transport(check, host);
 }
 
 static bool open_check(struct agent_check *check, struct str host)
@@ -372,7 +389,7 @@ bool doctor_agent(struct doctor *doctor, struct str host)
 {
     struct agent_check check = {.doctor = doctor};
     if (open_check(&check, host)) {
-        examine(&check);
+        examine(&check, host);
     }
     close_check(&check);
     return check.can_elect;

@@ -290,6 +290,11 @@ const char *kube_server(const struct kube *kube)
     return kube->access.server;
 }
 
+bool kube_skips_verification(const struct kube *kube)
+{
+    return kube->access.insecure;
+}
+
 struct loop *kube_loop(const struct kube *kube)
 {
     return kube->loop;

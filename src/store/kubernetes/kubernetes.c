@@ -106,6 +106,10 @@ static enum err open_store(struct store **out, const struct store_options *optio
     status_open(self);
     log_info("kubernetes", "opened", LOG_TEXT("server", kube_server(self->kube)),
              LOG_TEXT("namespace", self->ns));
+    if (kube_skips_verification(self->kube)) {
+        log_warning("kubernetes", "insecure-skip-tls-verify is set: the API server is not verified; set "
+                                  "certificate-authority in the kubeconfig instead");
+    }
     *out = &self->cas.store;
     return EA_OK;
 }

@@ -8,6 +8,7 @@
 
 #include "store/postgres/internal.h"
 #include "store/postgres/options.h"
+#include "store/postgres/tls.h"
 
 #define CONNECT_MS      5000
 #define RESPONSE_MS     10000
@@ -402,6 +403,14 @@ static void examine_primary(struct pg_examination *x)
     }
 }
 
+static void examine_transport(struct pg_examination *x)
+{
+    const struct pg_connection *c = &x->connection;
+    struct transport_finding finding =
+        transport_describe(pg_tls_security(c->conn), c->addresses[c->address], "set sslmode=verify-full");
+    report_finding(x, finding.is_safe ? POSTGRES_OK : POSTGRES_NOTE, "%s: %s", c->host->label, finding.text);
+}
+
 static void examine_server(struct pg_examination *x)
 {
     const struct pg_server *server = &x->server;
@@ -447,6 +456,7 @@ static bool examine_host(struct pg_examination *x, const struct pg_host *host)
     do {
         if (end_step(x) && inspect(x)) {
             examined = true;
+            examine_transport(x);
             examine_server(x);
         } else if (failure.text[0] == '\0' || c->reached) {
             failure = x->failure;

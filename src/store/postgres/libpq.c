@@ -24,6 +24,7 @@ static void load(void)
 #define F(name) *(void **)&libpq.name = find(library, "PQ" #name);
     LIBPQ_FUNCTIONS(F)
 #undef F
+    *(void **)&libpq.gssEncInUse = library != NULL ? dlsym(library, "PQgssEncInUse") : NULL;
 }
 
 enum err libpq_load(struct error *error)

@@ -15,7 +15,8 @@
     F(conninfoFree) F(conninfoParse) F(consumeInput) F(errorMessage) F(escapeLiteral) F(finish) F(flush) \
     F(fname) F(freemem) F(getResult) F(getvalue) F(isBusy) F(notifies) F(ntuples) F(resultErrorField) \
     F(resultErrorMessage) F(resultStatus) F(sendQuery) F(serverVersion) F(setErrorVerbosity) \
-    F(options) F(pass) F(user) F(setNoticeReceiver) F(setnonblocking) F(socket) F(status)
+    F(options) F(pass) F(user) F(setNoticeReceiver) F(setnonblocking) F(socket) F(status) \
+    F(libVersion) F(sslInUse)
 /* clang-format on */
 
 /* libpq.finish is PQfinish, and so on. Valid after libpq_load() has succeeded. */
@@ -23,6 +24,7 @@ extern struct libpq {
 #define F(name) __typeof__(PQ##name) *(name);
     LIBPQ_FUNCTIONS(F)
 #undef F
+    int (*gssEncInUse)(PGconn *conn); /* NULL before libpq 12 */
 } libpq;
 
 /* Loads the library once. Any thread may call this. */
@@ -30,6 +32,11 @@ enum err libpq_load(struct error *error) EA_MUST_CHECK;
 
 /* Loads the library and validates the URL (target.c). */
 enum err libpq_prepare(const char *url, struct error *error) EA_MUST_CHECK;
+
+static inline int libpq_major_version(void)
+{
+    return libpq.libVersion() / 10000;
+}
 
 static inline struct str pg_field(const PGresult *rows, int row, int column)
 {

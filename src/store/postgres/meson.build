@@ -15,6 +15,7 @@ store_postgres_lib = static_library(
     'inspect.c',
     'libpq.c',
     'login_limit.c',
+    'newer.c',
     'peers.c',
     'postgres.c',
     'reconnect.c',

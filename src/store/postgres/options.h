@@ -42,3 +42,10 @@ typedef void postgres_finding(void *user, enum postgres_grade grade, const char 
  */
 enum err postgres_examine(const struct postgres_options *options, postgres_finding *report,
                           standby_state_row *on_standby_state, void *user, struct error *error) EA_MUST_CHECK;
+
+/*
+ * Reports the warnings that the store would log about its URL, TLS files and PG* variables, without connecting.
+ * Errors are left to the store.
+ */
+void postgres_list_warnings(const struct postgres_options *options,
+                            void (*row)(const char *parameter, const char *message));

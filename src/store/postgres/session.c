@@ -41,8 +41,12 @@ static const char begin_sql[] =
 static const char poll_sql[] =
     "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ;" SETTINGS "SET LOCAL lock_timeout = $1;";
 
-/* Each statement adds to the response, so a quick poll applies its settings in one that returns no row. */
+/*
+ * Each statement adds to the response, so a quick poll applies its settings in one that returns no row. The isolation
+ * level must be set before it. With a serializable default, each poll would leave predicate locks.
+ */
 static const char quick_poll_sql[] =
+    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;"
     PG_OWN_ROLE "SELECT WHERE concat(set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),"
     " set_config('plan_cache_mode', 'force_generic_plan', true), set_config('lock_timeout', $1, true)) = '';";
 

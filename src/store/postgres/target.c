@@ -2,10 +2,12 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <stdlib.h>
 #include <unistd.h>
 
 #include "base/log.h"
 #include "base/mem.h"
+#include "store/postgres/newer.h"
 #include "store/postgres/tls.h"
 
 #define INVALID "invalid PostgreSQL URL: "
@@ -151,12 +153,57 @@ static enum err check_files(const struct pg_target *target, const PQconninfoOpti
 /*
  * libpq applies PG* variables and service files only when it starts a connection. It validates the parameters
  * at the same time. This function therefore starts a connection that is certain to fail, by passing an
- * invalid target_session_attrs. libpq checks that parameter after all others, and before it opens a socket.
+ * invalid target_session_attrs. libpq checks that parameter after most others, and before it opens a socket.
  */
 static PGconn *dry_run(struct pg_target *target)
 {
     static const char *const stop[][2] = {{"target_session_attrs", "dry-run"}};
     return start(target, stop, 1);
+}
+
+/* Returns libpq's error, unless it is the one that the dry run provoked. */
+static enum err check_dry_run(const PGconn *conn, struct error *error)
+{
+    const char *message = libpq.errorMessage(conn);
+    if (strstr(message, "dry-run") != NULL) {
+        return EA_OK;
+    }
+    char shown[160];
+    size_t n = str_escape(str_from(message, strcspn(message, "\n")), shown, sizeof shown);
+    for (char *at = shown; (at = strstr(at, "\\\"")) != NULL; n--) {
+        memmove(at, at + 1, n - (size_t)(at - shown));
+    }
+    if (strstr(message, "syntax error in service file") != NULL) {
+        return error_set(error, EA_CONFIG,
+                         INVALID "%s; if its parameter is newer than libpq %d, move it to the URL", shown,
+                         libpq_major_version());
+    }
+    return error_set(error, EA_CONFIG, INVALID "%s", shown);
+}
+
+/*
+ * libpq validates some parameters after target_session_attrs, such as load_balance_hosts. An invalid numeric address
+ * stops it later, and still before it opens a socket. The password keeps it from reading the password file.
+ */
+static enum err check_late_parameters(struct pg_target *target, struct error *error)
+{
+    static const char *const stop[][2] = {
+        {"host", "dry-run"}, {"hostaddr", "dry-run"}, {"port", "5432"}, {"password", "none"}};
+    PGconn *conn = start(target, stop, ARRAY_LENGTH(stop));
+    enum err err = check_dry_run(conn, error);
+    libpq.finish(conn);
+    return err;
+}
+
+/* A variable is never an error, because it may be meant for an application that has a newer libpq. */
+static void warn_about_variables(struct pg_url *url)
+{
+    for (const struct pg_newer_parameter *p = pg_newer_parameters; p->name != NULL; p++) {
+        if (p->variable != NULL && p->version > libpq_major_version() &&
+            pg_newer_fallback(p, str_of(getenv(p->variable))) != PG_FALLBACK_OMIT) {
+            pg_url_warn(url, pg_newer_warning(p), str_of(p->variable));
+        }
+    }
 }
 
 static enum err add_tls_overrides(struct pg_target *target, struct error *error)
@@ -173,7 +220,7 @@ static enum err add_tls_overrides(struct pg_target *target, struct error *error)
     return err;
 }
 
-enum err pg_target_resolve(struct pg_target *target, struct error *error)
+static enum err resolve_silently(struct pg_target *target, struct error *error)
 {
     target->n_parameters = target->n_given;
     target->n_hosts = 0;
@@ -183,7 +230,6 @@ enum err pg_target_resolve(struct pg_target *target, struct error *error)
         return EA_CONFIG;
     }
     PGconn *conn = dry_run(target);
-    const char *message = libpq.errorMessage(conn);
     PQconninfoOption *effective = libpq.conninfo(conn);
     struct str attributes = str_of(pg_parameter(target->url.parameters, "target_session_attrs"));
     const char *passfile = pg_parameter(effective, "passfile");
@@ -194,15 +240,14 @@ enum err pg_target_resolve(struct pg_target *target, struct error *error)
     if (attributes.n > 0 && !str_eq(attributes, STR("any")) && !str_eq(attributes, STR("read-write")) &&
         !str_eq(attributes, STR("primary")) && !str_eq(attributes, STR("prefer-standby"))) {
         err = reject("target_session_attrs", attributes, "does not select a primary; remove it", error);
-    } else if (strstr(message, "dry-run") == NULL) {
-        char shown[160];
-        size_t n = str_escape(str_from(message, strcspn(message, "\n")), shown, sizeof shown);
-        for (char *at = shown; (at = strstr(at, "\\\"")) != NULL; n--) {
-            memmove(at, at + 1, n - (size_t)(at - shown));
-        }
-        err = error_set(error, EA_CONFIG, INVALID "%s", shown);
     } else {
-        err = read_hosts(target, effective, error);
+        err = check_dry_run(conn, error);
+        if (err == EA_OK) {
+            err = check_late_parameters(target, error);
+        }
+        if (err == EA_OK) {
+            err = read_hosts(target, effective, error);
+        }
         if (err == EA_OK) {
             err = read_timeout(target, effective, error);
         }
@@ -210,11 +255,30 @@ enum err pg_target_resolve(struct pg_target *target, struct error *error)
             err = check_files(target, effective, error);
         }
     }
+    if (err == EA_OK) {
+        pg_tls_warn(&target->url, effective, target->has_tls_files);
+        warn_about_variables(&target->url);
+    }
     libpq.conninfoFree(effective);
     libpq.finish(conn);
     if (err != EA_OK) {
         target->n_hosts = 0;
     }
+    return err;
+}
+
+static void log_new_warnings(struct pg_target *target)
+{
+    while (target->n_logged < target->url.n_warnings) {
+        const struct pg_url_warning *warning = &target->url.warnings[target->n_logged++];
+        log_warning("postgres", warning->message, LOG_TEXT("parameter", warning->parameter));
+    }
+}
+
+enum err pg_target_resolve(struct pg_target *target, struct error *error)
+{
+    enum err err = resolve_silently(target, error);
+    log_new_warnings(target);
     return err;
 }
 
@@ -229,7 +293,8 @@ static void add_parameters(struct pg_target *target, const struct postgres_optio
             add(target, files[i][0],
                 files[i][1] != NULL ? copy_text(&target->files, str_of(files[i][1])) : NULL);
         }
-        add(target, "sslmode", options->tls_ca != NULL || options->tls_cert != NULL ? "verify-full" : NULL);
+        target->has_tls_files = options->tls_ca != NULL || options->tls_cert != NULL;
+        add(target, "sslmode", target->has_tls_files ? "verify-full" : NULL);
     }
     for (const PQconninfoOption *p = given; p->keyword != NULL; p++) {
         add(target, p->keyword, pg_parameter(p, p->keyword));
@@ -237,8 +302,7 @@ static void add_parameters(struct pg_target *target, const struct postgres_optio
     target->n_given = target->n_parameters;
 }
 
-enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
-                        struct error *error)
+static enum err parse(struct pg_target *target, const struct postgres_options *options, struct error *error)
 {
     *target = (struct pg_target){.n_hosts = 0};
     arena_init(&target->files, NULL, 0);
@@ -246,11 +310,17 @@ enum err pg_target_init(struct pg_target *target, const struct postgres_options 
     if (libpq_load(error) != EA_OK || pg_url_parse(&target->url, options->url, error) != EA_OK) {
         return EA_CONFIG;
     }
-    for (size_t i = 0; i < target->url.n_warnings; i++) {
-        const struct pg_url_warning *warning = &target->url.warnings[i];
-        log_warning("postgres", warning->message, LOG_TEXT("parameter", warning->parameter));
-    }
     add_parameters(target, options);
+    return EA_OK;
+}
+
+enum err pg_target_init(struct pg_target *target, const struct postgres_options *options, bool resolve,
+                        struct error *error)
+{
+    if (parse(target, options, error) != EA_OK) {
+        return EA_CONFIG;
+    }
+    log_new_warnings(target);
     return !resolve || pg_target_resolve(target, error) == EA_OK ? EA_OK : error_wrap(error, "store");
 }
 
@@ -267,4 +337,18 @@ enum err libpq_prepare(const char *url, struct error *error)
     enum err err = pg_target_init(&target, &(struct postgres_options){.url = url}, true, error);
     pg_target_fini(&target);
     return err;
+}
+
+void postgres_list_warnings(const struct postgres_options *options,
+                            void (*row)(const char *parameter, const char *message))
+{
+    struct pg_target target;
+    struct error ignored = ERROR_NONE;
+    if (parse(&target, options, &ignored) == EA_OK) {
+        (void)resolve_silently(&target, &ignored);
+        for (size_t i = 0; i < target.url.n_warnings; i++) {
+            row(target.url.warnings[i].parameter, target.url.warnings[i].message);
+        }
+    }
+    pg_target_fini(&target);
 }

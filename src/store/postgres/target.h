@@ -32,6 +32,8 @@ struct pg_target {
     struct arena names; /* holds the strings that pg_target_resolve() sets */
     const char *keywords[PG_PARAMETERS_MAX];
     const char *values[PG_PARAMETERS_MAX];
+    bool has_tls_files; /* the TLS files of the options apply */
+    size_t n_logged;    /* the number of url.warnings that have been logged */
     size_t n_parameters;
     size_t n_given; /* the parameters from the URL and the options; later ones are TLS overrides */
 };

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "net/tls/system_cas.h"
+#include "store/postgres/newer.h"
 
 /* libpq sends no client certificate if the file does not exist. An empty sslcert would select the default. */
 #define NO_FILE "/dev/null/none"
@@ -24,15 +25,20 @@ static enum presence presence_in(const char *home, const char *name, int mode)
     return access(path, mode) == 0 ? PRESENT : errno == EACCES ? DENIED : ABSENT;
 }
 
-/* Checks a default file in both home directories, because libpq ignores HOME before version 15. */
-static enum presence default_file(const char *name, int mode)
+static enum presence presence_for_user(const char *name, int mode)
 {
     char strings[4096];
     struct passwd entry;
     struct passwd *user = NULL;
     (void)getpwuid_r(geteuid(), &entry, strings, sizeof strings, &user);
+    return presence_in(user != NULL ? user->pw_dir : NULL, name, mode);
+}
+
+/* Checks a default file in both home directories, because libpq ignores HOME before version 15. */
+static enum presence default_file(const char *name, int mode)
+{
     enum presence by_variable = presence_in(getenv("HOME"), name, mode);
-    enum presence by_user = presence_in(user != NULL ? user->pw_dir : NULL, name, mode);
+    enum presence by_user = presence_for_user(name, mode);
     return by_variable > by_user ? by_variable : by_user;
 }
 
@@ -55,16 +61,6 @@ static enum err find_system_cas(const char **path, struct error *error)
                      "package ca-certificates, or set sslrootcert");
 }
 
-/* Version 16 introduced both sslcertmode and sslrootcert=system, which also searches SSL_CERT_DIR. */
-static bool libpq_knows_system(const PQconninfoOption *parameters)
-{
-    while (parameters != NULL && parameters->keyword != NULL &&
-           strcmp(parameters->keyword, "sslcertmode") != 0) {
-        parameters++;
-    }
-    return parameters != NULL && parameters->keyword != NULL;
-}
-
 /* In Prisma's URLs, sslcert is the CA. It cannot be a client certificate if there is no key. */
 static bool names_ca_in_sslcert(const struct pg_url *url, const PQconninfoOption *effective)
 {
@@ -81,9 +77,12 @@ enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effecti
     bool is_no_verify = str_eq(mode, STR("no-verify")); /* the name of "require" in Node.js */
     *out = (struct pg_tls_overrides){.mode = NULL};
     if (str_eq(mode, STR("disable"))) {
-        return EA_OK;
+        return url->direct_tls ? error_set(error, EA_CONFIG,
+                                           "invalid PostgreSQL URL: sslnegotiation=direct conflicts with "
+                                           "sslmode=disable; set sslmode=verify-full")
+                               : EA_OK;
     }
-    if (is_no_verify || (is_optional && url->requires_tls)) {
+    if (is_no_verify || (is_optional && (url->requires_tls || url->direct_tls))) {
         out->mode = "require";
     }
     if (names_ca_in_sslcert(url, effective)) {
@@ -101,8 +100,62 @@ enum err pg_tls_choose(const struct pg_url *url, const PQconninfoOption *effecti
         if (is_optional || is_no_verify || str_eq(mode, STR("require")) || str_eq(mode, STR("verify-ca"))) {
             out->mode = "verify-full";
         }
-        return libpq_knows_system(effective) ? EA_OK : find_system_cas(&out->root, error);
+        /* Version 16 introduced sslrootcert=system, which also searches SSL_CERT_DIR. */
+        return libpq_major_version() >= 16 ? EA_OK : find_system_cas(&out->root, error);
     }
     bool has_root = root.n > 0 || default_file("root.crt", F_OK) == PRESENT;
     return str_eq(mode, STR("verify-full")) && !has_root ? find_system_cas(&out->root, error) : EA_OK;
+}
+
+#define WARN_PLAINTEXT \
+    "a CA is set, but sslmode permits a PostgreSQL login without TLS; set sslmode=verify-full"
+#define WARN_OVERRIDE                                                                      \
+    "the PostgreSQL URL implies sslmode=require, which overrides a stricter default; add " \
+    "sslmode=verify-full to the URL"
+
+void pg_tls_warn(struct pg_url *url, const PQconninfoOption *effective, bool has_tls_files)
+{
+    struct str mode = str_of(pg_parameter(effective, "sslmode"));
+    bool is_disabled = str_eq(mode, STR("disable"));
+    bool permits_plaintext = is_disabled || str_eq(mode, STR("prefer")) || str_eq(mode, STR("allow"));
+    /* If TLS is disabled, a CA from outside the URL is presumably for other servers. */
+    if (permits_plaintext && pg_parameter(is_disabled ? url->parameters : effective, "sslrootcert") != NULL) {
+        pg_url_warn(url, WARN_PLAINTEXT, STR("sslrootcert"));
+    } else if (is_disabled && names_ca_in_sslcert(url, effective)) {
+        pg_url_warn(url, WARN_PLAINTEXT, STR("sslcert"));
+    } else if (url->has_implied_sslmode && str_eq(mode, STR("require")) &&
+               (has_tls_files || str_starts(str_of(getenv("PGSSLMODE")), STR("verify-")))) {
+        pg_url_warn(url, WARN_OVERRIDE, STR("sslmode"));
+    }
+    const struct pg_newer_parameter *negotiation =
+        pg_newer_find(STR("sslnegotiation"), libpq_major_version());
+    if (negotiation != NULL && permits_plaintext &&
+        str_eq(str_of(getenv(negotiation->variable)), STR("direct"))) {
+        pg_url_warn(url, pg_newer_warning(negotiation), str_of(negotiation->variable));
+    }
+}
+
+/* In every mode, libpq verifies the certificate chain if it finds a CA file. */
+static bool has_ca_file(const char *root)
+{
+    if (root != NULL) {
+        return access(root, F_OK) == 0;
+    }
+    const char *home = libpq_major_version() >= 15 ? getenv("HOME") : NULL;
+    return (str_of(home).n > 0 ? presence_in(home, "root.crt", F_OK) : presence_for_user("root.crt", F_OK)) ==
+           PRESENT;
+}
+
+enum transport_security pg_tls_security(PGconn *conn)
+{
+    if (!libpq.sslInUse(conn)) {
+        return libpq.gssEncInUse != NULL && libpq.gssEncInUse(conn) ? TRANSPORT_GSSAPI : TRANSPORT_PLAINTEXT;
+    }
+    PQconninfoOption *effective = libpq.conninfo(conn);
+    enum transport_security security =
+        str_eq(str_of(pg_parameter(effective, "sslmode")), STR("verify-full")) ? TRANSPORT_TLS_VERIFIED
+        : has_ca_file(pg_parameter(effective, "sslrootcert"))                  ? TRANSPORT_TLS_CA_VERIFIED
+                                                                               : TRANSPORT_TLS_UNVERIFIED;
+    libpq.conninfoFree(effective);
+    return security;
 }

@@ -4,6 +4,7 @@
 #include "base/postgres_url.h"
 #include "base/secret.h"
 #include "store/postgres/critical.h"
+#include "store/postgres/newer.h"
 
 #define INVALID         "store: invalid PostgreSQL URL: "
 #define ENCODE_PASSWORD "percent-encode @ / %% & in a password, or set PGPASSWORD"
@@ -31,7 +32,7 @@ static const char *const ignored[] = {
 
 static const char *const synonyms[][2] = {
     {"ApplicationName", "application_name"}, {"channelBinding", "channel_binding"}, {"connectTimeout", "connect_timeout"},
-    {"database", "dbname"}, {"gssEncMode", "gssencmode"}, {"username", "user"},
+    {"database", "dbname"}, {"gssEncMode", "gssencmode"}, {"sslNegotiation", "sslnegotiation"}, {"username", "user"},
     /* parameters of R2DBC */
     {"applicationName", "application_name"}, {"sslCert", "sslcert"}, {"sslKey", "sslkey"}, {"sslMode", "sslmode"},
     {"sslPassword", "sslpassword"}, {"sslRootCert", "sslrootcert"},
@@ -47,6 +48,7 @@ struct translation {
      * URL overrides it.
      */
     struct buf sslmode;
+    bool has_sslmode;
     bool strict; /* the other driver verifies the server whatever the sslmode is, as with sslaccept=strict */
     /*
      * True after a password parameter. An unescaped & splits a password, so later parameters may be parts of
@@ -109,13 +111,63 @@ static enum err reject(struct str name, bool printable, const char *problem, str
     "with &"
 #define WARN_SCHEMAS "the PostgreSQL URL selects the schema more than once; only this parameter applies"
 
-static void warn(struct pg_url *url, const char *message, struct str name, bool printable)
+void pg_url_warn(struct pg_url *url, const char *message, struct str name)
 {
     if (url->n_warnings < PG_URL_WARNINGS_MAX) {
         struct pg_url_warning *warning = &url->warnings[url->n_warnings++];
         warning->message = message;
-        (void)str_escape(printable ? name : STR(SECRET_MASK), warning->parameter, sizeof warning->parameter);
+        (void)str_escape(name, warning->parameter, sizeof warning->parameter);
     }
+}
+
+/* The parser leaves space for the warnings about TLS and variables, which are added later. */
+#define PARSER_WARNINGS_MAX 16
+
+static void warn(struct pg_url *url, const char *message, struct str name, bool printable)
+{
+    if (url->n_warnings < PARSER_WARNINGS_MAX) {
+        pg_url_warn(url, message, printable ? name : STR(SECRET_MASK));
+    }
+}
+
+static bool is_secret(struct str name)
+{
+    return str_ends(name, STR("password")) || str_eq(name, STR("oauth_client_secret"));
+}
+
+static enum err reject_version(const char *setting, int version, struct error *error)
+{
+    return error_set(error, EA_CONFIG,
+                     INVALID "parameter \"%s\" requires libpq %d or later, but version %d is loaded; upgrade "
+                             "libpq, or remove the parameter",
+                     setting, version, libpq_major_version());
+}
+
+/* Omits a parameter that the loaded libpq lacks, if that is safe. libpq decodes `text` after `carrier`. */
+static enum err omit_newer(struct pg_url *url, const struct pg_newer_parameter *parameter,
+                           const char *carrier, struct str text, struct error *error)
+{
+    struct buf probe = BUF_EMPTY;
+    buf_format(&probe, "%s%.*s", carrier, STR_ARG(text));
+    buf_add(&probe, "", 1);
+    PQconninfoOption *decoded = libpq.conninfoParse(probe.p, NULL);
+    struct str name = str_of(parameter->name);
+    struct str value = str_of(pg_parameter(decoded, "options"));
+    enum pg_fallback fallback = pg_newer_fallback(parameter, value);
+    enum err err = EA_OK;
+    if (fallback == PG_FALLBACK_REJECT || (decoded == NULL && parameter->otherwise == PG_FALLBACK_REJECT)) {
+        err = reject_version(parameter->name, parameter->version, error);
+    } else if (fallback == PG_FALLBACK_INVALID || decoded == NULL || memchr(text.p, '=', text.n) != NULL) {
+        /* A value with "=" may have swallowed the next parameter, such as sslmode. */
+        err = reject(name, true, "has an invalid value", error);
+    } else if (fallback == PG_FALLBACK_WARN) {
+        warn(url, pg_newer_warning(parameter), name, true);
+    } else if (str_eq(name, STR("sslnegotiation"))) {
+        url->direct_tls = str_eq(value, STR("direct"));
+    }
+    libpq.conninfoFree(decoded);
+    buf_fini(&probe);
+    return err;
 }
 
 /* Returns NAME if `value` contains "?NAME=" or ";NAME=", which is a parameter after a wrong separator. */
@@ -273,6 +325,7 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
             name = str_of(synonyms[i][1]);
         }
     }
+    const struct pg_newer_parameter *newer = pg_newer_find(name, libpq_major_version());
     enum err err = EA_OK;
     if (!libpq_accepts(STR("options"), value)) {
         err = reject(name, printable, "has an invalid percent-encoding; write % as %25", error);
@@ -285,7 +338,10 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
         }
     } else if (translate_tls(t, name, value)) {
         /* The result is in t->sslmode or t->strict. */
+    } else if (newer != NULL) {
+        err = omit_newer(t->url, newer, "postgresql:///?options=", given, error);
     } else if (libpq_accepts(name, value)) {
+        t->has_sslmode = t->has_sslmode || str_eq(name, STR("sslmode"));
         buf_format(&t->query, "&%.*s=%.*s", STR_ARG(name), STR_ARG(value));
     } else if (can_ignore(name, given, t->after_password) &&
                !(t->in_password && memchr(part.p, '@', part.n) != NULL)) {
@@ -293,10 +349,10 @@ static enum err translate_parameter(struct translation *t, struct str part, stru
     } else {
         err = reject(name, printable, UNKNOWN, error);
     }
-    if (!str_ends(name, STR("password")) && swallowed_name(&given).n > 0) {
+    if (!is_secret(name) && swallowed_name(&given).n > 0) {
         warn(t->url, WARN_SWALLOWED, name, printable);
     }
-    t->after_password = t->after_password || str_ends(name, STR("password"));
+    t->after_password = t->after_password || is_secret(name);
     buf_fini(&encoded);
     return err;
 }
@@ -324,6 +380,7 @@ static enum err translate_url(struct translation *t, const char *rest, struct bu
     /* The implied sslmode goes first, so that an explicit one in the query overrides it. */
     if (t->sslmode.n > 0) {
         buf_format(out, "&sslmode=%.*s", STR_ARG(t->sslmode));
+        t->url->has_implied_sslmode = !t->has_sslmode;
     }
     buf_add_str(out, buf_str(&t->query));
     buf_add_str(out, t->strict ? STR("&sslmode=verify-full") : STR(""));
@@ -346,7 +403,7 @@ static const char *skip_value(const char *at)
 }
 
 /* Copies KEYWORD=VALUE pairs without those that can be ignored. libpq reports any malformed text. */
-static void translate_keywords(struct pg_url *url, const char *text, struct buf *out)
+static enum err translate_keywords(struct pg_url *url, const char *text, struct buf *out, struct error *error)
 {
     for (bool after_password = false;;) {
         const char *start = text + strspn(text, SPACES);
@@ -358,18 +415,26 @@ static void translate_keywords(struct pg_url *url, const char *text, struct buf 
         const char *value = equals + 1 + strspn(equals + 1, SPACES);
         const char *end = skip_value(value);
         struct str given = str_from(value, (size_t)(end - value));
+        const struct pg_newer_parameter *newer = pg_newer_find(name, libpq_major_version());
         /* An empty value or an unclosed quote would hide the parameters that follow it. */
-        if (!libpq_accepts(name, STR("1")) && can_ignore(name, given, after_password) &&
-            memchr(given.p, '=', given.n) == NULL) {
+        bool hides_others = memchr(given.p, '=', given.n) != NULL;
+        if (newer != NULL) {
+            if (omit_newer(url, newer, "options=", given, error) != EA_OK) {
+                return EA_CONFIG;
+            }
+            buf_add_str(out, STR(" "));
+        } else if (!libpq_accepts(name, STR("1")) && can_ignore(name, given, after_password) &&
+                   !hides_others) {
             warn(url, WARN_IGNORED, name, can_print(name, after_password));
             buf_add_str(out, STR(" "));
         } else {
             buf_add(out, text, (size_t)(end - text));
         }
-        after_password = after_password || str_ends(name, STR("password"));
+        after_password = after_password || is_secret(name);
         text = end;
     }
     buf_add_str(out, str_of(text));
+    return EA_OK;
 }
 
 /* Reports invalid KEYWORD=VALUE pairs without repeating libpq's message, which can quote the password. */
@@ -412,10 +477,10 @@ enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error)
     struct buf translated = BUF_EMPTY;
     if (t.form == POSTGRES_FORM_KEYWORDS) {
         char *message = NULL;
-        translate_keywords(url, text, &translated);
+        err = translate_keywords(url, text, &translated, error);
         buf_add(&translated, "", 1);
-        url->parameters = libpq.conninfoParse(translated.p, &message);
-        err = url->parameters == NULL ? reject_keywords(text, message, error) : EA_OK;
+        url->parameters = err == EA_OK ? libpq.conninfoParse(translated.p, &message) : NULL;
+        err = err == EA_OK && url->parameters == NULL ? reject_keywords(text, message, error) : err;
         libpq.freemem(message);
     } else if (t.form != POSTGRES_FORM_NONE) {
         err = translate_url(&t, text + scheme.n, &translated, error);
@@ -425,6 +490,12 @@ enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error)
         buf_fini(&t.sslmode);
     }
     buf_fini(&translated);
+    const char *methods = pg_parameter(url->parameters, "require_auth");
+    if (methods != NULL && strstr(methods, "oauth") != NULL && libpq_major_version() < 18) {
+        return reject_version("require_auth=oauth", 18, error);
+    }
+    url->direct_tls =
+        url->direct_tls || str_eq(str_of(pg_parameter(url->parameters, "sslnegotiation")), STR("direct"));
     const char *options = pg_parameter(url->parameters, "options");
     if (url->search_path.n > 0 && options != NULL && strstr(options, "search_path") != NULL) {
         warn(url, WARN_SCHEMAS, t.schema_parameter, true);

@@ -8,7 +8,7 @@
 #include "store/postgres/libpq.h"
 
 #define PG_URL_BYTES_MAX    8192
-#define PG_URL_WARNINGS_MAX 16
+#define PG_URL_WARNINGS_MAX 24
 
 struct pg_url_warning {
     const char *message; /* a constant */
@@ -17,8 +17,10 @@ struct pg_url_warning {
 
 struct pg_url {
     PQconninfoOption *parameters;
-    struct buf search_path; /* from schema= and its synonyms; empty for the role's default */
-    bool requires_tls;      /* useSSL=true, which makes TLS mandatory unless sslmode is "disable" */
+    struct buf search_path;   /* from schema= and its synonyms; empty for the role's default */
+    bool requires_tls;        /* useSSL=true, which makes TLS mandatory unless sslmode is "disable" */
+    bool direct_tls;          /* sslnegotiation=direct, which is not in `parameters` before libpq 17 */
+    bool has_implied_sslmode; /* the sslmode was derived from a parameter such as ssl=true */
     struct pg_url_warning warnings[PG_URL_WARNINGS_MAX];
     size_t n_warnings;
 };
@@ -29,6 +31,9 @@ struct pg_url {
  */
 enum err pg_url_parse(struct pg_url *url, const char *text, struct error *error) EA_MUST_CHECK;
 void pg_url_fini(struct pg_url *url);
+
+/* Adds a warning about a parameter or variable. `message` must be a constant. */
+void pg_url_warn(struct pg_url *url, const char *message, struct str name);
 
 /* Returns the value of a parameter, or NULL if it is unset or empty. */
 const char *pg_parameter(const PQconninfoOption *parameters, const char *keyword);

@@ -40,6 +40,11 @@ struct redis_options {
      * If this is REDIS_SHARED but Redis already uses the legacy layout REDIS_KIND, the store uses REDIS_KIND.
      */
     enum redis_layout layout;
+    /*
+     * With REDIS_AUTO and store_options.read_only, a Redis without keys appears empty until another process stores
+     * the layout. The caller must not write, not even the standby state.
+     */
+    bool waits_for_layout;
     const char *const *urls; /* one for each node of the quorum */
     size_t n_urls;
     const char *prefix;

@@ -127,6 +127,9 @@ static void report_nodes(struct store *store, void (*row)(void *arg, const char 
         enum quorum_node_state state = self->health[i].state;
         bool rejects_writes = self->health[i].rejects_writes;
         uv_mutex_unlock(&self->lock);
+        if (self->is_empty && state == QUORUM_NODE_CHECKING) {
+            state = QUORUM_NODE_READY;
+        }
         bool recovering = state == QUORUM_NODE_RECOVERING || state == QUORUM_NODE_CHECKING;
         row(arg, self->health[i].name,
             rejects_writes               ? 2
@@ -223,6 +226,7 @@ static void *read_settings(const struct config *config, struct arena *arena)
     *options = (struct redis_options){
         .mode = modes[config->redis_mode],
         .layout = layouts[config->redis_key_layout],
+        .waits_for_layout = true,
         .urls = (const char *const *)config->redis_urls.items,
         .n_urls = config->redis_urls.n,
         .prefix = config->key_prefix,
@@ -363,7 +367,7 @@ static void find_layout(struct redis_store *self)
     struct mono deadline = mono_add_us(clock_mono(&clock_system), OPEN_TIMEOUT_US);
     atomic_store_explicit(&self->pending_starts, self->n_workers, memory_order_relaxed);
     self->layout_probe = layout_probe_new(self, open_workers);
-    while (atomic_load_explicit(&self->pending_starts, memory_order_relaxed) > 0 &&
+    while (atomic_load_explicit(&self->pending_starts, memory_order_relaxed) > 0 && !self->is_empty &&
            layout_probe_can_succeed(self->layout_probe) && mono_before(clock_mono(&clock_system), deadline)) {
         step_loops(self);
     }
@@ -414,6 +418,10 @@ static enum err open_store(struct store **out, const struct store_options *optio
                                           self->deployment.tls, str_of(self->redis.tls_server_name));
     }
     find_layout(self);
+    self->has_opened = true;
+    if (self->is_empty) {
+        health_post_status(self);
+    }
     self->store.operation_timeout_ms = self->redis.operation_timeout_ms;
     self->options.driver_options = NULL;
     self->options.workers = NULL; /* the caller owns this array, and each worker already has its loop */

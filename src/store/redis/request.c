@@ -61,6 +61,13 @@ static enum step_result check_store_is_open(struct redis_request *self)
     if (self->worker->store->closing) {
         return fail(self, EA_UNAVAILABLE, STR("the store is shutting down"));
     }
+    enum election_op op = self->copy.op;
+    if (health_appears_empty(self->worker) &&
+        (election_op_is_paged(op) || op == OP_GET || op == OP_INFO || op == OP_GET_CHECKPOINT)) {
+        election_request_clear(&self->copy, election_op_is_paged(op) ? EA_OK : EA_NOT_FOUND, STR(""));
+        self->copy.decided = loop_now(self->worker->loop);
+        return STEP_FINISH;
+    }
     if (!self->worker->open) {
         return fail(self, EA_UNAVAILABLE, str_of(health_explain(self->worker)));
     }

@@ -20,6 +20,7 @@ foreach name : [
   'slab',
   'sm',
   'str',
+  'transport',
   'tree',
   'wheel',
 ]

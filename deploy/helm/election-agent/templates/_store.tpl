@@ -12,6 +12,7 @@ They need access to the cluster, so they do nothing under `helm template`.
 
 {{- define "election-agent.urlHash" -}}
 {{- $url := regexReplaceAll "//[^/]*@" . "//" }}
+{{- $url = regexReplaceAll "valkey(s?)://" $url "redis${1}://" }}
 {{- $url = regexReplaceAll "\\s|[?&][a-z_]*(user|password|ssl|timeout)[a-z_]*=[^&,]*" $url "" }}
 {{- $url | replace "&" "?" | sha256sum | trunc 16 }}
 {{- end }}

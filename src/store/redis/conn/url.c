@@ -5,6 +5,7 @@
 
 #include "base/buf.h"
 #include "base/mem.h"
+#include "base/redis_url.h"
 #include "base/secret.h"
 
 #define SHOWN_BYTES           160
@@ -290,10 +291,11 @@ static void name_node(struct redis_url *url)
 static const char *parse(struct redis_url *url, struct str text)
 {
     struct str scheme = {text.p, scheme_end(text)};
-    url->tls = str_eq_nocase(scheme, STR("rediss://"));
-    url->is_unix = str_eq_nocase(scheme, STR("unix://"));
-    if (!url->tls && !url->is_unix && !str_eq_nocase(scheme, STR("redis://"))) {
-        return "the URL must start with redis://, rediss:// or unix://";
+    enum redis_scheme type = redis_url_scheme(text);
+    url->tls = type == REDIS_SCHEME_TLS;
+    url->is_unix = type == REDIS_SCHEME_UNIX;
+    if (type == REDIS_SCHEME_NONE) {
+        return "the URL must start with " REDIS_SCHEME_NAMES " or unix://";
     }
     struct str rest = {text.p + scheme.n, text.n - scheme.n};
     struct str authority = {rest.p, prefix_length(rest, "/?#")};

@@ -413,6 +413,12 @@ static void report(const struct redis_examination *exam)
             sentinels_report(server->sentinels, resolver_votes(server->resolver), server->conn.options.url,
                              &exam->options);
         }
+        if (server->facts->responds) {
+            const struct redis_address *peer =
+                server->conn.primary != NULL ? server->conn.primary : server->address;
+            findings_emit_transport(&exam->options, server->facts->name, server->conn.options.url, peer->host,
+                                    false);
+        }
     }
     findings_report(exam->facts, exam->n, exam->deployment.shards, &exam->options);
 }
@@ -471,7 +477,6 @@ static void connect_server(struct redis_examination *exam, size_t node, size_t p
     server->facts->position = position;
     server->facts->name = redis_url_name(url, address);
     server->facts->sentinel = url->master_name != NULL;
-    server->facts->skip_verify = url->skip_verify;
     struct redis_conn_options options = options_of(server);
     options.up = on_up;
     options.down = on_down;

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/transport.h"
 #include "store/redis/conn/handshake.h"
 
 #define CLOCK_OFFSET_MAX_S 60
@@ -78,6 +79,19 @@ void findings_emit(const struct redis_examine_options *options, enum redis_grade
     va_start(args, format);
     emit_formatted(options, grade, about, format, args);
     va_end(args);
+}
+
+void findings_emit_transport(const struct redis_examine_options *options, const char *about,
+                             const struct redis_url *url, const char *host, bool is_sentinel)
+{
+    bool tls = is_sentinel ? url->sentinel_tls : url->tls;
+    struct transport_finding finding =
+        tls ? transport_describe(url->skip_verify ? TRANSPORT_TLS_UNVERIFIED : TRANSPORT_TLS_VERIFIED, host,
+                                 "remove skip_verify, and set redis.tls.ca or --tls-ca")
+            : transport_describe(TRANSPORT_PLAINTEXT, host,
+                                 is_sentinel ? "enable TLS on the Sentinel, and set sentinel_tls=true"
+                                             : "enable TLS on the server, and use rediss:// or valkeys://");
+    findings_emit(options, finding.is_safe ? REDIS_GOOD : REDIS_NOTE, about, "%s", finding.text);
 }
 
 static void __attribute__((format(printf, 3, 4))) emit(struct finding_context *context,
@@ -222,9 +236,6 @@ static bool check_server(struct finding_context *context, const struct server_fa
     check_clock(context);
     check_memory(context);
     check_recovery(context);
-    if (facts->skip_verify) {
-        emit(context, REDIS_NOTE, REDIS_SKIP_VERIFY_WARNING);
-    }
     if (!context->has_problem && !facts->recovering) {
         bool stores_layout = options->redis.mode != REDIS_CLUSTER || facts->position == 0;
         emit(context, REDIS_GOOD, "%s, %s, latency %.1f ms", facts->version,

@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "store/redis/conn/url.h"
 #include "store/redis/doctor/examine.h"
 #include "store/redis/quorum/quorum.h"
 #include "store/redis/schema/layout.h"
@@ -33,7 +34,6 @@ struct server_facts {
     /* the error from a trial subscription to the pub/sub channel */
     char subscribe_error[sizeof((struct error *)0)->text];
     bool sentinel; /* the server was found through a Sentinel URL */
-    bool skip_verify;
     /* true if the server has not finished recovering from a possible data loss, or has evicted keys */
     bool recovering;
     int64_t holdoff_ms;    /* the remaining duration of a hold-off, if one is in effect */
@@ -60,6 +60,10 @@ struct server_facts {
  */
 void findings_emit(const struct redis_examine_options *options, enum redis_grade grade, const char *about,
                    const char *format, ...) __attribute__((format(printf, 4, 5)));
+
+/* Reports whether the connection to a data server or a Sentinel of `url` is encrypted and verified. */
+void findings_emit_transport(const struct redis_examine_options *options, const char *about,
+                             const struct redis_url *url, const char *host, bool is_sentinel);
 
 void findings_read_info(struct server_facts *facts, struct str info);
 

@@ -148,6 +148,9 @@ void sentinels_report(const struct sentinel_facts *facts, const struct sentinel_
         while (first < i && (facts[i].id == 0 || facts[first].id != facts[i].id)) {
             first++;
         }
+        if (votes[i].primary != NULL) {
+            findings_emit_transport(options, votes[i].sentinel, url, url->servers[i].host, true);
+        }
         if (first < i) {
             findings_emit(options, REDIS_WRONG, votes[i].sentinel,
                           "duplicate Sentinel: this is the same process as %s; list each Sentinel once",

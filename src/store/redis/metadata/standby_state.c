@@ -9,6 +9,7 @@
 #include "store/redis/metadata/metadata.h"
 #include "store/redis/metadata/versioned_field.h"
 #include "store/redis/worker/broadcast.h"
+#include "store/redis/worker/health.h"
 
 #define FIELD_PREFIX "status "
 #define POLL_MS      1000 /* how often the agent checks whether another agent has changed the state */
@@ -85,6 +86,12 @@ static void list_states(struct redis_store *store, struct standby_state_request 
 void redis_standby_state(struct store *store, struct standby_state_request *request)
 {
     struct redis_store *redis = CONTAINER_OF(store, struct redis_store, store);
+    if (!request->write && health_appears_empty(&redis->workers[0])) {
+        request->text[0] = '\0';
+        request->poll_ms = POLL_MS;
+        on_listed(request, NULL);
+        return;
+    }
     if (request->row != NULL) {
         list_states(redis, request);
         return;

@@ -147,7 +147,7 @@ void redis_store_id_get(struct redis_store *store, struct store_status *status)
     uv_mutex_lock(&store->lock);
     memcpy(status->id, store->id->text, STORE_ID_BYTES);
     uv_mutex_unlock(&store->lock);
-    if (status->state == STORE_UP && store->id->is_missing) {
+    if (status->state == STORE_UP && (store->id->is_missing || (store->is_empty && status->id[0] == '\0'))) {
         (void)snprintf(
             status->reason, sizeof status->reason,
             "nothing is stored under key prefix \"%.*s\"; use the same URL and key prefix as the application",

@@ -48,6 +48,9 @@ struct layout_decision layout_decide(const enum layout_value *values, unsigned n
     if (layout == LAYOUT_UNKNOWN) {
         return (struct layout_decision){.step = LAYOUT_SCAN};
     }
+    if (layout == LAYOUT_NONE) {
+        return (struct layout_decision){.step = LAYOUT_EMPTY};
+    }
     return (struct layout_decision){.step = LAYOUT_WRITE, .layout = layout, .node = first_none};
 }
 

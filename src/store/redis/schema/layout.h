@@ -21,6 +21,7 @@ enum layout_value {
 enum layout_step {
     LAYOUT_WAIT,
     LAYOUT_SCAN,    /* the deployment is new, so scan it for keys of third-party election agents */
+    LAYOUT_EMPTY,   /* the deployment is new, and another process will choose its layout */
     LAYOUT_WRITE,   /* store `layout` on `node`, unless another agent stores one first */
     LAYOUT_DECIDED, /* a majority agrees on `layout` */
 };
@@ -34,7 +35,7 @@ struct layout_decision {
 /*
  * Chooses the next step in determining the layout, given what each of the `n` nodes has reported. `timed_out`
  * means that the caller has stopped waiting for unreachable nodes. `layout_if_new` is the layout to use if the
- * deployment is new, or LAYOUT_UNKNOWN if that is not known yet.
+ * deployment is new, LAYOUT_UNKNOWN if that is not known yet, or LAYOUT_NONE to store none.
  */
 struct layout_decision layout_decide(const enum layout_value *values, unsigned n, bool timed_out,
                                      enum layout_value layout_if_new);

@@ -5,7 +5,7 @@
  * the nodes, and schema/layout.c evaluates the replies. If no node has a layout yet, all servers are scanned
  * for keys written by other implementations of the election agent. While the owner of slot 0 does not respond,
  * the copy in another primary's record is used (primary_record.c). The probe runs on worker 0, with temporary
- * connections.
+ * connections. A read-only store polls an empty deployment until another process stores the layout.
  */
 #include <string.h>
 
@@ -23,6 +23,8 @@
  */
 #define UNREACHABLE_WAIT_MS INT64_C(1000)
 #define RETRY_MS            200
+/* A store that was empty appears so for at most this long while its workers start, instead of reporting an outage. */
+#define EMPTY_GRACE_MS 3000
 
 struct probed_server {
     struct redis_layout_probe *probe;
@@ -36,6 +38,7 @@ struct probed_server {
     bool failed;  /* true if the server's last reply was an error */
     bool paused;  /* if true, nothing is sent to the server until the retry timer fires */
     bool scanned;
+    bool poll_due; /* the server had no layout, and is to be read again */
     bool has_copy; /* the server is a primary of a cluster, and `copy_slot` is its last slot */
     unsigned copy_slot;
     bool map_requested; /* limits read_copy() to one slot map per retry interval */
@@ -54,11 +57,13 @@ struct redis_layout_probe {
     /* the number of nodes that replied "flat leases": a process with the flat layout set them up */
     unsigned n_flat_nodes;
     bool rejected;
+    bool found_key;
     bool found_foreign_key;
     bool timed_out;
     bool reads_copies; /* the owner of slot 0 has failed or is slow */
     bool finished;
     struct loop_timer timer;
+    struct loop_timer empty_timer;
     struct loop_task evaluate;
 };
 
@@ -84,6 +89,20 @@ static void report_rejection(const struct probed_server *server, const struct re
 static bool is_cluster(const struct redis_layout_probe *probe)
 {
     return probe->store->redis.mode == REDIS_CLUSTER;
+}
+
+static bool waits_for_layout(const struct redis_layout_probe *probe)
+{
+    return probe->store->options.read_only && probe->store->redis.waits_for_layout;
+}
+
+/* A server that fails no longer shows that the deployment is empty. */
+static void forget_empty_reply(const struct probed_server *server)
+{
+    enum layout_value *value = &server->probe->values[server->node];
+    if (waits_for_layout(server->probe) && server->stores_layout && *value == LAYOUT_NONE) {
+        *value = LAYOUT_UNKNOWN;
+    }
 }
 
 static void on_up(struct redis_conn *conn)
@@ -118,6 +137,7 @@ static void on_down(struct redis_conn *conn, const char *reason)
     struct probed_server *server = conn->options.user;
     if (!server->probe->finished) {
         report_state(server, QUORUM_NODE_DOWN, reason);
+        forget_empty_reply(server);
         if (is_cluster(server->probe) && server->stores_layout) {
             server->probe->reads_copies = true;
             server->n_failures++;
@@ -190,6 +210,7 @@ static void handle_rejection(struct probed_server *server, struct str error)
             return;
         }
     }
+    forget_empty_reply(server);
     char message[REDIS_MESSAGE_BYTES];
     redis_error_message(error, message);
     report_rejection(server, failure, message);
@@ -228,6 +249,7 @@ static enum err on_layout_reply(void *user, const struct resp_value *value)
 static void send_layout_script(struct probed_server *server, enum layout_value layout)
 {
     server->pending = true;
+    server->poll_due = false;
     deployment_write_layout(&server->probe->store->deployment, layout,
                             redis_command_begin(&server->conn, on_layout_reply, server));
     conn_flush(&server->conn);
@@ -246,6 +268,7 @@ static void on_key(struct redis_scan *scan, struct str key)
 {
     struct redis_layout_probe *probe = CONTAINER_OF(scan, struct probed_server, scan)->probe;
     size_t prefix = probe->store->deployment.keys.prefix.n + 1;
+    probe->found_key = true;
     probe->found_foreign_key |= key.n > prefix && layout_is_foreign(str_from(key.p + prefix, key.n - prefix));
 }
 
@@ -395,7 +418,11 @@ static enum layout_value layout_for_new_deployment(const struct redis_layout_pro
     if (probe->store->redis.layout == REDIS_SHARED || probe->found_foreign_key) {
         return LAYOUT_KIND;
     }
-    return probe->scanning && is_scan_complete(probe) ? LAYOUT_FLAT : LAYOUT_UNKNOWN;
+    if (!probe->scanning || !is_scan_complete(probe)) {
+        return LAYOUT_UNKNOWN;
+    }
+    /* Early releases stored elections in a cluster without a layout. */
+    return waits_for_layout(probe) && !probe->found_key ? LAYOUT_NONE : LAYOUT_FLAT;
 }
 
 static void send_commands(struct redis_layout_probe *probe, const struct layout_decision *decision)
@@ -410,7 +437,9 @@ static void send_commands(struct redis_layout_probe *probe, const struct layout_
             continue;
         }
         bool writes = decision->step == LAYOUT_WRITE && server->node == decision->node;
-        if (server->stores_layout && (writes || probe->values[server->node] == LAYOUT_UNKNOWN)) {
+        enum layout_value value = probe->values[server->node];
+        bool polls = server->poll_due && value == LAYOUT_NONE && decision->step == LAYOUT_EMPTY;
+        if (server->stores_layout && (writes || polls || value == LAYOUT_UNKNOWN)) {
             send_layout_script(server, writes ? decision->layout : LAYOUT_NONE);
         } else if (probe->scanning && !server->scanned && !probe->found_foreign_key) {
             start_scan(server);
@@ -428,10 +457,24 @@ static void reject(struct redis_layout_probe *probe, bool is_kind_layout)
     }
 }
 
+static void on_empty_timer(struct loop *loop, struct loop_timer *timer)
+{
+    health_set_empty(CONTAINER_OF(timer, struct redis_layout_probe, empty_timer)->store, false);
+}
+
+static void start_empty_timer(struct redis_layout_probe *probe)
+{
+    struct loop *loop = probe->worker->loop;
+    loop_timer_start(loop, &probe->empty_timer, mono_add_ms(loop_now(loop), EMPTY_GRACE_MS));
+}
+
 static void finish(struct redis_layout_probe *probe, bool is_kind_layout)
 {
     enum redis_layout configured = probe->store->redis.layout;
     layout_probe_close(probe);
+    if (probe->store->is_empty) {
+        start_empty_timer(probe);
+    }
     if (is_kind_layout
             ? configured == REDIS_FLAT
             : configured == REDIS_SHARED && probe->n_flat_nodes > probe->store->deployment.n_nodes / 2) {
@@ -466,6 +509,12 @@ static void evaluate(struct loop *loop, struct loop_task *task)
         finish(probe, decision.layout == LAYOUT_KIND);
         return;
     }
+    if (decision.step == LAYOUT_EMPTY) {
+        start_empty_timer(probe);
+        health_set_empty(probe->store, true);
+    } else if (decision.step == LAYOUT_WAIT) {
+        health_set_empty(probe->store, false);
+    }
     if (decision.step == LAYOUT_SCAN && !probe->scanning) {
         scan_all_shards(probe);
     }
@@ -479,6 +528,7 @@ static void on_timer(struct loop *loop, struct loop_timer *timer)
     probe->reads_copies = is_cluster(probe);
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         server->paused = false;
+        server->poll_due = true;
         server->map_requested = false;
     }
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), RETRY_MS));
@@ -498,6 +548,7 @@ struct redis_layout_probe *layout_probe_new(struct redis_store *store,
     probe->worker = &store->workers[0];
     probe->evaluate.run = evaluate;
     probe->timer.fire = on_timer;
+    probe->empty_timer.fire = on_empty_timer;
     loop_timer_start(loop, &probe->timer, mono_add_ms(loop_now(loop), UNREACHABLE_WAIT_MS));
     for (unsigned i = 0; i < store->deployment.n_nodes; i++) {
         add_server(probe, i, 0, &store->deployment.urls[i].servers[0])->stores_layout = true;
@@ -532,6 +583,7 @@ void layout_probe_close(struct redis_layout_probe *probe)
 {
     probe->finished = true;
     loop_timer_stop(probe->worker->loop, &probe->timer);
+    loop_timer_stop(probe->worker->loop, &probe->empty_timer);
     for (struct probed_server *server = probe->servers; server != NULL; server = server->next) {
         conn_close(&server->conn);
     }

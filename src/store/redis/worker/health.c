@@ -198,9 +198,34 @@ void health_set_rejects_writes(struct redis_server *server, bool rejects_writes)
 void health_on_status_message(struct loop *loop, struct loop_message *message)
 {
     struct redis_store *store = CONTAINER_OF(message, struct redis_store, status_message);
+    uv_mutex_lock(&store->lock);
+    bool has_started = store->workers_started == store->n_workers;
+    uv_mutex_unlock(&store->lock);
+    if (has_started) {
+        health_set_empty(store, false);
+    }
     atomic_store_explicit(&store->status_posted, false, memory_order_release);
     if (store->options.on_status != NULL && !store->closing) {
         store->options.on_status(store->options.user);
+    }
+}
+
+void health_post_status(struct redis_store *store)
+{
+    if (!atomic_exchange_explicit(&store->status_posted, true, memory_order_acq_rel)) {
+        loop_post(store->workers[0].loop, &store->status_message);
+    }
+}
+
+void health_set_empty(struct redis_store *store, bool is_empty)
+{
+    if (atomic_exchange(&store->is_empty, is_empty) == is_empty || !store->has_opened || store->closing) {
+        return;
+    }
+    health_post_status(store);
+    /* An empty store has no subscription, so observers have missed the first leaders. */
+    if (!is_empty && store->options.on_lagged != NULL) {
+        store->options.on_lagged(store->options.user, STR(""), STR(""));
     }
 }
 
@@ -219,8 +244,8 @@ void health_update_worker(struct redis_worker *worker)
     bool is_all = store->workers_up == store->n_workers;
     uv_mutex_unlock(&store->lock);
     worker->was_up = true;
-    if (was_all != is_all && !atomic_exchange_explicit(&store->status_posted, true, memory_order_acq_rel)) {
-        loop_post(store->workers[0].loop, &store->status_message);
+    if (was_all != is_all) {
+        health_post_status(store);
     }
 }
 
@@ -325,7 +350,8 @@ static void classify(struct redis_store *store, struct store_status *out)
             bool denied = health->failure != NULL && redis_error_is_permanent(health->failure);
             bool joining = health->state == QUORUM_NODE_CHECKING || health->state == QUORUM_NODE_RECOVERING;
             rejected += health->permanent || (denied && !is_usable(health));
-            out->readmitting |= store->deployment.n_nodes > 1 && joining && health->failure == NULL;
+            out->readmitting |=
+                store->deployment.n_nodes > 1 && joining && !store->is_empty && health->failure == NULL;
         }
         out->permanent |= out->state != STORE_UP && rejected > store->deployment.n_nodes / 2;
     }
@@ -337,7 +363,7 @@ void health_status(struct redis_store *store, struct store_status *out)
     uv_mutex_lock(&store->lock);
     if (store->closing) {
         out->state = STORE_CLOSING;
-    } else if (store->workers_up < store->n_workers) {
+    } else if (store->workers_up < store->n_workers && !store->is_empty) {
         out->state = store->workers_started < store->n_workers ? STORE_STARTING : STORE_DOWN;
         explain(store, out->reason, sizeof out->reason);
     }

@@ -38,6 +38,18 @@ void health_set_rejects_writes(struct redis_server *server, bool rejects_writes)
 /* Recomputes whether the worker has a quorum, and notifies the store's user if the overall status changes. */
 void health_update_worker(struct redis_worker *worker);
 
+/* Schedules the on_status callback of the store's user. */
+void health_post_status(struct redis_store *store);
+
+/* Sets redis_store.is_empty, and notifies the store's user of a change. Runs on worker 0. */
+void health_set_empty(struct redis_store *store, bool is_empty);
+
+/* Returns true if the worker's reads find nothing, without being sent to Redis. */
+static inline bool health_appears_empty(const struct redis_worker *worker)
+{
+    return !worker->was_up && worker->store->is_empty;
+}
+
 /* Describes the nodes that are not ready, or returns NULL if all are. The text is valid for this loop iteration. */
 const char *health_explain(struct redis_worker *worker);
 

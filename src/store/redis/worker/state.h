@@ -171,6 +171,9 @@ struct redis_store {
      * true once the key layout has been read from Redis and the workers have been sent their start messages
      */
     bool layout_known;
+    bool has_opened; /* the store's user can receive callbacks */
+    /* The store is up without a quorum, because it has no layout yet. See redis_options.waits_for_layout. */
+    atomic_bool is_empty;
     atomic_uint pending_starts; /* the number of workers that have not processed their start message */
 
     uv_mutex_t lock; /* guards the next three fields */

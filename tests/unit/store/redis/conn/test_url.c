@@ -68,8 +68,10 @@ static void a_short_url_means_the_defaults(void **state)
 
 static void every_mistake_is_named(void **state)
 {
-    expect_wrong("http://a", "redis.urls: http://a: the URL must start with redis://, rediss:// or unix://");
-    expect_wrong("", "redis.urls: : the URL must start with redis://, rediss:// or unix://");
+    expect_wrong("http://a", "redis.urls: http://a: the URL must start with redis://, rediss://, valkey://, "
+                             "valkeys:// or unix://");
+    expect_wrong(
+        "", "redis.urls: : the URL must start with redis://, rediss://, valkey://, valkeys:// or unix://");
     expect_wrong("redis://", "redis.urls: redis://: the host is missing");
     expect_wrong("redis://a b", "redis.urls: redis://***: the host is not a name or an address");
     expect_wrong("redis://a:0", "redis.urls: redis://a:0: the port must be a number from 1 to 65535");

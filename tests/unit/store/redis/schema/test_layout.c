@@ -48,6 +48,21 @@ static void a_server_that_came_back_empty_is_told_what_the_others_have(void **st
     expect("f--", false, LAYOUT_WRITE, LAYOUT_FLAT, 1);
 }
 
+static void a_reader_copies_a_layout_but_chooses_none(void **state)
+{
+    static const struct {
+        const char *values;
+        enum layout_step step;
+    } rows[] = {{"-", LAYOUT_EMPTY},
+                {"--.", LAYOUT_EMPTY},
+                {"-..", LAYOUT_WAIT},
+                {"k--", LAYOUT_WRITE},
+                {"kk-", LAYOUT_DECIDED}};
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        assert_int_equal(judge(rows[i].values, true, LAYOUT_NONE).step, rows[i].step);
+    }
+}
+
 static void a_minority_decides_nothing(void **state)
 {
     expect("k..", true, LAYOUT_WAIT, LAYOUT_UNKNOWN, 0);
@@ -118,6 +133,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(what_a_majority_has_is_the_layout),
         cmocka_unit_test(a_server_that_came_back_empty_is_told_what_the_others_have),
+        cmocka_unit_test(a_reader_copies_a_layout_but_chooses_none),
         cmocka_unit_test(a_minority_decides_nothing),
         cmocka_unit_test(a_fresh_deployment_is_explored_first),
         cmocka_unit_test(agents_that_start_together_agree),
