@@ -16,9 +16,11 @@ import java.nio.ByteBuffer;
 import java.nio.channels.Channels;
 import java.time.Duration;
 import java.time.Instant;
+import java.time.ZonedDateTime;
 import java.util.Arrays;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.Optional;
 import java.util.ResourceBundle;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
@@ -48,7 +50,7 @@ final class Replica {
     String name = options.get("name");
     Duration term = millis(options.get("term"));
     boolean exact = options.containsKey("exact_name");
-    jobs =
+    var shared =
         Jobs.builder()
             .name(name)
             .exactName(exact)
@@ -56,7 +58,11 @@ final class Replica {
             .logger(log)
             .clock(() -> Instant.now().plusMillis(skew))
             .afterRun(Replica::afterRun)
-            .build();
+            .errorMessages(options.containsKey("error_messages"));
+    if (options.containsKey("max_runs")) {
+      shared.maxRuns(Integer.parseInt(options.get("max_runs")));
+    }
+    jobs = shared.build();
     var builder = Election.builder("work").name(name).exactName(exact).term(term).logger(log);
     if (options.containsKey("grace")) {
       builder.grace(millis(options.get("grace")));
@@ -92,21 +98,46 @@ final class Replica {
   private static void add(String[] words) {
     Jobs.Task task =
         (lease, at) -> {
-          String fields = ",\"job\":" + quote(words[1]) + ",\"at\":" + at.toEpochSecond();
-          emit("started", fields + ",\"token\":" + lease.fencingToken());
+          String fields = started(words[1], at, lease.fencingToken(), lease.lastSuccess());
           perform(words[2], lease);
-          if (lease.isValid()) {
+          if (words[2].equals("fenced") || lease.isValid()) {
             emit("completed", fields);
           }
+        };
+    Jobs.PlainTask unaware =
+        (at, lastSuccess) -> {
+          String fields = started(words[1], at, null, lastSuccess);
+          awaitOpen();
+          emit("completed", fields);
         };
     try {
       Jobs.Options job = Jobs.options();
       job = words[3].equals("0") ? job : job.attempts(Integer.parseInt(words[3]));
       job = words[4].equals("0") ? job : job.timeout(millis(words[4]));
-      jobs.add(words[1], String.join(" ", Arrays.copyOfRange(words, 5, words.length)), task, job);
+      String schedule = String.join(" ", Arrays.copyOfRange(words, 5, words.length));
+      if (words[2].equals("unaware")) {
+        jobs.addPlain(words[1], schedule, unaware, job);
+      } else {
+        jobs.add(words[1], schedule, task, job);
+      }
       emit("added", "");
     } catch (ConfigException | IllegalStateException e) {
       emit("error", ",\"message\":" + quote(e.getMessage()));
+    }
+  }
+
+  /** Returns the fields that identify the run. */
+  private static String started(
+      String job, ZonedDateTime at, Long token, Optional<ZonedDateTime> lastSuccess) {
+    String fields = ",\"job\":" + quote(job) + ",\"at\":" + at.toEpochSecond();
+    Long last = lastSuccess.map(ZonedDateTime::toEpochSecond).orElse(null);
+    emit("started", fields + ",\"token\":" + token + ",\"last_success\":" + last);
+    return fields;
+  }
+
+  private static void awaitOpen() throws InterruptedException {
+    while (!opened) {
+      Thread.sleep(20);
     }
   }
 
@@ -132,10 +163,12 @@ final class Replica {
     return null;
   }
 
-  private static void afterRun() throws IOException {
+  private static void afterRun() throws IOException, InterruptedException {
     emit("after_run", "");
     if ("fail".equals(options.get("after_run"))) {
       throw new IOException("cannot clean up");
+    } else if ("hang".equals(options.get("after_run"))) {
+      awaitOpen();
     }
   }
 
@@ -169,9 +202,9 @@ final class Replica {
           LockSupport.parkNanos(20_000_000);
         }
       }
-      case "deaf" -> {
+      case "deaf", "fenced" -> {
         for (boolean reported = false; !opened; LockSupport.parkNanos(20_000_000)) {
-          if (!reported && !lease.isValid()) {
+          if (action.equals("deaf") && !reported && !lease.isValid()) {
             reported = true;
             emit("canceled", "");
           }

@@ -7,6 +7,7 @@ import java.net.http.HttpRequest;
 import java.util.List;
 import java.util.Map;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.Consumer;
 
 /** Sends the requests of one election, and fails over between endpoints. This is thread-safe. */
 final class Client {
@@ -58,7 +59,7 @@ final class Client {
   }
 
   /** Opens the event stream, and calls the listener, which must not block, whenever it has data. */
-  Exchange listen(Resources resources, Endpoint endpoint, Runnable listener)
+  Exchange listen(Resources resources, Endpoint endpoint, Consumer<byte[]> listener)
       throws InterruptedException {
     try {
       Route route =
@@ -70,7 +71,7 @@ final class Client {
           request.header("Accept", "text/event-stream").build(),
           (data, status) -> {
             if (status == 200) {
-              listener.run();
+              listener.accept(data);
             }
           });
     } catch (UnknownHostException | RuntimeException e) {

@@ -141,6 +141,12 @@ final class Config {
         label);
   }
 
+  /** Copies the options of an election for requests about all elections of its kind. */
+  Config forKind() {
+    return new Config(
+        this, url -> url.replaceFirst("/election(/[^/]+)/[^/]+$", "/elections$1"), name, label);
+  }
+
   /** Returns the term divided by the divisor, within the given range. */
   long partOfTerm(int divisor, long minMillis, long maxMillis) {
     return Math.min(Math.max(termMillis / divisor, minMillis), maxMillis);

@@ -3,11 +3,12 @@ package electionagent.client;
 import electionagent.client.JobRecord.Attempt;
 import electionagent.client.JobRecord.Success;
 import java.util.Locale;
+import java.util.Optional;
 
 /**
  * Decides when a job runs in this process, and what its record becomes. It has no I/O and no clock,
- * and one thread at a time uses it. Times are Unix times in milliseconds. Only the latest past time
- * of the schedule can run.
+ * and is thread-safe. Times are Unix times in milliseconds. Only the latest past time of the
+ * schedule can run, and after it a time that an operator has requested.
  */
 final class JobPlan {
   private static final long SECOND = 1_000;
@@ -20,6 +21,9 @@ final class JobPlan {
   private static final long MAX_BACKOFF_EXPONENT = 12; // over seven years
   private static final long NEVER = Long.MAX_VALUE;
   private static final int HOST_BYTES = 64;
+  private static final long TAKEOVER_DELAY = 5 * SECOND;
+  private static final int HISTORY_LENGTH = 30;
+  private static final String RUNNER = "service";
 
   interface Decision {}
 
@@ -31,6 +35,8 @@ final class JobPlan {
 
   /** Write this record, which has the running attempt, and call the task. */
   record Run(JobRecord record) implements Decision {}
+
+  record Outcome(Result result, long durationMillis, String error) {}
 
   enum Result {
     SUCCEEDED(0),
@@ -55,20 +61,21 @@ final class JobPlan {
   private final String host;
   private long addedAt;
   private long finished = NEVER; // a scheduled time, in case the record is lost
+  private long disruptedAt;
+  private long takeoverAt = NEVER;
 
   JobPlan(JobSchedule schedule, String name, int attempts, long addedAt) {
     this.schedule = schedule;
     this.attempts = attempts;
     this.addedAt = addedAt;
+    disruptedAt = addedAt;
     host = JobRecord.cut(name, HOST_BYTES);
   }
 
-  Decision decide(JobRecord stored, long now) {
+  synchronized Decision decide(JobRecord stored, long now) {
     addedAt = Math.min(addedAt, now); // the clock may have been set back
     long scheduled = latest(now);
-    boolean registered = stored.schedule().equals(schedule.text) && stored.dueAt() != 0;
-    long dueAt = registered ? stored.dueAt() : dueAt(scheduled, stored.attempt());
-    var record = new JobRecord(schedule.text, dueAt, stored.success(), stored.attempt());
+    JobRecord record = registered(stored, scheduled);
 
     // Only shortly after a scheduled time, so that a process whose own clock is far behind does not
     // repeat a run each time that it checks.
@@ -76,37 +83,76 @@ final class JobPlan {
     if (isFinished(trusted, scheduled)) {
       finished = scheduled;
     }
-    long startAt = startAt(trusted, scheduled);
-    if (startAt <= now) {
-      Attempt last = trusted.attempt();
-      long number = last != null && last.period() == scheduled ? last.number() + 1 : 1;
-      var running = new Attempt("running", 0, number, host, scheduled, scheduled, now, 0);
-      return new Run(trusted.withAttempt(running));
+    long startAt = finished == scheduled ? NEVER : startAt(trusted, scheduled);
+    long requested = record.requestedAt;
+    if (startAt == NEVER && requested > scheduled && !isFinished(trusted, requested)) {
+      scheduled = requested;
+      startAt = startAt(trusted, requested);
     }
-    return registered
+    startAt = Math.max(startAt, record.pausedUntil);
+    if (startAt <= now) {
+      return start(trusted, scheduled, now);
+    }
+    return record == stored
         ? new Wait(Math.min(startAt, Math.min(next(now), now + CHECK_INTERVAL)))
         : new Register(record);
   }
 
-  /** Returns the record with the result of the run. */
-  JobRecord finish(Run run, Result result, long durationMillis, String candidate, long now) {
-    Attempt running = run.record.attempt();
-    long period = running.period();
-    var attempt =
+  /** Records that a request has failed, or that the process has started its checks. */
+  synchronized void disrupted(long now) {
+    disruptedAt = now;
+    takeoverAt = NEVER;
+  }
+
+  /** Like decide(), but a runner that may have shared an outage can take its lease back. */
+  synchronized Decision decideAsLeader(JobRecord stored, long now) {
+    Decision decision = decide(stored, now);
+    Attempt last = stored.attempt;
+    boolean takesOver = decision instanceof Run && last != null && last.result().equals("running");
+    if (!takesOver || disruptedAt < last.startedAt()) {
+      return decision;
+    }
+    takeoverAt = Math.min(takeoverAt, now + TAKEOVER_DELAY); // the clock may have been set back
+    return now < takeoverAt ? new Wait(takeoverAt) : decision;
+  }
+
+  /** Returns the stored record with the outcome, unless the outcome is obsolete. */
+  Optional<JobRecord> finish(
+      Run run, JobRecord stored, Outcome outcome, String candidate, long now) {
+    Attempt own = run.record.attempt;
+    long period = own.period();
+    JobRecord record = registered(stored == JobRecord.NONE ? run.record : stored, period).copy();
+    Attempt last = record.attempt;
+    boolean succeeded = outcome.result == Result.SUCCEEDED;
+    boolean missing = last == null || last.period() < period; // the store has lost the attempt
+    boolean isOwn = !missing && last.host().equals(host) && last.startedAt() == own.startedAt();
+    if (isFinished(record, period) || !(missing || isOwn || succeeded)) {
+      return Optional.empty();
+    }
+    if (!isOwn) {
+      replaceAttempt(record, own);
+    }
+    record.attempt =
         new Attempt(
-            result.toString(),
-            result.status,
-            running.number(),
+            outcome.result.toString(),
+            outcome.result.status,
+            (succeeded ? own : record.attempt).number(), // 0 if an operator has requested a retry
             host,
             period,
             period,
-            running.startedAt(),
-            durationMillis);
-    if (result != Result.SUCCEEDED) { // due_at stays, so that a failing job becomes overdue
-      return run.record.withAttempt(attempt);
+            own.startedAt(),
+            outcome.durationMillis,
+            JobRecord.errorLine(outcome.error));
+    if (succeeded) {
+      record.success = new Success(period, now, host, candidate);
+      record.dueAt = dueAt(period, record.attempt);
+      record.nextAt = next(period);
+      record.requestedAt = record.requestedAt > period ? record.requestedAt : 0;
+      record.pausedUntil = record.pausedUntil > own.startedAt() ? record.pausedUntil : 0;
+    } else { // due_at stays, so that a failing job becomes overdue
+      record.lastFailure = null;
     }
-    var success = new Success(period, now, host, candidate);
-    return new JobRecord(schedule.text, dueAt(period, attempt), success, attempt);
+    return Optional.of(record);
   }
 
   /** Returns the time to wait after a lost campaign or an error. */
@@ -122,22 +168,69 @@ final class JobPlan {
     return schedule.next(Math.floorDiv(time, SECOND)) * SECOND;
   }
 
+  /** Returns the same object if the job is already registered. */
+  private JobRecord registered(JobRecord stored, long scheduled) {
+    boolean hasSchedule = stored.schedule.equals(schedule.text) && stored.dueAt != 0;
+    if (hasSchedule && stored.runner.equals(RUNNER)) {
+      return stored;
+    }
+    JobRecord record = stored.copy();
+    record.schedule = schedule.text;
+    record.dueAt = hasSchedule ? stored.dueAt : dueAt(scheduled, stored.attempt);
+    record.runner = RUNNER;
+    record.nextAt = next(scheduled);
+    return record;
+  }
+
+  private Run start(JobRecord stored, long scheduled, long now) {
+    JobRecord record = stored.copy();
+    record.nextAt = next(scheduled);
+    record.requestedAt = stored.requestedAt >= scheduled ? stored.requestedAt : 0;
+    Attempt last = stored.attempt;
+    long number = last != null && last.period() == scheduled ? last.number() + 1 : 1;
+    var running = new Attempt("running", 0, number, host, scheduled, scheduled, now, 0, "");
+    replaceAttempt(record, running);
+    return new Run(record);
+  }
+
+  /** Moves the old attempt into the history and the last failure. */
+  private static void replaceAttempt(JobRecord record, Attempt attempt) {
+    Attempt last = record.attempt;
+    if (last != null && last.period() != attempt.period()) {
+      String history = record.history + historyLetter(last, record.lastFailure);
+      record.history = history.substring(Math.max(0, history.length() - HISTORY_LENGTH));
+    }
+    if (last != null && !last.result().equals("succeeded")) {
+      record.lastFailure = last.result().equals("running") ? last.with("lost", last.error()) : last;
+    }
+    record.attempt = attempt;
+  }
+
+  private static char historyLetter(Attempt attempt, Attempt failure) {
+    if (!attempt.result().equals("succeeded")) {
+      return 'f';
+    }
+    boolean failedBefore = failure != null && failure.period() == attempt.period();
+    return attempt.number() > 1 || failedBefore ? 'r' : 's';
+  }
+
   /** Returns when this process may start an attempt. */
   private long startAt(JobRecord record, long scheduled) {
-    if (finished == scheduled) {
-      return NEVER;
-    }
-    Attempt attempt = record.attempt();
+    Attempt attempt = record.attempt;
     if (attempt == null || attempt.period() != scheduled) {
       // A new or rescheduled job does not run on deployment, but a missed run does.
-      boolean missed = record.dueAt() < deadline(next(scheduled));
-      return addedAt < scheduled || missed ? scheduled : NEVER;
+      boolean missed = record.dueAt < deadline(next(scheduled));
+      boolean requested = 0 < record.requestedAt && record.requestedAt <= scheduled;
+      return addedAt < scheduled || missed || requested ? scheduled : NEVER;
+    }
+    if (attempt.number() == 0) { // an operator has requested a retry
+      return scheduled;
     }
     if (attempt.number() >= attempts) {
       return NEVER;
     }
     // A running attempt is retried too, because only the lease shows whether it is alive.
-    long exponent = clamp(attempt.number() - 1, 0, MAX_BACKOFF_EXPONENT);
+    long exponent = Math.min(attempt.number() - 1, MAX_BACKOFF_EXPONENT);
     long backoff = SECOND * (long) Math.pow(5, exponent);
     long retryAt = attempt.startedAt() + attempt.durationMillis() + backoff;
     // Other hosts go first.
@@ -159,18 +252,19 @@ final class JobPlan {
 
   /** Drops what a host with a wrong clock has recorded. It would stop the job until that time. */
   private static JobRecord withoutFuture(JobRecord record, long now) {
-    Success success = record.success();
-    Attempt attempt = record.attempt();
-    return new JobRecord(
-        record.schedule(),
-        record.dueAt(),
-        success != null && success.invokedAt() > now + MAX_CLOCK_AHEAD ? null : success,
-        attempt != null && attempt.period() > now + MAX_CLOCK_AHEAD ? null : attempt);
+    JobRecord trusted = record.copy();
+    if (record.success != null && record.success.invokedAt() > now + MAX_CLOCK_AHEAD) {
+      trusted.success = null;
+    }
+    if (record.attempt != null && record.attempt.period() > now + MAX_CLOCK_AHEAD) {
+      trusted.attempt = null;
+    }
+    return trusted;
   }
 
   private static boolean isFinished(JobRecord record, long scheduled) {
-    Attempt attempt = record.attempt();
-    if (record.success() != null && record.success().invokedAt() >= scheduled) {
+    Attempt attempt = record.attempt;
+    if (record.success != null && record.success.invokedAt() >= scheduled) {
       return true;
     }
     if (attempt != null && attempt.period() == scheduled) {

@@ -10,24 +10,52 @@ import java.time.ZoneOffset;
 import java.time.format.DateTimeFormatter;
 import java.time.format.DateTimeFormatterBuilder;
 import java.util.LinkedHashMap;
+import java.util.List;
 import java.util.Map;
+import java.util.function.Consumer;
 import java.util.regex.Pattern;
 
 /**
  * The record of a job, as {@code electctl run} stores it in the checkpoint. Times are Unix times in
- * milliseconds, and 0 if they are unknown. The success and the attempt can be null. There is no
- * member "forgotten", so every write clears it.
+ * milliseconds, and 0 if they are unknown. The success and the attempts can be null. There is no
+ * member "forgotten", so every write clears it. Only a new {@link #copy} may be modified.
  */
-record JobRecord(String schedule, long dueAt, Success success, Attempt attempt) {
-  static final JobRecord NONE = new JobRecord("", 0, null, null);
+final class JobRecord implements Cloneable {
+  static final JobRecord NONE = new JobRecord();
 
   private static final int CANDIDATE_BYTES = 240;
+  private static final int ERROR_BYTES = 120;
+  private static final int SHORT_ERROR_BYTES = 40;
   private static final int MAX_BYTES = 1024;
   private static final BigDecimal MAX_NUMBER = BigDecimal.valueOf(1L << 40);
   private static final Pattern TIME =
       Pattern.compile("(\\d{4}-\\d\\d-\\d\\dT\\d\\d:\\d\\d:\\d\\d)(?:\\.(\\d{3})\\d*)?Z");
   private static final DateTimeFormatter TIME_FORMAT =
       new DateTimeFormatterBuilder().appendInstant(3).toFormatter();
+
+  // Omit more and more of the members that no decision needs, until the record fits.
+  private static final List<Consumer<JobRecord>> SHORTENINGS =
+      List.of(
+          record -> record.cutErrors(SHORT_ERROR_BYTES),
+          record -> record.shortenSuccess(true),
+          record -> record.lastFailure = null,
+          record -> {
+            record.cutErrors(0);
+            record.history = "";
+            record.nextAt = 0;
+          },
+          record -> record.shortenSuccess(false));
+
+  String schedule = "";
+  long dueAt; // the job is overdue after this time
+  Success success;
+  Attempt attempt;
+  String runner = ""; // "service" or "command"
+  long nextAt; // the next scheduled time, for readers that cannot evaluate the schedule
+  long requestedAt; // one more scheduled time, from `electctl jobs run`
+  long pausedUntil;
+  Attempt lastFailure; // before the attempt, and only while that has not failed
+  String history = ""; // a letter for each time that ran before that of the attempt
 
   record Success(long invokedAt, long finishedAt, String host, String candidate) {}
 
@@ -40,7 +68,33 @@ record JobRecord(String schedule, long dueAt, Success success, Attempt attempt) 
       long period,
       long invokedAt,
       long startedAt,
-      long durationMillis) {}
+      long durationMillis,
+      String error) {
+    Attempt with(String result, String error) {
+      return new Attempt(
+          result, status, number, host, period, invokedAt, startedAt, durationMillis, error);
+    }
+
+    private Attempt cutError(int maxBytes) {
+      return with(result, cut(error, maxBytes));
+    }
+
+    private Map<String, Object> members() {
+      var members = new LinkedHashMap<String, Object>();
+      members.put("result", result);
+      members.put("status", status);
+      members.put("number", number);
+      members.put("host", host);
+      members.put("period", formatTime(period));
+      members.put("invoked_at", formatTime(invokedAt));
+      members.put("started_at", formatTime(startedAt));
+      members.put("duration_ms", durationMillis);
+      if (!error.isEmpty()) {
+        members.put("error", error);
+      }
+      return members;
+    }
+  }
 
   /** The election or its checkpoint does not belong to a job, or the record is damaged. */
   static final class InvalidException extends RuntimeException {
@@ -70,14 +124,25 @@ record JobRecord(String schedule, long dueAt, Success success, Attempt attempt) 
     check(succeeded == (success.finishedAt != 0), succeeded ? "finished_at" : "invoked_at");
     long dueAt = job.time("due_at");
     check(dueAt != 0 || succeeded, "due_at"); // an older electctl stores only the success
-    return new JobRecord(
-        job.string("schedule"),
-        dueAt,
-        succeeded ? success : null,
-        job.values.containsKey("attempt") ? parseAttempt(job.object("attempt")) : null);
+    var record = new JobRecord();
+    record.schedule = job.string("schedule");
+    record.dueAt = dueAt;
+    record.success = succeeded ? success : null;
+    record.attempt = parseAttempt(job, "attempt");
+    record.runner = job.string("runner");
+    record.nextAt = job.time("next_at");
+    record.requestedAt = job.time("requested_at");
+    record.pausedUntil = job.time("paused_until");
+    record.lastFailure = parseAttempt(job, "last_failure");
+    record.history = job.string("history");
+    return record;
   }
 
-  private static Attempt parseAttempt(Members members) {
+  private static Attempt parseAttempt(Members job, String name) {
+    if (!job.values.containsKey(name)) {
+      return null;
+    }
+    Members members = job.object(name);
     check(!members.string("result").isEmpty(), "result");
     check(!members.string("period").isEmpty(), "period");
     return new Attempt(
@@ -88,14 +153,43 @@ record JobRecord(String schedule, long dueAt, Success success, Attempt attempt) 
         members.time("period"),
         members.time("invoked_at"),
         members.time("started_at"),
-        members.number("duration_ms"));
+        members.number("duration_ms"),
+        members.string("error"));
   }
 
-  JobRecord withAttempt(Attempt other) {
-    return new JobRecord(schedule, dueAt, success, other);
+  JobRecord copy() {
+    try {
+      return (JobRecord) clone();
+    } catch (CloneNotSupportedException e) {
+      throw new AssertionError(e);
+    }
   }
 
   String format() {
+    JobRecord shorter = copy();
+    String text = toJson();
+    for (var shortening : SHORTENINGS) {
+      if (text.getBytes(UTF_8).length > MAX_BYTES) {
+        shortening.accept(shorter);
+        text = shorter.toJson();
+      }
+    }
+    return text;
+  }
+
+  private void cutErrors(int maxBytes) {
+    attempt = attempt == null ? null : attempt.cutError(maxBytes);
+    lastFailure = lastFailure == null ? null : lastFailure.cutError(maxBytes);
+  }
+
+  private void shortenSuccess(boolean keepHost) {
+    if (success != null) {
+      String host = keepHost ? success.host : "";
+      success = new Success(success.invokedAt, success.finishedAt, host, "");
+    }
+  }
+
+  private String toJson() {
     var root = new LinkedHashMap<String, Object>();
     if (success != null) {
       root.put("invoked_at", formatTime(success.invokedAt));
@@ -107,22 +201,20 @@ record JobRecord(String schedule, long dueAt, Success success, Attempt attempt) 
     root.put("job", job);
     job.put("schedule", schedule);
     job.put("due_at", formatTime(dueAt));
-    if (attempt != null) {
-      var members = new LinkedHashMap<String, Object>();
-      members.put("result", attempt.result);
-      members.put("status", attempt.status);
-      members.put("number", attempt.number);
-      members.put("host", attempt.host);
-      members.put("period", formatTime(attempt.period));
-      members.put("invoked_at", formatTime(attempt.invokedAt));
-      members.put("started_at", formatTime(attempt.startedAt));
-      members.put("duration_ms", attempt.durationMillis);
-      job.put("attempt", members);
-    }
-    if (Json.write(root).getBytes(UTF_8).length > MAX_BYTES) { // long names with many escapes
-      root.put("candidate", "");
-    }
+    job.put("runner", runner);
+    job.put("next_at", nextAt == 0 ? "" : formatTime(nextAt));
+    job.put("requested_at", requestedAt == 0 ? "" : formatTime(requestedAt));
+    job.put("paused_until", pausedUntil == 0 ? "" : formatTime(pausedUntil));
+    job.put("history", history);
+    job.put("attempt", attempt == null ? "" : attempt.members());
+    job.put("last_failure", lastFailure == null ? "" : lastFailure.members());
+    job.values().removeIf(""::equals);
     return Json.write(root);
+  }
+
+  /** Returns the first line. Control characters become spaces, because agents reject a NUL. */
+  static String errorLine(String text) {
+    return cut(text, ERROR_BYTES).lines().findFirst().orElse("").replaceAll("\\p{Cntrl}", " ");
   }
 
   static String formatTime(long time) {

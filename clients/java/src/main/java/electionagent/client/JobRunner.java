@@ -1,39 +1,44 @@
 package electionagent.client;
 
-import static java.lang.System.Logger.Level.DEBUG;
 import static java.lang.System.Logger.Level.ERROR;
+import static java.lang.System.Logger.Level.INFO;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import electionagent.client.Clocks.Stopwatch;
 import electionagent.client.JobPlan.Decision;
 import electionagent.client.JobPlan.Register;
-import electionagent.client.JobPlan.Result;
 import electionagent.client.JobPlan.Run;
 import electionagent.client.JobPlan.Wait;
-import electionagent.client.JobRecord.Attempt;
-import java.time.Duration;
 import java.time.Instant;
 import java.time.InstantSource;
+import java.time.ZonedDateTime;
 import java.util.Optional;
-import java.util.concurrent.CancellationException;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.BooleanSupplier;
 import java.util.function.LongSupplier;
 
 /**
  * One job: reads its record, and holds its lease only to register it or to run it. At most one
- * check is in progress at a time. It renews on its own thread, and the run gets a new one.
+ * check is in progress at a time. It campaigns and renews on its own thread, and the steps under
+ * each lease get a new one.
  */
 final class JobRunner {
   private static final long MAX_JITTER_MILLIS = 250;
   private static final long AFTER_PAUSE = Long.MIN_VALUE;
 
-  /** The timeout is null if there is none. */
-  record Code(Jobs.Task task, Duration timeout, Jobs.AfterRun afterRun) {}
-
-  private record Outcome(Result result, Throwable error) {}
+  /** What all jobs of one instance share. Each run takes one of the slots. */
+  record Shared(
+      InstantSource clock,
+      Semaphore slots,
+      boolean errorMessages,
+      BooleanSupplier closed,
+      Runnable onOutage) {}
 
   private final Config config;
   private final JobPlan plan;
-  private final Code code;
+  private final JobCall.Code code;
+  private final Shared shared;
   private final InstantSource clock;
   private final Monitor monitor;
   private final Session session;
@@ -42,18 +47,23 @@ final class JobRunner {
   private volatile Thread checker;
   private volatile Thread worker;
   private volatile Lease held;
+  private volatile JobRun run; // until afterRun has returned
+  private volatile boolean stale; // a command may have changed the record
+  private boolean hasSlot;
   private boolean interruptible; // the check has no lease yet
   private long checkedAt;
   private long nextCheck;
   private Stopwatch unregistered; // since a campaign to register the job was lost
   private String reported = ""; // the last problem, which is logged only once
 
-  JobRunner(Config config, Client client, JobPlan plan, Code code, InstantSource clock) {
+  JobRunner(Config config, Client client, JobPlan plan, JobCall.Code code, Shared shared) {
     this.config = config;
     this.plan = plan;
     this.code = code;
-    this.clock = clock;
+    this.shared = shared;
+    clock = shared.clock;
     monitor = new Monitor(config, false);
+    monitor.onRequestFailure = this::requestFailed;
     session = new Session(config, client, monitor);
     session.forJob = true;
   }
@@ -72,9 +82,24 @@ final class JobRunner {
     return checker != null;
   }
 
+  boolean isRunning() {
+    return run != null;
+  }
+
+  /** Causes another check, even if one is in progress. */
+  void markStale() {
+    stale = true;
+  }
+
+  void disrupted() {
+    plan.disrupted(clock.millis());
+  }
+
   /** Returns whether the check cannot end before the thread continues. */
   boolean dependsOn(Thread thread) {
-    return thread == checker || thread == worker;
+    JobRun current = run;
+    boolean inCall = current != null && thread == current.call.thread;
+    return inCall || thread == checker || thread == worker;
   }
 
   /** Starts a check if one is due. Returns the time after which to call this again. */
@@ -83,7 +108,7 @@ final class JobRunner {
       return Long.MAX_VALUE;
     }
     long now = clock.millis();
-    if (checkedAt <= now && now < nextCheck) { // the clock may have been set back
+    if (!stale && checkedAt <= now && now < nextCheck) { // the clock may have been set back
       return nextCheck - now;
     }
     checker = Threads.daemon("election-job", () -> check(onChecked));
@@ -112,17 +137,17 @@ final class JobRunner {
     }
   }
 
-  /** A run that has called System.exit waits for the shutdown hook that closes the jobs. */
   void abandonIfExiting() {
-    Thread current = worker;
-    if (current != null && Threads.isExiting(current)) {
-      cancel();
+    JobRun current = run;
+    if (current != null) {
+      current.call.abandonIfExiting();
     }
   }
 
   private void check(Runnable onChecked) {
     long began = clock.millis();
     nextCheck = AFTER_PAUSE;
+    stale = false;
     try {
       Optional<Lease> lease = setInterruptible(true) ? campaignIfDue() : Optional.empty();
       setInterruptible(false);
@@ -135,6 +160,15 @@ final class JobRunner {
       failed(e);
     } finally {
       setInterruptible(false);
+      if (hasSlot) {
+        hasSlot = false;
+        shared.slots.release();
+      }
+      if (run != null) { // afterRun must not overlap the next run
+        run.cleanUp();
+        run.call.cleanedUp.join();
+        run = null;
+      }
       // The clock may have been set back after the decision.
       checkedAt = Math.max(began, clock.millis());
       nextCheck = nextCheck == AFTER_PAUSE ? checkedAt + plan.pause(checkedAt) : nextCheck;
@@ -157,10 +191,19 @@ final class JobRunner {
       unregistered = null;
       reported = "";
     }
-    if (plan.decide(record, clock.millis()) instanceof Wait wait) {
+    Decision decision = plan.decide(record, clock.millis());
+    if (decision instanceof Wait wait) {
       session.succeeded();
       nextCheck = wait.until();
       return Optional.empty();
+    }
+    if (decision instanceof Run && !hasSlot) {
+      hasSlot = shared.slots.tryAcquire(0, MILLISECONDS); // without a timeout, it would be unfair
+      if (!hasSlot) {
+        shared.slots.acquire();
+        hasSlot = true;
+        return campaignIfDue(); // another process has probably run the job, and a read costs less
+      }
     }
     Optional<Lease> lease = session.campaignOnce();
     if (lease.isEmpty() && record == JobRecord.NONE) {
@@ -173,94 +216,109 @@ final class JobRunner {
     return lease;
   }
 
-  private void hold(Lease lease) throws InterruptedException {
-    held = lease;
+  private void hold(Lease first) throws InterruptedException {
+    held = first;
+    Optional<Lease> lease = Optional.of(first);
     try (var resources = Resources.acquire()) { // a run can outlast the timer
-      if (!closed && session.confirm(lease)) {
-        var task = new Candidate.Task(this::act, () -> {}, false);
-        new Leadership(config, monitor, task, lease).run(session, resources);
+      if (!closed) {
+        renewDuring(this::act, first, resources);
+      }
+      while (run != null && run.needsLease()) {
+        final Stopwatch began = config.clocks.start();
+        lease.ifPresent(session::retire);
+        lease = reclaim();
+        if (lease.isPresent()) {
+          renewDuring(this::resume, lease.get(), resources);
+        }
+        if (run.needsLease()) {
+          run.backOff(began);
+        }
+      }
+      if (run != null) {
+        run.stored.ifPresent(this::planNextCheck);
       }
     } finally {
       held = null;
       worker = null;
-      session.resign(lease, 0, () -> closed);
-    }
-  }
-
-  private void act(Lease lease) {
-    worker = Thread.currentThread();
-    detach(lease);
-    try {
-      // Another process may have acted between the first read and the campaign.
-      Decision decision = plan.decide(read(() -> lease.remaining().toMillis()), clock.millis());
-      if (!(decision instanceof Wait)) {
-        if (closed || !lease.isValid()) {
-          return;
-        }
-        Optional<JobRecord> stored =
-            decision instanceof Run run
-                ? run(run, lease)
-                : write(lease, ((Register) decision).record());
-        if (stored.isEmpty()) {
-          return;
-        }
-        decision = plan.decide(stored.get(), clock.millis()); // remembers a success
+      if (lease.isPresent()) {
+        session.resign(lease.get(), 0, () -> closed);
       }
-      nextCheck = decision instanceof Wait wait ? wait.until() : clock.millis();
-    } catch (InterruptedException | RuntimeException | Error e) {
-      failed(e);
     }
   }
 
-  /** Returns the record with the result, if it was stored. */
-  private Optional<JobRecord> run(Run run, Lease lease) throws InterruptedException {
-    write(lease, run.record());
-    Attempt attempt = run.record().attempt();
-    Stopwatch began = config.clocks.start();
-    Outcome outcome = call(lease, attempt.period());
-    JobRecord record =
-        plan.finish(run, outcome.result, began.elapsedMillis(), session.name(), clock.millis());
+  private Optional<Lease> reclaim() throws InterruptedException {
     try {
-      return write(lease, record);
-    } catch (ElectionException | InterruptedException e) {
-      monitor.remember(e);
-      String message = "cannot record the result of the job; the run may be repeated";
-      config.log(ERROR, message, "result", outcome.result + " error=" + e.getMessage());
+      return session.reclaim();
+    } catch (ElectionException e) {
+      run.failed(e);
       return Optional.empty();
-    } finally {
-      report(attempt, outcome);
-      try {
-        code.afterRun.run();
-      } catch (Throwable e) {
-        config.log(ERROR, "after_run failed", e);
-      }
     }
   }
 
-  @SuppressWarnings("try") // the block does not refer to the watchdog
-  private Outcome call(Lease lease, long scheduled) {
-    Throwable error = null;
-    lease.interruptOnCancel(Thread.currentThread());
-    try (var watchdog = code.timeout == null ? null : lease.watchdog(code.timeout)) {
-      if (lease.isValid()) {
-        code.task.run(lease, Instant.ofEpochMilli(scheduled).atZone(plan.schedule.zone));
-      }
-    } catch (Throwable e) {
-      error = e;
+  private void renewDuring(Work steps, Lease granted, Resources resources)
+      throws InterruptedException {
+    Work work =
+        lease -> {
+          worker = Thread.currentThread();
+          lease.detach(); // the record must still be written after a cancellation
+          try {
+            steps.run(lease);
+          } catch (Throwable e) {
+            failed(e);
+          }
+        };
+    if (session.confirm(granted)) {
+      var task = new Candidate.Task(work, () -> {}, false);
+      new Leadership(config, monitor, task, granted).run(session, resources);
     }
-    detach(lease);
-    if (lease.timeout() != null) {
-      return new Outcome(Result.TIMEOUT, lease.timeout());
-    } else if (!lease.isValid()) { // work that stops early also returns normally
-      return new Outcome(Result.ABORTED, error);
-    }
-    return new Outcome(error == null ? Result.SUCCEEDED : Result.FAILED, error);
   }
 
-  /** A cancellation interrupts only the task, because the record must still be written. */
-  private static void detach(Lease lease) {
-    lease.interruptOnCancel(null);
-    Thread.interrupted();
+  private void act(Lease lease) throws InterruptedException {
+    // Another process may have acted between the first read and the campaign.
+    JobRecord record = read(() -> lease.remaining().toMillis());
+    Decision decision = plan.decideAsLeader(record, clock.millis());
+    if (decision instanceof Wait wait) {
+      nextCheck = wait.until();
+    } else if (closed || !lease.isValid()) {
+      nextCheck = AFTER_PAUSE;
+    } else if (decision instanceof Register register) {
+      write(lease, register.record());
+      planNextCheck(register.record());
+    } else if (hasSlot) {
+      start((Run) decision, lease);
+    } else {
+      nextCheck = clock.millis();
+    }
+  }
+
+  private void start(Run decision, Lease lease) throws InterruptedException {
+    JobRecord record = decision.record();
+    write(lease, record);
+    lease.lastSuccess = record.success == null ? null : inZone(record.success.invokedAt());
+    var call = new JobCall(config, code, lease, inZone(record.attempt.period()), clock);
+    run = new JobRun(session, plan, decision, call, shared);
+    try {
+      call.thread.start();
+    } catch (OutOfMemoryError e) {
+      run = null;
+      throw e;
+    }
+    run.continueUnder(lease);
+  }
+
+  private void resume(Lease lease) throws InterruptedException {
+    config.log(INFO, "took the lease back", "token", lease.fencingToken());
+    run.continueUnder(lease);
+  }
+
+  private void planNextCheck(JobRecord written) {
+    long now = clock.millis();
+    Decision decision = plan.decide(written, now); // remembers a success
+    nextCheck = decision instanceof Wait wait ? wait.until() : now;
+  }
+
+  private ZonedDateTime inZone(long time) {
+    return Instant.ofEpochMilli(time).atZone(plan.schedule.zone);
   }
 
   private JobRecord read(LongSupplier millisLeft) throws InterruptedException {
@@ -270,26 +328,18 @@ final class JobRunner {
   }
 
   /** Retries until the lease expires, even after a cancellation. */
-  private Optional<JobRecord> write(Lease lease, JobRecord record) throws InterruptedException {
+  private void write(Lease lease, JobRecord record) throws InterruptedException {
     LongSupplier millisLeft = () -> lease.remaining().toMillis();
     session.checkpoint().write(lease.fencingToken(), record.format(), millisLeft);
-    return Optional.of(record);
   }
 
-  private void report(Attempt attempt, Outcome outcome) {
-    String fields =
-        " scheduled_at=" + JobRecord.formatTime(attempt.period()) + " attempt=" + attempt.number();
-    if (outcome.result == Result.SUCCEEDED) {
-      config.logFields(DEBUG, "job succeeded", fields, null);
-      return;
+  /** An outage concerns every job, because one that waits for a slot sends no request. */
+  private void requestFailed(ElectionException error) {
+    if (error instanceof UnavailableException) {
+      shared.onOutage.run();
+    } else {
+      disrupted();
     }
-    monitor.remember(
-        outcome.error == null
-            ? new CancellationException("the run was canceled before it completed")
-            : outcome.error);
-    String outlook = attempt.number() < plan.attempts ? "it will be retried" : "no attempts left";
-    fields = " result=" + outcome.result + fields;
-    config.logFields(ERROR, "job failed; " + outlook, fields, outcome.error);
   }
 
   private void failed(Throwable error) {

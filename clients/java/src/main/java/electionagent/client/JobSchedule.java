@@ -29,6 +29,11 @@ final class JobSchedule {
   private static final long NEVER = Long.MAX_VALUE;
   private static final int SUNDAY = 7;
   private static final Pattern WORD = Pattern.compile("\\S+");
+  private static final Pattern INTERVAL = Pattern.compile("(?:(\\d+)h)?(?:(\\d+)m)?(?:(\\d+)s)?");
+  private static final String EXTRA_FIELDS_HINT =
+      "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in"
+          + " EventBridge, seventh in Quartz), and write days of the week as names, because 1 is"
+          + " Sunday in Quartz and EventBridge";
   private static final String MONTHS =
       "january february march april may june july august september october november december";
   private static final String WEEKDAYS = "sunday monday tuesday wednesday thursday friday saturday";
@@ -104,11 +109,16 @@ final class JobSchedule {
 
   /** Returns the multiples of an interval since 1970. */
   private static Times every(String text) {
-    long unit = text.endsWith("h") ? 3600 : text.endsWith("m") ? 60 : 1;
-    long interval = text.matches(".*[smh]") ? unit * number(text.replaceFirst(".$", "")) : 0;
+    var match = INTERVAL.matcher(text);
+    long seconds = 0;
+    for (int unit = 1; unit <= 3 && match.matches(); unit++) {
+      seconds = seconds * 60 + (match.group(unit) == null ? 0 : number(match.group(unit)));
+    }
+    long interval = seconds;
     Config.require(
         0 < interval && interval <= 366 * DAY,
-        "@every: expected an integer with the unit s, m or h, from 1s to 8784h, got "
+        "@every: expected integers with the units h, m and s, such as 90s or 1h30m, from 1s to"
+            + " 8784h, got "
             + Json.quote(text));
     return (start, end) -> start + Math.floorMod(-start, interval);
   }
@@ -157,7 +167,7 @@ final class JobSchedule {
           fields.size() == 5,
           "expected 5 fields (minute, hour, day of month, month, day of week), got "
               + fields.size()
-              + (fields.size() == 6 ? "; remove the seconds field of Spring and Quartz" : ""));
+              + (fields.size() == 6 || fields.size() == 7 ? EXTRA_FIELDS_HINT : ""));
       List<String> words = fields.stream().map(word -> word.equals("?") ? "*" : word).toList();
       BitSet minutes = new Field("minute", 0, 59, "").parse(words.get(0));
       BitSet hours = new Field("hour", 0, 23, "").parse(words.get(1));

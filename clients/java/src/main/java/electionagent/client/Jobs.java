@@ -38,12 +38,15 @@ import javax.net.ssl.SSLContext;
 public final class Jobs implements AutoCloseable {
   private static final Duration CLOSE_TIMEOUT = Duration.ofMinutes(30);
   private static final long MAX_SLEEP_MILLIS = 10_000; // the wall clock can be set at any time
+  private static final long SLOW_CLOSE_MILLIS = 5_000;
 
   private final Config config;
   private final Client client;
   private final String kind;
   private final AfterRun afterRun;
   private final InstantSource clock;
+  private final JobRunner.Shared shared;
+  private final JobCommands commands;
   private final Map<String, JobRunner> jobs = new ConcurrentHashMap<>();
   private final List<BooleanSupplier> closeTimeouts = new CopyOnWriteArrayList<>(); // true if over
   private final Semaphore wakeUps = new Semaphore(0); // for the timer
@@ -56,6 +59,10 @@ public final class Jobs implements AutoCloseable {
     kind = builder.options.kind;
     afterRun = builder.afterRun;
     clock = builder.clock;
+    var slots = new Semaphore(builder.maxRuns, true);
+    shared =
+        new JobRunner.Shared(clock, slots, builder.errorMessages, this::isClosed, this::disrupted);
+    commands = new JobCommands(config, this::commandEnded, wakeUps::release);
   }
 
   /** Returns a builder for the options that all jobs share. */
@@ -83,7 +90,29 @@ public final class Jobs implements AutoCloseable {
    * @throws ConfigException if the schedule is invalid, or the name is empty or in use
    * @throws IllegalStateException if the jobs are already running
    */
-  public synchronized void add(String name, String schedule, Task task, Options options) {
+  public void add(String name, String schedule, Task task, Options options) {
+    addJob(name, schedule, task, true, options);
+  }
+
+  /**
+   * Like {@link #addPlain(String, String, PlainTask, Options)}, in UTC and without a timeout.
+   */
+  public void addPlain(String name, String schedule, PlainTask task) {
+    addPlain(name, schedule, task, options());
+  }
+
+  /**
+   * Like {@link #add(String, String, Task, Options)}, for a task that has no lease and runs to its
+   * end. An outage of the store therefore does not repeat it. Only its timeout interrupts it.
+   */
+  public void addPlain(String name, String schedule, PlainTask task, Options options) {
+    requireNonNull(task, "task");
+    addJob(name, schedule, (lease, at) -> task.run(at, lease.lastSuccess()), false, options);
+  }
+
+  private synchronized void addJob(
+      String name, String schedule, Task task, boolean cancelable, Options options) {
+    requireNonNull(task, "task");
     if (timer != null) {
       throw new IllegalStateException("the jobs are already running; add every job before that");
     }
@@ -99,8 +128,8 @@ public final class Jobs implements AutoCloseable {
     }
     var election = new Config(config, "/election/", kind, name, config.name);
     new Limits(election).check(kind, name, false);
-    var code = new JobRunner.Code(requireNonNull(task, "task"), options.timeout, afterRun);
-    jobs.put(name, new JobRunner(election, new Client(election, client), plan, code, clock));
+    var code = new JobCall.Code(task, cancelable, options.timeout, afterRun);
+    jobs.put(name, new JobRunner(election, new Client(election, client), plan, code, shared));
   }
 
   /**
@@ -111,7 +140,7 @@ public final class Jobs implements AutoCloseable {
   public synchronized void supervise() {
     if (isRunning()) {
       throw new IllegalStateException("the jobs are already running");
-    } else if (closeTimeouts.isEmpty()) {
+    } else if (!isClosed()) {
       Thread thread = Threads.daemon("election-jobs", this::serve);
       thread.start();
       timer = thread;
@@ -174,17 +203,28 @@ public final class Jobs implements AutoCloseable {
     return timer != null && finished.getCount() > 0;
   }
 
+  private boolean isClosed() {
+    return !closeTimeouts.isEmpty();
+  }
+
+  private boolean closeTimedOut() {
+    return closeTimeouts.stream().anyMatch(BooleanSupplier::getAsBoolean);
+  }
+
+  private void disrupted() {
+    jobs.values().forEach(JobRunner::disrupted);
+  }
+
+  private void commandEnded(String name) {
+    Optional.ofNullable(jobs.get(name)).ifPresent(JobRunner::markStale);
+  }
+
   private void serve() {
     Resources resources = Resources.acquire(); // keeps the connections between checks
     try {
-      while (closeTimeouts.isEmpty()) {
-        long sleepMillis = MAX_SLEEP_MILLIS;
-        for (JobRunner job : jobs.values()) {
-          sleepMillis = Math.min(sleepMillis, job.poll(wakeUps::release));
-        }
-        sleep(sleepMillis);
-      }
-      if (!awaitChecks(() -> closeTimeouts.stream().anyMatch(BooleanSupplier::getAsBoolean))) {
+      checkUntilClosed();
+      reportSlowClose();
+      if (!awaitChecks(this::closeTimedOut)) {
         jobs.values().forEach(JobRunner::cancel);
         if (!awaitChecks(after(config.closeMillis()))) {
           config.log(Logger.Level.WARNING, Election.CLOSE_TIMED_OUT);
@@ -193,6 +233,37 @@ public final class Jobs implements AutoCloseable {
     } finally {
       resources.close();
       finished.countDown();
+    }
+  }
+
+  private void checkUntilClosed() {
+    disrupted(); // an outage may have ended just before the start
+    if (!config.local && !jobs.isEmpty()) {
+      commands.start();
+    }
+    try {
+      while (!isClosed()) {
+        if (commands.takeRecheck()) {
+          jobs.values().forEach(JobRunner::markStale);
+        }
+        long sleepMillis = MAX_SLEEP_MILLIS;
+        for (JobRunner job : jobs.values()) {
+          sleepMillis = Math.min(sleepMillis, job.poll(wakeUps::release));
+        }
+        sleep(sleepMillis);
+      }
+    } finally {
+      commands.stop();
+    }
+  }
+
+  private void reportSlowClose() {
+    BooleanSupplier slow = after(SLOW_CLOSE_MILLIS);
+    awaitChecks(() -> slow.getAsBoolean() || closeTimedOut());
+    var names = jobs.keySet().stream().filter(name -> jobs.get(name).isRunning()).sorted().toList();
+    if (!names.isEmpty() && !closeTimedOut()) {
+      String running = Json.quote(String.join(", ", names));
+      config.log(Logger.Level.WARNING, "close is waiting for jobs", "jobs", running);
     }
   }
 
@@ -231,6 +302,17 @@ public final class Jobs implements AutoCloseable {
      * canceled. The scheduled time is in the job's zone.
      */
     void run(Lease lease, ZonedDateTime scheduledAt) throws Exception;
+  }
+
+  /** The code of a job that does not use its lease. */
+  @FunctionalInterface
+  public interface PlainTask {
+    /**
+     * Succeeds by returning. Both times are in the job's zone.
+     *
+     * @param lastSuccess the scheduled time of the job's last success
+     */
+    void run(ZonedDateTime scheduledAt, Optional<ZonedDateTime> lastSuccess) throws Exception;
   }
 
   /** Cleans up after each call of a task, on the task's thread. */
@@ -298,6 +380,8 @@ public final class Jobs implements AutoCloseable {
         Election.builder("jobs").priority(Session.WORST_PRIORITY);
     private AfterRun afterRun = () -> {};
     private InstantSource clock = InstantSource.system();
+    private int maxRuns = Integer.MAX_VALUE;
+    private boolean errorMessages;
 
     private Builder() {}
 
@@ -364,6 +448,19 @@ public final class Jobs implements AutoCloseable {
     /** Sets code that cleans up after each call of a task. */
     public Builder afterRun(AfterRun afterRun) {
       this.afterRun = requireNonNull(afterRun, "afterRun");
+      return this;
+    }
+
+    /** Limits the runs in progress. A job that waits holds no lease. Default: no limit. */
+    public Builder maxRuns(int maxRuns) {
+      Config.require(maxRuns >= 1, "maxRuns: must be at least 1, got " + maxRuns);
+      this.maxRuns = maxRuns;
+      return this;
+    }
+
+    /** Stores the first line of an error's message, which can hold secrets, beside its type. */
+    public Builder errorMessages(boolean errorMessages) {
+      this.errorMessages = errorMessages;
       return this;
     }
 

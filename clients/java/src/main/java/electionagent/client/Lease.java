@@ -2,6 +2,7 @@ package electionagent.client;
 
 import electionagent.client.Clocks.Stopwatch;
 import java.time.Duration;
+import java.time.ZonedDateTime;
 import java.util.Objects;
 import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
@@ -21,6 +22,7 @@ public final class Lease {
   private final Config config; // null in a lease that the application has constructed
   private final Checkpoint checkpoint; // likewise
   private final boolean forJob;
+  volatile ZonedDateTime lastSuccess; // set before the task of a job starts
   private volatile TimeoutException timeout;
   private volatile String value; // only without a checkpoint
 
@@ -30,6 +32,12 @@ public final class Lease {
    */
   public Lease(long fencingToken) {
     this(fencingToken, null, null, false);
+  }
+
+  /** Creates a lease for unit tests of a job that has succeeded before. */
+  public Lease(long fencingToken, ZonedDateTime lastSuccess) {
+    this(fencingToken);
+    this.lastSuccess = lastSuccess;
   }
 
   Lease(long fencingToken, Config config, Checkpoint checkpoint, boolean forJob) {
@@ -43,6 +51,11 @@ public final class Lease {
   /** Returns a number that is greater than the token of every earlier leader. */
   public long fencingToken() {
     return fencingToken;
+  }
+
+  /** Returns the scheduled time of the job's last success, if any. It is empty outside a job. */
+  public Optional<ZonedDateTime> lastSuccess() {
+    return Optional.ofNullable(lastSuccess);
   }
 
   /** Returns whether the work may continue. Reads the clock on every call. */
@@ -140,6 +153,12 @@ public final class Lease {
 
   synchronized void interruptOnCancel(Thread worker) {
     this.worker = worker;
+  }
+
+  /** Keeps a cancellation, even an earlier one, from interrupting the calling thread. */
+  void detach() {
+    interruptOnCancel(null);
+    Thread.interrupted();
   }
 
   void onCancel(Runnable action) {

@@ -6,25 +6,23 @@ import static java.lang.System.Logger.Level.WARNING;
 import electionagent.client.Clocks.Stopwatch;
 import java.lang.System.Logger.Level;
 import java.time.Instant;
-import java.util.HashMap;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.function.Consumer;
 
-/**
- * Logs failures, and records the last contact and the last error. One thread at a time reports
- * requests. The other methods are thread-safe.
- */
+/** Logs failures, and records the last contact and the last error. This class is thread-safe. */
 final class Monitor {
   private static final long REPEAT_MILLIS = 60_000;
   private static final int MAX_CAUSES = 32;
 
   final WorkFailures work;
+  Consumer<ElectionException> onRequestFailure = error -> {}; // set before the first request
   private final Set<String> overridden; // the options that were logged
   private final Config config;
   private final Monitor history;
-  private final Map<String, Stopwatch> logged = new HashMap<>(); // in this series of failures
+  private final Map<String, Stopwatch> logged = new ConcurrentHashMap<>(); // since a success
   private volatile Instant lastContact;
   private Throwable lastError;
   private Instant lastErrorTime;
@@ -83,6 +81,7 @@ final class Monitor {
   /** Logs each cause once a minute. */
   void requestFailed(ElectionException error) {
     remember(error);
+    onRequestFailure.accept(error);
     logged.values().removeIf(age -> age.elapsedMillis() >= REPEAT_MILLIS);
     String cause = error.getMessage();
     String key = String.valueOf(cause).replaceAll("retry in \\d+ m?s", ""); // not a new cause

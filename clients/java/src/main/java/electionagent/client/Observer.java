@@ -140,7 +140,8 @@ final class Observer implements Election.Watch {
       sinceOpening = config.clocks.start();
       try {
         streams.reloadBearer();
-        stream = streams.listen(resources, streams.endpoint(++streamIndex), arrivals::release);
+        Endpoint endpoint = streams.endpoint(++streamIndex);
+        stream = streams.listen(resources, endpoint, data -> arrivals.release());
       } catch (ElectionException e) {
         streamLog.requestFailed(e);
       }

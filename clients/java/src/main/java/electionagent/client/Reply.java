@@ -54,7 +54,7 @@ record Reply(Map<String, Object> fields) {
     return method.equals("DELETE") || number("token") > 0 || found;
   }
 
-  private static Optional<Map<String, Object>> parse(String body) {
+  static Optional<Map<String, Object>> parse(String body) {
     try {
       return Optional.of(Json.parse(body));
     } catch (IllegalArgumentException e) {

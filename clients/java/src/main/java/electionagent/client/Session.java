@@ -32,12 +32,13 @@ final class Session {
   /** Opens once it is known whether this process leads. Any thread may wait for it. */
   final CountDownLatch decided = new CountDownLatch(1);
 
-  private final Config config;
+  final Config config;
+  final Monitor monitor;
   private final Client client;
-  private final Monitor monitor;
   private String name = "";
   private long campaignId;
   private long past;
+  private Map<String, Object> retired; // resigns a lease that the store may still have
   boolean accepted; // an agent has accepted the options and credentials
   volatile boolean retiring; // renew with a worse priority; any thread may set it
   boolean forJob; // ignore a successor, which would have to repeat the run
@@ -69,10 +70,39 @@ final class Session {
 
   /** Returns an unconfirmed lease if the election is vacant. Does not wait for it. */
   Optional<Lease> campaignOnce() throws InterruptedException {
+    return campaignWithin(MAX_MARGIN_MILLIS);
+  }
+
+  /** Stops using a lease without resigning it, before a call of reclaim(). */
+  void retire(Lease lease) {
+    lease.revoke(CancelReason.EXPIRING);
+    past = lease.fencingToken();
+    retired = Map.of("leader", name, "token", past);
+  }
+
+  /**
+   * Tries to replace the retired lease. That is resigned only after a lost campaign, so that a
+   * resignation that keeps failing cannot delay the campaigns.
+   */
+  Optional<Lease> reclaim() throws InterruptedException {
+    Optional<Lease> lease = campaignWithin(config.resignTimeoutMillis);
+    if (lease.isPresent() || retired == null) {
+      return lease;
+    }
+    try {
+      client.call("DELETE", retired, config.resignTimeoutMillis);
+    } catch (NotLeaderException expected) {
+      // It has expired.
+    }
+    retired = null;
+    return campaignWithin(config.resignTimeoutMillis);
+  }
+
+  private Optional<Lease> campaignWithin(long timeoutMillis) throws InterruptedException {
     beginCampaign();
     Reply reply;
     try {
-      reply = send(config.exactName ? 1 : 0, MAX_MARGIN_MILLIS, 0); // "exclusive" requires a wait
+      reply = send(config.exactName ? 1 : 0, timeoutMillis, 0); // "exclusive" requires a wait
     } catch (InterruptedException | UnavailableException e) {
       withdraw(); // it may have won
       throw e;
@@ -116,6 +146,7 @@ final class Session {
     } catch (NotLeaderException e) {
       monitor.remember(e);
       lease.revoke(CancelReason.LOST);
+      config.log(INFO, "renewal rejected", "error", e.getMessage());
     } catch (ElectionException e) {
       return Math.min(failed(e), MAX_RENEWAL_BACKOFF_MILLIS);
     }

@@ -5,6 +5,7 @@ import static org.junit.jupiter.api.Assertions.assertInstanceOf;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import electionagent.client.JobPlan.Decision;
 import electionagent.client.JobPlan.Register;
 import electionagent.client.JobPlan.Result;
 import electionagent.client.JobPlan.Run;
@@ -14,6 +15,7 @@ import java.util.HashSet;
 import java.util.List;
 import java.util.Locale;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Random;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.DynamicTest;
@@ -42,23 +44,33 @@ final class JobPlanTest {
   private void take(Vectors step) {
     long now = step.millis("now");
     stored = step.has("record") ? text(step.members().get("record")) : stored;
-    if (step.has("pause")) {
+    if (step.has("disrupted")) {
+      plan.disrupted(now);
+    } else if (step.has("pause")) {
       assertEquals(step.number("pause"), plan.pause(now), step::toString);
     } else if (step.has("finished")) {
       var result = Result.valueOf(step.string("result").toUpperCase(Locale.ROOT));
-      expect(step, "finished", plan.finish(run, result, step.number("duration_ms"), "a.1", now));
+      String message = step.has("message") ? step.string("message") : "";
+      var outcome = new JobPlan.Outcome(result, step.number("duration_ms"), message);
+      JobRecord current = step.has("record") ? read() : run.record();
+      expect(step, "finished", plan.finish(run, current, outcome, "a.1", now).orElse(null));
     } else if (step.has("error")) {
       var error = assertThrows(JobRecord.InvalidException.class, this::read, step::toString);
       assertTrue(error.getMessage().contains(step.string("error")), error.getMessage());
     } else if (step.has("wait")) {
-      assertEquals(new Wait(step.millis("wait")), plan.decide(read(), now), step::toString);
+      assertEquals(new Wait(step.millis("wait")), decide(step), step::toString);
     } else if (step.has("run")) {
-      run = assertInstanceOf(Run.class, plan.decide(read(), now), step::toString);
+      run = assertInstanceOf(Run.class, decide(step), step::toString);
       expect(step, "run", run.record());
     } else {
-      var register = assertInstanceOf(Register.class, plan.decide(read(), now), step::toString);
+      var register = assertInstanceOf(Register.class, decide(step), step::toString);
       expect(step, "register", register.record());
     }
+  }
+
+  private Decision decide(Vectors step) {
+    long now = step.millis("now");
+    return step.has("leader") ? plan.decideAsLeader(read(), now) : plan.decide(read(), now);
   }
 
   private JobRecord read() {
@@ -67,7 +79,8 @@ final class JobPlanTest {
 
   private void expect(Vectors step, String member, JobRecord record) {
     stored = text(step.members().get(member));
-    assertEquals(Json.parse(stored), Json.parse(record.format()), step.string("now"));
+    var actual = Optional.ofNullable(record).map(JobRecord::format).map(Json::parse);
+    assertEquals(Optional.ofNullable(stored).map(Json::parse), actual, step.string("now"));
   }
 
   /** Returns the checkpoint that a value of the table stands for. */

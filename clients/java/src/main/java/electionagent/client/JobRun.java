@@ -1,0 +1,174 @@
+package electionagent.client;
+
+import static java.lang.System.Logger.Level.DEBUG;
+import static java.lang.System.Logger.Level.ERROR;
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import electionagent.client.Clocks.Stopwatch;
+import electionagent.client.JobCall.End;
+import electionagent.client.JobPlan.Outcome;
+import electionagent.client.JobPlan.Result;
+import electionagent.client.JobPlan.Run;
+import electionagent.client.JobRecord.Attempt;
+import java.util.Optional;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.ThreadLocalRandom;
+
+/**
+ * Follows one call of a task until its result is stored. That can take several leases, because the
+ * process takes back a lease that has ended. One thread at a time uses this class.
+ */
+final class JobRun {
+  final JobCall call;
+  private final Config config;
+  private final Session session;
+  private final Monitor monitor;
+  private final JobPlan plan;
+  private final Run start;
+  private final JobRunner.Shared shared;
+  private boolean timeoutStored;
+  private boolean settled; // the result is stored, obsolete or given up
+  private Stopwatch closing; // since the task has returned and the jobs are closed
+  private RuntimeException failure =
+      new LeaseLostException("the lease has ended, and could not be taken back");
+
+  /** The record with the result, once it is stored. */
+  Optional<JobRecord> stored = Optional.empty();
+
+  JobRun(Session session, JobPlan plan, Run start, JobCall call, JobRunner.Shared shared) {
+    this.session = session;
+    this.plan = plan;
+    this.start = start;
+    this.call = call;
+    this.shared = shared;
+    config = session.config;
+    monitor = session.monitor;
+  }
+
+  /** A result waits through an outage of any length, but only for one term after close(). */
+  boolean needsLease() {
+    settled |= call.returned.isCancelled();
+    if (!settled && end() != null && shared.closed().getAsBoolean()) {
+      closing = closing == null ? config.clocks.start() : closing;
+      if (closing.elapsedMillis() >= config.termMillis) {
+        giveUp();
+      }
+    }
+    return !settled;
+  }
+
+  /** Returns once the lease has ended, or is no longer needed. */
+  void continueUnder(Lease lease) throws InterruptedException {
+    while (needsLease() && !lease.remaining().isZero()) {
+      Threads.await(call.returned, Lease.TICK_MILLIS);
+      Stopwatch began = config.clocks.start();
+      try {
+        if (end() != null) {
+          stored = store(lease, end());
+          settled = true;
+        } else if (call.lease.timeout() != null && !timeoutStored) { // the process may exit soon
+          store(lease, call.endNow(Result.TIMEOUT, null));
+          timeoutStored = true;
+        }
+      } catch (LeaseLostException e) {
+        lease.revoke(CancelReason.LOST);
+      } catch (ElectionException | JobRecord.InvalidException e) {
+        failed(e);
+        backOff(began);
+      }
+    }
+    if (settled) {
+      cleanUp();
+      if (!Threads.await(call.cleanedUp, config.termMillis)) {
+        String message = "after_run has not returned within one term; leaving the job to others";
+        monitor.remember(new IllegalStateException(message));
+        config.log(ERROR, message);
+      }
+    }
+  }
+
+  void failed(RuntimeException error) {
+    failure = error;
+    boolean permanent = error instanceof ConfigException || !(error instanceof ElectionException);
+    if (permanent && end() != null) {
+      giveUp();
+    } else if (error instanceof ElectionException request) {
+      monitor.requestFailed(request);
+    }
+  }
+
+  void backOff(Stopwatch lastTry) throws InterruptedException {
+    if (end() != null) {
+      cleanUp(); // the application's connections must not wait for the store
+    }
+    long limit = Session.MAX_RENEWAL_BACKOFF_MILLIS;
+    long delay = ThreadLocalRandom.current().nextLong(limit / 2, limit);
+    MILLISECONDS.sleep(delay - lastTry.elapsedMillis());
+  }
+
+  /** Logs the result once, and lets afterRun start. */
+  void cleanUp() {
+    if (end() != null && !call.mayCleanUp.isDone()) {
+      report(end());
+    }
+    call.mayCleanUp.complete(null);
+  }
+
+  /** Returns null unless the task has returned. */
+  private End end() {
+    return call.returned.isDone() && !call.returned.isCancelled() ? call.returned.join() : null;
+  }
+
+  private Optional<JobRecord> store(Lease lease, End end) throws InterruptedException {
+    Checkpoint checkpoint = session.checkpoint();
+    // No other process can have written while the run's own lease lasts.
+    JobRecord current =
+        lease == call.lease
+            ? start.record()
+            : checkpoint.read(() -> 0).map(JobRecord::parse).orElse(JobRecord.NONE);
+    var outcome = new Outcome(end.result(), end.durationMillis(), describeError(end));
+    Optional<JobRecord> record = plan.finish(start, current, outcome, session.name(), end.time());
+    if (record.isPresent()) {
+      checkpoint.write(lease.fencingToken(), record.get().format(), () -> 0);
+    }
+    return record;
+  }
+
+  private String describeError(End end) {
+    if (end.error() == null || end.result() == Result.TIMEOUT) {
+      return "";
+    }
+    Class<?> type = end.error().getClass();
+    String name = (type.isAnonymousClass() ? type.getSuperclass() : type).getSimpleName();
+    try {
+      String message = shared.errorMessages() ? end.error().getMessage() : null;
+      return message == null || message.isBlank() ? name : name + ": " + message.strip();
+    } catch (RuntimeException e) { // getMessage is the application's code
+      return name;
+    }
+  }
+
+  private void giveUp() {
+    settled = true;
+    monitor.remember(failure);
+    String message = "cannot record the result of the job; the run may be repeated";
+    config.log(ERROR, message, "result", end().result() + " error=" + failure.getMessage());
+  }
+
+  private void report(End end) {
+    Attempt attempt = start.record().attempt;
+    String fields =
+        " scheduled_at=" + JobRecord.formatTime(attempt.period()) + " attempt=" + attempt.number();
+    if (end.result() == Result.SUCCEEDED) {
+      config.logFields(DEBUG, "job succeeded", fields, null);
+      return;
+    }
+    monitor.remember(
+        end.error() == null
+            ? new CancellationException("the run was canceled before it completed")
+            : end.error());
+    String outlook = attempt.number() < plan.attempts ? "it will be retried" : "no attempts left";
+    fields = " result=" + end.result() + fields;
+    config.logFields(ERROR, "job failed; " + outlook, fields, end.error());
+  }
+}
