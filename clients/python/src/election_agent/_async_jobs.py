@@ -7,8 +7,10 @@ from collections.abc import Awaitable
 from contextvars import ContextVar
 
 from ._asyncio import _Bridge, _Call
+from ._job_call import Executor
 from ._jobs import BaseJobs
 from ._lease import Lease
+from ._timing import Flag
 
 # Also set in the tasks that a run creates, as asyncio.wait_for() and gather() do.
 _run_thread: ContextVar[threading.Thread] = ContextVar("run_thread")
@@ -53,12 +55,7 @@ class AsyncJobs(BaseJobs):
         await self.close()
 
     def _launch(self) -> None:
-        bridge = _Bridge(self._config)
-
-        def complete(result: object, lease: Lease) -> bool:
-            return inspect.isawaitable(result) and _await_on_loop(bridge, result, lease)
-
-        self._result = asyncio.wrap_future(self._start(complete, bridge.is_responsive))
+        self._result = asyncio.wrap_future(self._start(_LoopExecutor(_Bridge(self._config))))
 
     async def _join(self) -> None:
         try:
@@ -66,6 +63,26 @@ class AsyncJobs(BaseJobs):
         except asyncio.CancelledError:
             await self.close()
             raise
+
+
+class _LoopExecutor(Executor):
+    def __init__(self, bridge: _Bridge) -> None:
+        self._bridge = bridge
+        self._loop = asyncio.get_running_loop()
+
+    def complete(self, result: object, lease: Lease) -> bool:
+        return inspect.isawaitable(result) and _await_on_loop(self._bridge, result, lease)
+
+    def is_responsive(self, limit: float) -> bool:
+        return self._bridge.is_responsive(limit)
+
+    def wait_until_ready(self, function: object, stop: Flag) -> None:
+        """A process whose loop is blocked must leave a coroutine to the others."""
+        if inspect.iscoroutinefunction(function):
+            ready = Flag()
+            self._loop.call_soon_threadsafe(ready.set)
+            with stop.on_set(ready.set):
+                ready.wait()
 
 
 def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) -> bool:

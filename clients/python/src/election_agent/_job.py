@@ -6,16 +6,15 @@ import logging
 import random
 import threading
 import time
-from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from ._client import MAX_RENEWAL_BACKOFF
 from ._config import Config
 from ._connections import Pool
 from ._errors import ConfigError, ElectionError
-from ._job_call import Call, Complete, Work
+from ._job_call import Call, Executor, Work
 from ._job_plan import Outcome, Plan, Register, Run, Wait
 from ._job_record import Record, RecordError, format_time
 from ._job_session import JobSession
@@ -36,17 +35,21 @@ def _retry_delay(since_last_try: Stopwatch) -> float:
     return random.uniform(MAX_RENEWAL_BACKOFF / 2, MAX_RENEWAL_BACKOFF) - since_last_try.elapsed()
 
 
-@dataclass(frozen=True)
+@dataclass
 class Runtime:
     """What the jobs of one Jobs object share while it runs."""
 
     pool: Pool
     closed: Flag  # no new run may start
     canceled: Flag  # the current runs must stop
-    is_responsive: Callable[[float], bool]  # false if the event loop is blocked for this long
-    complete: Complete
+    executor: Executor
     slots: Slots
     error_messages: bool
+    # Shared, because a job that waits for a slot or a retry sends no request during an outage.
+    disrupted_at: int = field(default_factory=now_ms)
+
+    def disrupted(self) -> None:
+        self.disrupted_at = now_ms()
 
 
 class Job:
@@ -71,10 +74,9 @@ class Job:
             self._config,
             runtime.pool,
             self.health,
-            may_renew=lambda: runtime.is_responsive(self._work.timeout or _MAX_BLOCKING),
-            on_failure=lambda: self.plan.disrupted(now_ms()),
+            may_renew=lambda: runtime.executor.is_responsive(self._work.timeout or _MAX_BLOCKING),
+            on_outage=runtime.disrupted,
         )
-        self.plan.disrupted(now_ms())
 
     def is_busy_on(self, thread: object) -> bool:
         """Return whether the thread can run the function or its cancellation callbacks."""
@@ -110,6 +112,7 @@ class Job:
         if isinstance(decision, Register):
             return self._campaign(record, may_run=False)
         with self._runtime.slots.take(self._runtime.closed) as waited:
+            self._runtime.executor.wait_until_ready(self._work.function, self._runtime.closed)
             if self._runtime.closed.is_set:
                 return None
             if waited:  # another process has probably run the job, and a read costs less
@@ -140,7 +143,9 @@ class Job:
 
     def _act(self, lease: Lease, may_run: bool) -> int | None:
         # Another process may have acted between the first read and the campaign.
-        decision = self.plan.decide_as_leader(self._session.read_record(lease.remaining), now_ms())
+        stored = self._session.read_record(lease.remaining)
+        self.plan.disrupted(self._runtime.disrupted_at)
+        decision = self.plan.decide_as_leader(stored, now_ms())
         if isinstance(decision, Wait):
             return decision.until
         if self._runtime.closed.is_set or not lease.is_valid():
@@ -161,8 +166,8 @@ class Job:
             return datetime.fromtimestamp(time / 1000, self.plan.schedule.zone)
 
         last_success = in_zone(run.record.success.invoked_at) if run.record.success else None
-        complete, scheduled_at = self._runtime.complete, in_zone(run.attempt.period)
-        self.call = call = Call(self._work, complete, lease, scheduled_at, last_success)
+        executor, scheduled_at = self._runtime.executor, in_zone(run.attempt.period)
+        self.call = call = Call(self._work, executor, lease, scheduled_at, last_success)
         call.thread.start()
         try:
             self._hold_during(run, call, lease)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import logging
 import os
 import sys
@@ -17,8 +18,22 @@ from ._errors import ConfigError
 from ._lease import CancelReason, Lease
 from ._timing import Flag, Stopwatch
 
-# Awaits a function's result if it is awaitable, and returns whether its task was canceled.
-Complete = Callable[[object, Lease], bool]
+
+class Executor:
+    """Completes the application's functions. AsyncJobs overrides this to use its event loop."""
+
+    def complete(self, result: object, lease: Lease) -> bool:
+        """Await a function's result if necessary, and return whether its task was canceled."""
+        if inspect.isawaitable(result):  # a coroutine that never runs must not count as a success
+            raise TypeError("the function returned an awaitable; use AsyncJobs")
+        return False
+
+    def is_responsive(self, limit: float) -> bool:
+        """Return False if the event loop has been blocked for this many seconds."""
+        return True
+
+    def wait_until_ready(self, function: object, stop: Flag) -> None:
+        """Return when the function could start, or when `stop` is set."""
 
 
 @dataclass(frozen=True)
@@ -36,7 +51,7 @@ class Call:
     def __init__(
         self,
         work: Work,
-        complete: Complete,
+        executor: Executor,
         lease: Lease,
         scheduled_at: datetime,
         last_success: datetime | None,
@@ -48,7 +63,7 @@ class Call:
         self.result = "aborted"
         self.error: BaseException | None = None
         self._work = work
-        self._complete = complete
+        self._complete = executor.complete
         self._lease = lease
         self._view = _RunLease(lease, last_success)
         self._scheduled_at = scheduled_at

@@ -62,6 +62,7 @@ class Plan:
         self._host = cut(name, HOST_BYTES)
         self._added_at = added_at
         self._finished: int | None = None  # a scheduled time, in case the record is lost
+        self._requested_at = 0
         self._disrupted_at = added_at
         self._takeover_at: int | None = None
 
@@ -76,7 +77,7 @@ class Plan:
         if _is_finished(trusted, scheduled):
             self._finished = scheduled
         start_at = None if self._finished == scheduled else self._start_at(trusted, scheduled)
-        requested = record.requested_at
+        self._requested_at = requested = record.requested_at
         if start_at is None and requested > scheduled and not _is_finished(trusted, requested):
             scheduled, start_at = requested, self._start_at(trusted, requested)
 
@@ -87,9 +88,10 @@ class Plan:
             return self._start(trusted, scheduled, now)
         return Wait(until) if record == stored else Register(record)
 
-    def disrupted(self, now: int) -> None:
-        """Record that a request has failed, or that the process has started its checks."""
-        self._disrupted_at, self._takeover_at = now, None
+    def disrupted(self, time: int) -> None:
+        """Set the time of the process's last failed request, or else of its start."""
+        if time != self._disrupted_at:
+            self._disrupted_at, self._takeover_at = time, None
 
     def decide_as_leader(self, stored: Record | None, now: int) -> Wait | Register | Run:
         """Like decide(), but a runner that may have shared an outage can take its lease back."""
@@ -141,7 +143,8 @@ class Plan:
 
     def pause(self, now: int) -> int:
         """Return the time to wait after a lost campaign or an error."""
-        return min(_pause(now - self.latest(now)), self.next(now) - now)
+        scheduled = max(self.latest(now), self._requested_at if self._requested_at <= now else 0)
+        return min(_pause(now - scheduled), self.next(now) - now)
 
     def latest(self, time: int) -> int:
         return self.schedule.latest(time // _SECOND) * _SECOND

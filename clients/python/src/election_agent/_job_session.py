@@ -10,12 +10,14 @@ from contextlib import suppress
 from ._checkpoint import Checkpoint
 from ._config import Config
 from ._connections import Pool
-from ._errors import ElectionError, LeaseLostError, NotLeaderError
+from ._errors import ElectionError, LeaseLostError, NotLeaderError, UnavailableError
 from ._job_record import Record, format_record, parse_record
 from ._leadership import Leadership
 from ._lease import CancelReason, RenewableLease
 from ._session import Health, Session
 from ._timing import Flag
+
+_RECLAIM_TIMEOUT = 3.0  # leaves time for another campaign before other processes take over
 
 
 class JobSession(Session):
@@ -31,12 +33,12 @@ class JobSession(Session):
         pool: Pool,
         health: Health,
         may_renew: Callable[[], bool],
-        on_failure: Callable[[], None],
+        on_outage: Callable[[], None],
     ) -> None:
         super().__init__(config, pool, health)
         self.may_renew = may_renew
         self.leadership: Leadership | None = None
-        self._on_failure = on_failure
+        self._on_outage = on_outage
         self._expired: dict[str, object] | None = None  # a lease that the store may still have
 
     @property
@@ -49,7 +51,9 @@ class JobSession(Session):
 
     def acquire(self, stop: Flag) -> RenewableLease | None:
         """Campaign once. Call release() afterward, whatever the result."""
-        token = self.campaign_once(stop)
+        return self._hold(self.campaign_once(stop), stop)
+
+    def _hold(self, token: int | None, stop: Flag) -> RenewableLease | None:
         if not token:
             return None
         self._expired = None
@@ -65,18 +69,25 @@ class JobSession(Session):
         """Replace a lease that has ended, and return whether that succeeded.
 
         The old lease is resigned only after a lost campaign, so that a resignation that keeps
-        failing cannot delay the campaigns.
+        failing cannot delay the campaigns. They are not withdrawn, so each recovers a lease that
+        a lost response has granted.
         """
         if token := self._end_leadership():
             self._expired = self._retire(token)
-        if self.acquire(Flag()):
+            self._begin_campaign()
+        if self._campaign_again():
             return True
         if not self._expired:
             return False
         with suppress(NotLeaderError):
             self._client.call("DELETE", self._expired, self._config.resign_timeout)
         self._expired = None
-        return self.acquire(Flag()) is not None
+        return self._campaign_again()
+
+    def _campaign_again(self) -> bool:
+        if lease := self._hold(self._try_campaign(_RECLAIM_TIMEOUT, Flag()), Flag()):
+            self._config.log.write(logging.INFO, "lease taken back")
+        return lease is not None
 
     def release(self, stop: Flag) -> None:
         if token := self._end_leadership():
@@ -104,7 +115,8 @@ class JobSession(Session):
         self._succeeded()
 
     def failed(self, error: ElectionError) -> float:
-        self._on_failure()
+        if isinstance(error, UnavailableError):
+            self._on_outage()
         return super().failed(error)
 
     def _end_leadership(self) -> int | None:

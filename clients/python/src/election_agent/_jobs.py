@@ -16,7 +16,7 @@ from ._config import milliseconds, path_segment
 from ._election import BaseElection, report_closed
 from ._errors import ConfigError
 from ._job import Job, Runtime, now_ms
-from ._job_call import Complete, Work
+from ._job_call import Executor, Work
 from ._job_commands import follow_commands
 from ._job_plan import Plan
 from ._job_slots import Slots
@@ -195,7 +195,7 @@ class BaseJobs:
         has_started = self._timer is not None and self._timer.is_alive()
         return has_started and self._pid == os.getpid() and not self._finished.is_set
 
-    def _start(self, complete: Complete, is_responsive: Callable[[float], bool]) -> Future[None]:
+    def _start(self, executor: Executor) -> Future[None]:
         """Start the timer. The result is complete when the timer has ended."""
         with self._lock:
             if self._pid is not None and not self._finished.is_set:
@@ -210,13 +210,7 @@ class BaseJobs:
             return result
         pool = _connections.pool
         runtime = Runtime(
-            pool,
-            self._closed,
-            self._canceled,
-            is_responsive,
-            complete,
-            self._slots,
-            self._error_messages,
+            pool, self._closed, self._canceled, executor, self._slots, self._error_messages
         )
         for job in self._jobs.values():
             job.begin(runtime)
@@ -349,7 +343,7 @@ class Jobs(BaseJobs):
 
     def supervise(self) -> None:
         """Run the jobs in the background until close(). Failures are logged and retried."""
-        self._start(_reject_awaitable, lambda _: True)
+        self._start(Executor())
 
     def run(self) -> None:
         """Like supervise(), but returns only after close(). KeyboardInterrupt closes the jobs."""
@@ -377,10 +371,3 @@ class Jobs(BaseJobs):
         super()._check_function(option, function)
         if inspect.iscoroutinefunction(function):
             raise TypeError(f"{option} is a coroutine function; use AsyncJobs")
-
-
-def _reject_awaitable(result: object, lease: Lease) -> bool:
-    """A coroutine that nobody awaits must not count as a success."""
-    if inspect.isawaitable(result):
-        raise TypeError("the function returned an awaitable; use AsyncJobs")
-    return False

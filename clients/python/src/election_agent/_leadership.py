@@ -117,7 +117,8 @@ class Leadership:
             if due <= 0 and self.lease.remaining() > 0 and self._may_renew():
                 try:
                     self._session.renew(self.lease, self._done, self._check)
-                except NotLeaderError:
+                except NotLeaderError as error:
+                    self._config.log.write(logging.INFO, "renewal rejected", error=str(error))
                     self.lease.revoke(CancelReason.LOST)
                 except ElectionError as error:
                     if not self._done.is_set:

@@ -36,7 +36,8 @@ class FailureLog:
 
     def failed(self, error: Exception) -> None:
         self.count += 1
-        self._logged = {c: at for c, at in self._logged.items() if at.elapsed() < _REPEAT_INTERVAL}
+        logged = self._logged.copy()  # a job's run and its renewer share this log
+        self._logged = {c: at for c, at in logged.items() if at.elapsed() < _REPEAT_INTERVAL}
         cause = re.sub(r"retry in \d+ m?s", "", str(error))  # a countdown is not a new cause
         if cause not in self._logged and len(self._logged) < _MAX_CAUSES:
             self._logged[cause] = Stopwatch()

@@ -64,7 +64,7 @@ class Session:
     def campaign(self, stop: Flag, *, retry_rejections: bool) -> int | None:
         """Return the fencing token once elected, or None once stopped."""
         since, leader, rejection = Stopwatch(), "", None
-        self._campaign_id = 1 + secrets.randbits(52)
+        self._begin_campaign()
         while not stop.is_set:
             try:
                 reply = self._poll(since.elapsed(), stop)
@@ -96,13 +96,19 @@ class Session:
 
     def campaign_once(self, stop: Flag) -> int | None:
         """Return the fencing token if the election was vacant. Does not wait for it."""
-        self._campaign_id = 1 + secrets.randbits(52)
-        wait = 0.001 if self._config.exact_name else 0  # "exclusive" requires a wait
+        self._begin_campaign()
         try:
-            reply = self._send_campaign(wait, _MAX_WAIT_MARGIN, 0, stop)
+            return self._try_campaign(_MAX_WAIT_MARGIN, stop)
         except UnavailableError:
             self._withdraw()  # it may have won
             raise
+
+    def _begin_campaign(self) -> None:
+        self._campaign_id = 1 + secrets.randbits(52)
+
+    def _try_campaign(self, timeout: float, stop: Flag) -> int | None:
+        wait = 0.001 if self._config.exact_name else 0  # "exclusive" requires a wait
+        reply = self._send_campaign(wait, timeout, 0, stop)
         self._succeeded()
         if not reply.elected and not reply.leader:  # the agent may be in standby
             self._client.skip(self._client.index)
