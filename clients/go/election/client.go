@@ -226,6 +226,21 @@ func (c *client) attempt(ctx context.Context, transport *http.Transport, e endpo
 
 // events opens the election's event stream, and signals each arrival until the stream ends.
 func (c *client) events(ctx context.Context, arrived chan<- struct{}) error {
+	return c.stream(ctx, func(body io.Reader) {
+		for buffer := make([]byte, 4096); ; {
+			if _, err := body.Read(buffer); err != nil {
+				return // the lookup that follows reports whether the agent is gone
+			}
+			select {
+			case arrived <- struct{}{}:
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
+// stream opens the resource's event stream, and closes it when read returns.
+func (c *client) stream(ctx context.Context, read func(io.Reader)) error {
 	e := c.endpoints[c.current.Load()]
 	e.url += "/events"
 	transport := newTransport()
@@ -235,18 +250,15 @@ func (c *client) events(ctx context.Context, arrived chan<- struct{}) error {
 		return fmt.Errorf("%w: %s: %w", ErrUnavailable, e.url, err)
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%w: %s: HTTP %d", ErrUnavailable, e.url, resp.StatusCode)
+	kind := ErrUnavailable
+	switch resp.StatusCode {
+	case http.StatusOK:
+		read(resp.Body)
+		return nil
+	case http.StatusForbidden:
+		kind = ErrAuth
 	}
-	for buffer := make([]byte, 4096); ; {
-		if _, err := resp.Body.Read(buffer); err != nil {
-			return nil // the lookup that follows reports whether the agent is gone
-		}
-		select {
-		case arrived <- struct{}{}:
-		case <-ctx.Done():
-		}
-	}
+	return fmt.Errorf("%w: %s: HTTP %d", kind, e.url, resp.StatusCode)
 }
 
 func exchange(ctx context.Context, transport *http.Transport, e endpoint, method, bearer string, body fields) (int, []byte, error) {

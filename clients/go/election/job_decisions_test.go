@@ -25,7 +25,8 @@ type decisionCase struct {
 	Steps          []struct {
 		Now, Wait                       time.Time
 		Record, Register, Run, Finished json.RawMessage
-		Result, Error                   string
+		Leader, Disrupted               bool
+		Result, Error, Message          string
 		Pause                           int64
 		Duration                        int64 `json:"duration_ms"`
 	}
@@ -81,26 +82,38 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 			stored = table.text(step.Record)
 		}
 		now := millis(step.Now.UnixMilli())
+		decide := p.decide
+		if step.Leader {
+			decide = p.decideAsLeader
+		}
 		switch parsed, err := parseRecord(stored); {
 		case step.Error != "" || err != nil:
 			if step.Error == "" || !strings.Contains(fmt.Sprint(err), step.Error) {
 				t.Fatalf("%s: got the error %v, want %q", stored, err, step.Error)
 			}
+		case step.Disrupted:
+			p.disrupted(now)
 		case step.Pause != 0:
 			expect(p.pause(now), millis(step.Pause))
 		case step.Finished != nil:
-			expectRecord(p.finish(run, step.Result, millis(step.Duration), "a.1", now), step.Finished)
+			if step.Record == nil {
+				parsed = run
+			}
+			finished, ok := p.finish(run, parsed, outcome{step.Result, step.Message, millis(step.Duration)}, "a.1", now)
+			if expect(ok, string(step.Finished) != "null"); ok {
+				expectRecord(finished, step.Finished)
+			}
 		case step.Register != nil:
-			d := p.decide(parsed, now)
+			d := decide(parsed, now)
 			expect(d.action, actionRegister)
 			expectRecord(d.record, step.Register)
 		case step.Run != nil:
-			d := p.decide(parsed, now)
+			d := decide(parsed, now)
 			expect(d.action, actionRun)
 			expectRecord(d.record, step.Run)
 			run = d.record
 		default:
-			d := p.decide(parsed, now)
+			d := decide(parsed, now)
 			expect(d.action, actionWait)
 			expect(d.until, millis(step.Wait.UnixMilli()))
 		}

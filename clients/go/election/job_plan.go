@@ -9,6 +9,9 @@ const (
 	minLateness, maxLateness = 5 * minute, 12 * 60 * minute
 	minPause, maxPause       = second, 5 * second
 	maxBackoffExponent       = 12 // over seven years
+	takeoverDelay            = 5 * second
+	historyLength            = 30
+	serviceRunner            = "service"
 )
 
 var exitStatuses = map[string]int64{"succeeded": 0, "failed": 1, "aborted": 75, "timeout": 124}
@@ -27,27 +30,33 @@ type decision struct {
 	record record
 }
 
+type outcome struct {
+	result, errorText string
+	duration          millis
+}
+
 // A plan decides when one process runs a job, and what the record becomes. Only the latest past
-// time of the schedule can run. It has no I/O and no clock, and one goroutine uses it at a time.
+// time of the schedule can run, and after it a time that an operator has requested. It has no I/O
+// and no clock, and one goroutine uses it at a time.
 type plan struct {
 	schedule *schedule
 	attempts int64
 	host     string
 	addedAt  millis
 	finished millis // a scheduled time, in case the record is lost
+
+	requestedAt, disruptedAt, takeoverAt millis
 }
 
 func newPlan(s *schedule, name string, attempts int, now millis) *plan {
-	return &plan{schedule: s, attempts: int64(attempts), host: cutText(name, maxHostBytes), addedAt: now}
+	return &plan{schedule: s, attempts: int64(attempts), host: cutText(name, maxHostBytes), addedAt: now, disruptedAt: now}
 }
 
-func (p *plan) decide(r record, now millis) decision {
+func (p *plan) decide(stored record, now millis) decision {
 	p.addedAt = min(p.addedAt, now) // the clock may have been set back
 	scheduled := p.latest(now)
-	isRegistered := r.schedule == p.schedule.text && r.dueAt != 0
-	if !isRegistered {
-		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration
-	}
+	r := p.registered(stored, scheduled)
+	p.requestedAt = r.requestedAt
 
 	// Only shortly after a scheduled time, so that a process whose own clock is far behind does not
 	// repeat a run each time that it checks.
@@ -59,37 +68,102 @@ func (p *plan) decide(r record, now millis) decision {
 		p.finished = scheduled
 	}
 	startAt, isOwed := p.startAt(trusted, scheduled)
+	if !isOwed && r.requestedAt > scheduled && !trusted.isFinished(r.requestedAt) {
+		scheduled = r.requestedAt
+		startAt, isOwed = p.startAt(trusted, scheduled)
+	}
 
 	until := min(p.next(now), now+checkInterval)
+	if isOwed {
+		until = min(until, max(startAt, r.pausedUntil))
+	}
 	switch {
-	case isOwed && startAt <= now:
+	case until <= now:
 		return decision{action: actionRun, record: p.start(trusted, scheduled, now)}
-	case !isRegistered:
+	case r != stored:
 		return decision{action: actionRegister, record: r}
-	case isOwed:
-		until = min(until, startAt)
 	}
 	return decision{action: actionWait, until: until}
 }
 
-// finish returns the record of a run with its result.
-func (p *plan) finish(r record, result string, duration millis, candidate string, now millis) record {
-	r.attempt.result, r.attempt.status, r.attempt.duration = result, exitStatuses[result], duration
-	if result == "succeeded" { // otherwise dueAt stays, so that a failing job becomes overdue
-		r.success = success{r.attempt.period, now, p.host, candidate}
-		r.dueAt = p.dueAt(r.attempt.period) + duration
+// disrupted sets the time of the process's last failed request, or else of its start.
+func (p *plan) disrupted(t millis) {
+	if t != p.disruptedAt {
+		p.disruptedAt, p.takeoverAt = t, 0
 	}
-	return r
+}
+
+// decideAsLeader is like decide, but a runner that may have shared an outage can take its lease back.
+func (p *plan) decideAsLeader(stored record, now millis) decision {
+	d := p.decide(stored, now)
+	if d.action != actionRun || stored.attempt.result != "running" || p.disruptedAt < stored.attempt.startedAt {
+		return d
+	}
+	if p.takeoverAt == 0 || p.takeoverAt > now+takeoverDelay { // the clock may have been set back
+		p.takeoverAt = now + takeoverDelay
+	}
+	if now < p.takeoverAt {
+		return decision{action: actionWait, until: p.takeoverAt}
+	}
+	return d
+}
+
+// finish returns the stored record with the outcome of a run, or false if the outcome is obsolete.
+func (p *plan) finish(run, stored record, o outcome, candidate string, now millis) (record, bool) {
+	setDefault(&stored, run)
+	own, succeeded := run.attempt, o.result == "succeeded"
+	r := p.registered(stored, own.period)
+	switch last := r.attempt; {
+	case r.isFinished(own.period):
+		return record{}, false
+	case last.host == own.host && last.startedAt == own.startedAt:
+		if !succeeded {
+			own.number = last.number // 0 if an operator has requested a retry
+		}
+	case succeeded || last.period < own.period: // the latter if the store has lost the attempt
+		r = r.withAttempt(own)
+	default:
+		return record{}, false
+	}
+	own.result, own.status, own.duration, own.errorText = o.result, exitStatuses[o.result], o.duration, errorLine(o.errorText)
+	r.attempt = own
+	if !succeeded { // dueAt stays, so that a failing job becomes overdue
+		r.lastFailure = attempt{}
+		return r, true
+	}
+	r.success = success{own.period, now, p.host, candidate}
+	r.dueAt, r.nextAt = p.dueAt(own.period)+o.duration, p.next(own.period)
+	if r.requestedAt <= own.period {
+		r.requestedAt = 0
+	}
+	if r.pausedUntil <= own.startedAt {
+		r.pausedUntil = 0
+	}
+	return r, true
 }
 
 // pause returns the time to wait after a lost campaign or an error.
 func (p *plan) pause(now millis) millis {
-	return min(pauseAfter(now-p.latest(now)), p.next(now)-now)
+	scheduled := p.latest(now)
+	if p.requestedAt <= now {
+		scheduled = max(scheduled, p.requestedAt)
+	}
+	return min(pauseAfter(now-scheduled), p.next(now)-now)
 }
 
 func (p *plan) latest(t millis) millis { return millis(p.schedule.latest(int64(t/second))) * second }
 
 func (p *plan) next(t millis) millis { return millis(p.schedule.next(int64(t/second))) * second }
+
+func (p *plan) registered(r record, scheduled millis) record {
+	if r.schedule != p.schedule.text || r.dueAt == 0 {
+		r.schedule, r.dueAt = p.schedule.text, p.dueAt(scheduled)+r.attempt.duration
+	} else if r.runner == serviceRunner {
+		return r
+	}
+	r.runner, r.nextAt = serviceRunner, p.next(scheduled)
+	return r
+}
 
 // startAt returns when this process may start an attempt, and whether a run is owed.
 func (p *plan) startAt(r record, scheduled millis) (millis, bool) {
@@ -98,8 +172,12 @@ func (p *plan) startAt(r record, scheduled millis) (millis, bool) {
 		return 0, false
 	}
 	if last.period != scheduled {
+		isRequested := 0 < r.requestedAt && r.requestedAt <= scheduled
 		// A new or rescheduled job does not run on deployment, but a missed run does.
-		return scheduled, p.addedAt < scheduled || r.dueAt < p.dueAt(scheduled)
+		return scheduled, isRequested || p.addedAt < scheduled || r.dueAt < p.dueAt(scheduled)
+	}
+	if last.number == 0 { // an operator has requested a retry
+		return scheduled, true
 	}
 	// A running attempt is retried too, because only the lease shows whether it is alive.
 	backoff := second
@@ -118,8 +196,11 @@ func (p *plan) start(r record, scheduled, now millis) record {
 	if r.attempt.period == scheduled {
 		number += r.attempt.number
 	}
-	r.attempt = attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now}
-	return r
+	if r.requestedAt < scheduled {
+		r.requestedAt = 0
+	}
+	r.nextAt = p.next(scheduled)
+	return r.withAttempt(attempt{result: "running", host: p.host, number: number, period: scheduled, invokedAt: scheduled, startedAt: now})
 }
 
 // dueAt returns the deadline of the scheduled time that follows this one.
@@ -129,6 +210,33 @@ func (p *plan) dueAt(scheduled millis) millis {
 }
 
 func pauseAfter(sinceScheduled millis) millis { return min(max(sinceScheduled/10, minPause), maxPause) }
+
+// withAttempt replaces the attempt, and moves the old one into the history and the last failure.
+func (r record) withAttempt(next attempt) record {
+	last := r.attempt
+	if last.result != "" && last.period != next.period {
+		r.history += r.historyLetter()
+		r.history = r.history[max(0, len(r.history)-historyLength):]
+	}
+	if last.result == "running" {
+		last.result = "lost"
+	}
+	if last.result != "" && last.result != "succeeded" {
+		r.lastFailure = last
+	}
+	r.attempt = next
+	return r
+}
+
+func (r record) historyLetter() string {
+	switch {
+	case r.attempt.result != "succeeded":
+		return "f"
+	case r.attempt.number > 1 || r.lastFailure.period == r.attempt.period:
+		return "r"
+	}
+	return "s"
+}
 
 // withoutFuture drops what a host with a wrong clock has recorded. It would stop the job until that time.
 func (r record) withoutFuture(now millis) record {

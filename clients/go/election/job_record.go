@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"strings"
 	"time"
@@ -12,12 +13,15 @@ import (
 const (
 	maxHostBytes      = 64
 	maxCandidateBytes = 240
+	maxErrorBytes     = 120
+	shortErrorBytes   = 40
 	maxRecordNumber   = 1 << 40
 )
 
 var (
-	errNotARecord = errors.New("the checkpoint is not a job record")
-	recordTime    = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3,})?Z$`)
+	errNotARecord    = errors.New("the checkpoint is not a job record")
+	controlCharacter = regexp.MustCompile(`[[:cntrl:]]`)
+	recordTime       = regexp.MustCompile(`^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3,})?Z$`)
 )
 
 // millis is a duration or a Unix time in milliseconds. An unknown time is 0.
@@ -34,6 +38,13 @@ type record struct {
 	dueAt    millis // the job is overdue after this time; 0 if it is not registered
 	success  success
 	attempt  attempt
+
+	runner      string // "service" or "command"
+	nextAt      millis // the next scheduled time, for readers that cannot evaluate the schedule
+	requestedAt millis // one more scheduled time, from `electctl jobs run`
+	pausedUntil millis
+	lastFailure attempt // before the attempt, and only while that has not failed
+	history     string  // a letter for each time that ran before that of the attempt
 }
 
 // A success has no invokedAt if the job has never succeeded.
@@ -44,7 +55,7 @@ type success struct {
 
 // An attempt has no result if the job has never been started.
 type attempt struct {
-	result, host                   string
+	result, host, errorText        string
 	status                         int64
 	number                         int64  // 1 for the first attempt at this scheduled time
 	period                         millis // the scheduled time
@@ -66,36 +77,71 @@ func parseRecord(text string) (r record, err error) {
 	root.require("invoked_at", r.success.invokedAt != 0 || r.success.finishedAt == 0)
 	r.schedule, r.dueAt = job.text("schedule"), job.time("due_at")
 	job.require("due_at", r.dueAt != 0 || r.success.invokedAt != 0) // an older electctl stores only the success
-	if a := job.object("attempt"); a.members != nil {
-		r.attempt = attempt{
-			result: a.text("result"), host: a.text("host"), status: a.number("status"), number: a.number("number"),
-			period: a.time("period"), invokedAt: a.time("invoked_at"), startedAt: a.time("started_at"),
-			duration: millis(a.number("duration_ms")),
-		}
-		a.require("result", r.attempt.result != "")
-		a.require("period", a.members["period"] != nil)
-	}
+	r.attempt, r.lastFailure = job.attempt("attempt"), job.attempt("last_failure")
+	r.runner, r.history = job.text("runner"), job.text("history")
+	r.nextAt, r.requestedAt, r.pausedUntil = job.time("next_at"), job.time("requested_at"), job.time("paused_until")
 	return r, err
 }
 
+// format omits more and more of the members that no decision needs, until the record fits.
 func (r record) format() string {
-	job := fields{"schedule": r.schedule, "due_at": r.dueAt.format()}
+	for _, shorten := range []func(){
+		func() {
+			r.attempt.errorText = cutText(r.attempt.errorText, shortErrorBytes)
+			r.lastFailure.errorText = cutText(r.lastFailure.errorText, shortErrorBytes)
+		},
+		func() { r.success.candidate = "" },
+		func() { r.lastFailure = attempt{} },
+		func() { r.history, r.nextAt, r.attempt.errorText = "", 0, "" },
+		func() { r.success.host = "" },
+	} {
+		if text := compactJSON(r.members()); len(text) <= maxTextBytes {
+			return text
+		}
+		shorten()
+	}
+	return compactJSON(r.members())
+}
+
+func (r record) members() fields {
+	job := fields{"schedule": r.schedule, "runner": r.runner, "history": r.history}
+	maps.DeleteFunc(job, func(_ string, text any) bool { return text == "" })
+	for name, t := range map[string]millis{"due_at": r.dueAt, "next_at": r.nextAt, "requested_at": r.requestedAt, "paused_until": r.pausedUntil} {
+		if t != 0 {
+			job[name] = t.format()
+		}
+	}
+	for name, a := range map[string]attempt{"attempt": r.attempt, "last_failure": r.lastFailure} {
+		if a.result != "" {
+			job[name] = a.members()
+		}
+	}
 	root := fields{"job": job}
 	if s := r.success; s.invokedAt != 0 {
 		root["invoked_at"], root["finished_at"] = s.invokedAt.format(), s.finishedAt.format()
 		root["host"], root["candidate"] = s.host, cutText(s.candidate, maxCandidateBytes)
 	}
-	if a := r.attempt; a.result != "" {
-		job["attempt"] = fields{
-			"result": a.result, "host": a.host, "status": a.status, "number": a.number,
-			"period": a.period.format(), "invoked_at": a.invokedAt.format(), "started_at": a.startedAt.format(),
-			"duration_ms": a.duration,
-		}
+	return root
+}
+
+func (a attempt) members() fields {
+	members := fields{
+		"result": a.result, "host": a.host, "status": a.status, "number": a.number,
+		"period": a.period.format(), "invoked_at": a.invokedAt.format(), "started_at": a.startedAt.format(),
+		"duration_ms": a.duration,
 	}
-	if len(compactJSON(root)) > maxTextBytes { // long names with many escapes
-		root["candidate"] = ""
+	if a.errorText != "" {
+		members["error"] = a.errorText
 	}
-	return compactJSON(root)
+	return members
+}
+
+// errorLine returns the first line. Control characters become spaces, because agents reject a NUL.
+func errorLine(text string) string {
+	if end := strings.IndexAny(text, "\r\n"); end >= 0 {
+		text = text[:end]
+	}
+	return controlCharacter.ReplaceAllString(cutText(text, maxErrorBytes), " ")
 }
 
 func compactJSON(root fields) string {
@@ -133,6 +179,19 @@ func (o recordObject) object(name string) recordObject {
 	member := recordObject{err: o.err}
 	o.decode(name, &member.members)
 	return member
+}
+
+func (o recordObject) attempt(name string) attempt {
+	a := o.object(name)
+	if a.members != nil {
+		a.require("result", a.text("result") != "")
+		a.require("period", a.members["period"] != nil)
+	}
+	return attempt{
+		result: a.text("result"), host: a.text("host"), status: a.number("status"), number: a.number("number"),
+		period: a.time("period"), invokedAt: a.time("invoked_at"), startedAt: a.time("started_at"),
+		duration: millis(a.number("duration_ms")), errorText: a.text("error"),
+	}
 }
 
 func (o recordObject) text(name string) (value string) {

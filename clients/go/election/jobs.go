@@ -2,16 +2,18 @@ package election
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
+	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
 const (
 	defaultAttempts  = 7 // spans about an hour
 	jobsCloseTimeout = 30 * time.Minute
-	maxTimerSleep    = 10 * second // the wall clock can be set at any time
 )
 
 // JobFunc performs one run of a job. It must return once ctx is canceled. It must return an error
@@ -64,15 +66,21 @@ type JobStatus struct {
 type Jobs struct {
 	opts                     JobsOptions
 	logger                   *slog.Logger
+	observer                 *client         // of the kind's elections
 	stopTimeout              time.Duration   // for canceled runs
 	closed, canceled         context.Context // no new run may start; the current runs must stop
 	markClosed, markCanceled context.CancelFunc
 	finished                 chan struct{}
 	result                   error // set before finished is closed
 
-	mu      sync.Mutex
-	jobs    map[string]*job // constant once started is set
-	started bool
+	// Shared, because a job that waits for a slot or a retry sends no request during an outage.
+	disruptedAt atomic.Int64
+
+	mu            sync.Mutex
+	started       bool // the fields below are constant once this is set
+	jobs          map[string]*job
+	slots         chan struct{} // has an element for each run; nil without a limit
+	errorMessages bool
 }
 
 // runKey marks the contexts of the runs of one Jobs.
@@ -93,9 +101,36 @@ func NewJobs(opts JobsOptions) (*Jobs, error) {
 		return nil, err
 	}
 	j := &Jobs{opts: opts, logger: e.opts.Logger, stopTimeout: e.closeTimeout(), finished: make(chan struct{}), jobs: map[string]*job{}}
+	j.observer = e.client.withPath("/elections/" + url.PathEscape(e.opts.Kind))
 	j.closed, j.markClosed = context.WithCancel(context.Background())
 	j.canceled, j.markCanceled = context.WithCancel(context.Background())
 	return j, nil
+}
+
+// SetMaxRuns limits the runs that are in progress at a time. A job that waits holds no lease.
+//
+// It returns [ErrConfig] for a limit below 1, and [ErrRunning] after Run or Supervise.
+func (j *Jobs) SetMaxRuns(limit int) error {
+	if limit < 1 {
+		return fmt.Errorf("%w: the maximum number of runs must be at least 1, got %d", ErrConfig, limit)
+	}
+	return j.configure(func() { j.slots = make(chan struct{}, limit) })
+}
+
+// SetErrorMessages selects whether a job's record has the first line of an error's message, and
+// not only its type. It returns [ErrRunning] after Run or Supervise.
+func (j *Jobs) SetErrorMessages(store bool) error {
+	return j.configure(func() { j.errorMessages = store })
+}
+
+func (j *Jobs) configure(change func()) error {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if j.started {
+		return fmt.Errorf("%w; set every option before Run or Supervise", ErrRunning)
+	}
+	change()
+	return nil
 }
 
 // Add adds a job, whose name is also that of its election. The schedule is a cron expression with
@@ -104,6 +139,20 @@ func NewJobs(opts JobsOptions) (*Jobs, error) {
 // Add returns [ErrConfig] for an invalid argument or a repeated name, and [ErrRunning] after Run or
 // Supervise.
 func (j *Jobs) Add(name, schedule string, function JobFunc, opts JobOptions) error {
+	return j.add(name, schedule, function, opts, false)
+}
+
+// AddFunc is like [Jobs.Add], for a function that cannot be canceled. Such a function has succeeded
+// when it returns nil, even if its lease has ended meanwhile. lastSuccess is as [Lease.LastSuccess].
+func (j *Jobs) AddFunc(name, schedule string, function func(scheduledAt, lastSuccess time.Time) error, opts JobOptions) error {
+	var call JobFunc
+	if function != nil {
+		call = func(_ context.Context, lease *Lease, at time.Time) error { return function(at, lease.LastSuccess()) }
+	}
+	return j.add(name, schedule, call, opts, true)
+}
+
+func (j *Jobs) add(name, schedule string, function JobFunc, opts JobOptions, ignoresLease bool) error {
 	setDefault(&opts.Attempts, defaultAttempts)
 	now := j.now()
 	parsed, err := parseSchedule(schedule, opts.Zone, int64(now/second))
@@ -129,10 +178,9 @@ func (j *Jobs) Add(name, schedule string, function JobFunc, opts JobOptions) err
 	if j.jobs[name] != nil {
 		return fmt.Errorf("%w: job %q has already been added", ErrConfig, name)
 	}
-	j.jobs[name] = &job{
-		session: &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}, forJob: true},
-		owner:   j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout,
-	}
+	one := &job{owner: j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout, ignoresLease: ignoresLease}
+	one.session = &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}, forJob: true, onFailure: j.requestFailed}
+	j.jobs[name] = one
 	return nil
 }
 
@@ -201,6 +249,12 @@ func (j *Jobs) Status() JobsStatus {
 
 func (j *Jobs) now() millis { return millis(j.opts.Now().UnixMilli()) }
 
+func (j *Jobs) requestFailed(err error) {
+	if errors.Is(err, ErrUnavailable) {
+		j.disruptedAt.Store(int64(j.now()))
+	}
+}
+
 func (j *Jobs) isRunning() bool {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -221,70 +275,4 @@ func (j *Jobs) start(ctx context.Context) error {
 		return ErrRunning
 	}
 	return nil
-}
-
-func (j *Jobs) serve(ctx context.Context) {
-	defer close(j.finished)
-	shared.open()
-	defer shared.close()
-	ctx, cancelRuns := context.WithCancelCause(ctx)
-	defer cancelRuns(nil)
-
-	idle := j.checkUntilClosed(ctx)
-	select {
-	case <-idle:
-	case <-j.canceled.Done():
-		cancelRuns(ErrClosed)
-		if sleep(idle, j.stopTimeout) {
-			j.result = ErrCloseTimeout
-			j.logger.Warn(closeTimeoutMessage)
-		}
-	}
-}
-
-// checkUntilClosed is the timer of all jobs. Its result is closed when the last check has ended.
-func (j *Jobs) checkUntilClosed(ctx context.Context) <-chan struct{} {
-	var checks sync.WaitGroup
-	checked := make(chan *job, len(j.jobs))
-	for j.closed.Err() == nil {
-		now, wait := j.now(), maxTimerSleep
-		for _, one := range j.jobs {
-			switch {
-			case one.checking:
-			case one.checkedAt <= now && now < one.nextCheck: // the clock may have been set back
-				wait = min(wait, one.nextCheck-now)
-			default:
-				one.checking = true
-				checks.Add(1)
-				go func(one *job) {
-					defer checks.Done()
-					one.check(ctx)
-					checked <- one
-				}(one)
-			}
-		}
-		timer := time.NewTimer(time.Duration(wait) * time.Millisecond)
-		select {
-		case one := <-checked:
-			one.checking = false
-		case <-timer.C:
-		case <-j.closed.Done():
-		}
-		timer.Stop()
-	}
-	idle := make(chan struct{})
-	go func() {
-		checks.Wait()
-		close(idle)
-	}()
-	return idle
-}
-
-func isClosed(c <-chan struct{}) bool {
-	select {
-	case <-c:
-		return true
-	default:
-		return false
-	}
 }

@@ -35,6 +35,8 @@ type Lease struct {
 	forJob bool        // the checkpoint holds a job's record
 	warned atomic.Bool // about the text of a checkpoint
 
+	lastSuccess time.Time // set before a job's function is called
+
 	mu         sync.Mutex
 	sent       stopwatch // started before the last successful renewal was sent
 	validity   time.Duration
@@ -52,6 +54,10 @@ func NewLease(ctx context.Context, fencingToken int64) *Lease {
 
 // FencingToken returns a number that is greater than the token of every earlier leader.
 func (l *Lease) FencingToken() int64 { return l.token }
+
+// LastSuccess returns the scheduled time of the job's last success. It is the zero time before the
+// first success, and outside a job.
+func (l *Lease) LastSuccess() time.Time { return l.lastSuccess }
 
 // IsValid reports whether the work may continue. It reads the clock on every call.
 func (l *Lease) IsValid() bool {

@@ -3,6 +3,7 @@ package election
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -19,8 +20,8 @@ const (
 )
 
 var (
-	intervalUnits = map[string]int64{"s": 1, "m": 60, "h": 3600}
-	cronMacros    = map[string]string{
+	intervalSyntax = regexp.MustCompile(`^(\d+h)?(\d+m)?(\d+s)?$`)
+	cronMacros     = map[string]string{
 		"@hourly": "0 * * * *", "@daily": "0 0 * * *", "@midnight": "0 0 * * *", "@weekly": "0 0 * * 0",
 		"@monthly": "0 0 1 * *", "@yearly": "0 0 1 1 *", "@annually": "0 0 1 1 *",
 	}
@@ -100,11 +101,10 @@ func loadZone(name string) (*time.Location, error) {
 
 // parseInterval returns the search for the multiples of an interval since 1970.
 func parseInterval(text string) (func(start, end int64) int64, error) {
-	digits := strings.TrimRight(text, "smh")
-	count, ok := parseDigits(digits)
-	interval := int64(count) * intervalUnits[text[len(digits):]]
-	if !ok || interval == 0 || interval > maxInterval {
-		return nil, fmt.Errorf("@every: expected an integer with the unit s, m or h, from 1s to 8784h, got %q", text)
+	duration, err := time.ParseDuration(text)
+	interval := int64(duration / time.Second)
+	if err != nil || !intervalSyntax.MatchString(text) || interval == 0 || interval > maxInterval {
+		return nil, fmt.Errorf("@every: expected integers with the units h, m and s, such as 90s or 1h30m, from 1s to 8784h, got %q", text)
 	}
 	return func(start, _ int64) int64 { return start + modulo(-start, interval) }, nil
 }
@@ -127,8 +127,9 @@ func parseCron(words []string, zone *time.Location) (func(start, end int64) int6
 		return nil, errors.New("expected 5 fields, @hourly, @daily, @midnight, @weekly, @monthly, @yearly, @annually or @every")
 	} else if len(words) != len(cronFields) {
 		hint := ""
-		if len(words) == 6 {
-			hint = "; remove the seconds field of Spring and Quartz"
+		if len(words) == 6 || len(words) == 7 {
+			hint = "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in EventBridge, seventh in Quartz)," +
+				" and write days of the week as names, because 1 is Sunday in Quartz and EventBridge"
 		}
 		return nil, fmt.Errorf("expected 5 fields (minute, hour, day of month, month, day of week), got %d%s", len(words), hint)
 	}

@@ -34,6 +34,7 @@ type session struct {
 	past       int64
 	campaignID int64
 	decide     func()      // optional; called once it is known whether this process leads
+	onFailure  func(error) // optional; called after each failed request
 	accepted   bool        // an agent has accepted the options and credentials
 	retiring   atomic.Bool // renew with a worse priority, and do not campaign again
 }
@@ -43,7 +44,7 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 	if err := s.rename(); err != nil {
 		return 0, err
 	}
-	s.campaignID = 1 + rand.Int63n(1<<52)
+	s.beginCampaign()
 	var rejection error
 	since, leader := time.Now(), ""
 	for ctx.Err() == nil {
@@ -84,21 +85,28 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 
 // campaignOnce returns the fencing token if the election is vacant, and otherwise 0. It does not wait.
 func (s *session) campaignOnce(ctx context.Context) (int64, error) {
+	s.beginCampaign()
+	token, err := s.tryCampaign(ctx, maxWaitMargin)
+	if err != nil && !isRejection(err) {
+		s.withdraw() // it may have won
+	}
+	return token, err
+}
+
+func (s *session) beginCampaign() { s.campaignID = 1 + rand.Int63n(1<<52) }
+
+func (s *session) tryCampaign(ctx context.Context, timeout time.Duration) (int64, error) {
 	if s.name == "" { // otherwise the same name recovers a lease that a lost response granted
 		if err := s.rename(); err != nil {
 			return 0, err
 		}
 	}
-	s.campaignID = 1 + rand.Int63n(1<<52)
 	wait, index := time.Duration(0), s.client.current.Load()
 	if s.opts.ExactName {
 		wait = time.Millisecond // "exclusive" requires a wait
 	}
-	r, err := s.sendCampaign(ctx, wait, maxWaitMargin, 0)
+	r, err := s.sendCampaign(ctx, wait, timeout, 0)
 	if err != nil {
-		if !isRejection(err) {
-			s.withdraw() // it may have won
-		}
 		return 0, err
 	}
 	s.succeeded()
@@ -264,6 +272,9 @@ func (s *session) release(body fields) error {
 
 // failed returns the delay before the next attempt, which is 0 until every endpoint has failed.
 func (s *session) failed(err error) time.Duration {
+	if s.onFailure != nil {
+		s.onFailure(err)
+	}
 	s.health.recordError(err)
 	s.failures.failed(err)
 	if s.failures.count%len(s.client.endpoints) != 0 {
