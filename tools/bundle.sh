@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # bundle.sh ARCHIVE: builds the bundle beside an archive that archive.sh has just built, and prints its path.
-# The bundle is /opt/election-agent for any Linux image: the archive's election-agent and electctl, with Debian's current libraries.
+# The bundle is a directory for any Linux image: the archive's election-agent and electctl, with Debian's current libraries.
 set -euo pipefail
 export LC_ALL=C
 umask 022
@@ -82,7 +82,7 @@ mv "$top"/licenses/{llhttp,node-llhttp}
 
 compile -shared -fPIC -o "$top/lib/libisolate.so" "$source/isolate.c" -lcrypto
 for program in election-agent electctl; do
-    compile -static-pie -DPROGRAM="\"$program\"" -o "$top/bin/$program" "$source/launcher.c"
+    compile -static-pie -DPROGRAM="\"$program\"" -DLOADER="\"$loader\"" -o "$top/bin/$program" "$source/launcher.c"
     ln -s "$prefix/bin/$program" "$work/usr/local/bin/"
     file=$top/libexec/$program
     install "$work/archive/bin/$program" "$file"
@@ -91,14 +91,14 @@ for program in election-agent electctl; do
     patchelf --add-needed libisolate.so "$file"
     patchelf --set-interpreter "$prefix/lib/$loader" "$file"
     # Unlike RUNPATH, RPATH also applies to the dependencies of libraries.
-    patchelf --force-rpath --set-rpath "$prefix/lib" "$file"
+    # The loader ignores $ORIGIN if /proc is missing or the file has capabilities.
+    patchelf --force-rpath --set-rpath "\$ORIGIN/../lib:$prefix/lib" "$file"
 done
 # These are loaded with dlopen(). glibc loads libgcc_s to unwind a thread's stack.
 for library in libpq.so.5 libcurl.so.4 libgcc_s.so.1; do
     add_library $library
 done
-# This file has the effect of LD_PRELOAD, and the loader has no option to ignore it.
-sed -i 's|/etc/ld\.so\.preload\x00|\x00etc/ld.so.preload\x00|' "$top/lib/$loader"
+"$source/disable_preload.sh" "$top/lib/$loader"
 
 # From the package, because this machine's own file can include private CAs. bundle/isolate.c has this path.
 certificates=$root/usr/share/ca-certificates/mozilla/

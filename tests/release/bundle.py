@@ -1,9 +1,12 @@
 """The bundle in roots without a C library. EA_TEST_ARCHITECTURES lists the architectures (default: amd64)."""
 import contextlib
 import os
+import pathlib
 import re
+import shutil
 import signal
 import ssl
+import subprocess
 import sys
 import tarfile
 import uuid
@@ -13,7 +16,7 @@ import pytest
 from archives import ROOT, bundle_file, kubeconfig, run, unpack
 from harness import certificates
 from harness.ports import free_port
-from harness.postgres import Postgres
+from harness.postgres import PASSWORD, Postgres
 from harness.program import Program
 from harness.redis import Server
 from images import USER, Image, compile_c, private_network
@@ -27,6 +30,7 @@ CA_FILES = {"debian": "/etc/ssl/certs/ca-certificates.crt", "alpine": "/etc/ssl/
             "bundled": "/opt/election-agent/share/ca-certificates.crt"}
 STORES = ("postgres", "redis", "kubernetes")
 RUN_UNDER_EXEC = ("election-agent", "exec", "--", "electctl", "run")
+HOME_BUNDLE = "/home/app/my tools/election-agent"
 UNTRUSTED = "certificate verify failed|unable to get local issuer"
 
 
@@ -196,10 +200,76 @@ def test_named_time_zone_requires_the_tzdata_of_the_image(image):
     assert "ELECTION_TOKEN" in environment(schedule("Asia/Tokyo"))
 
 
-def test_incomplete_copy_is_reported(image):
-    (image.directory / "opt/election-agent/libexec/electctl").unlink()
-    done = image.run("electctl", "--version")
-    assert done.returncode == 126 and "cannot run /opt/election-agent/libexec/electctl: No such file" in done.stderr
+@pytest.mark.parametrize("directory", ["/opt/election-agent", HOME_BUNDLE])
+def test_incomplete_copy_is_reported(image, directory):
+    if directory == HOME_BUNDLE:
+        image.move_bundle(directory)
+    os.unlink(f"{image.directory}{directory}/libexec/electctl")
+    done = image.run(f"{directory}/bin/electctl", "--version")
+    assert done.returncode == 126 and f"cannot run {directory}/libexec/electctl: No such file" in done.stderr
+
+
+@pytest.mark.parametrize("store", STORES)
+def test_bundle_in_a_home_directory_verifies_tls_with_its_own_cas(image, urls, pki, store):
+    top = image.move_bundle(HOME_BUNDLE)
+    for program in ("election-agent", "electctl"):
+        image.link(f"/home/app/bin/{program}", f"../my tools/election-agent/bin/{program}")
+    for library in top.glob("lib/*"):
+        image.write(f"/opt/election-agent/lib/{library.name}", "from another version")
+    image.write(CA_FILES["bundled"], (pki / "ca.crt").read_text())
+    variables = {"HOME": "/home/app", "PATH": "/home/app/bin:/bin", "LD_LIBRARY_PATH": "/opt/election-agent/lib"}
+    check_rejects(image, urls[store], UNTRUSTED, **variables)
+    image.write(f"{HOME_BUNDLE}/share/ca-certificates.crt", (pki / "ca.crt").read_text())
+    check_elects(image, urls[store], **variables)
+
+
+@pytest.mark.parametrize("directory", [HOME_BUNDLE, "/releases/12:30;1", "/opt/election-agent-2", "/app/é%s"])
+def test_moved_bundle_runs_by_a_relative_path_and_keeps_the_environment(image, directory):
+    image.move_bundle(directory)
+    variables = {"PATH": "/bin", "LD_PRELOAD": "/lib/missing.so"}
+    done = image.run(f".{directory}/bin/election-agent", "exec", "--store=memory", "--", "env", **variables)
+    assert {name: value for name, value in environment(done).items() if not name.startswith("ELECT")} == variables
+    assert "missing.so" not in done.stderr
+
+
+def test_launcher_that_was_copied_alone_uses_the_default_directory(image):
+    shutil.copytree(image.directory / "opt/election-agent/bin", image.directory / "app/bin")
+    assert image.run("/app/bin/electctl", "--version").stdout.startswith("electctl ")
+
+
+@pytest.mark.parametrize("directory", ["/opt/election-agent", HOME_BUNDLE])
+def test_bundle_runs_without_proc(tmp_path, directory):
+    image = Image(tmp_path).create(bundle_file("amd64"), "amd64")  # The emulation needs /proc.
+    image.move_bundle(directory)
+    assert run("chroot", tmp_path, f"{directory}/bin/electctl", "--version", timeout=120).startswith("electctl ")
+
+
+def test_documented_extraction_keeps_process_names_and_hides_passwords(urls, pki, tmp_path):
+    page = (ROOT / "docs/operations/install.md").read_text()
+    recipe = re.search(r"```sh\n(tar -xzf \S+-bundle-.*?)```", page, re.S)[1]
+    (tmp_path / recipe.split()[2]).symlink_to(bundle_file("amd64"))
+    home = tmp_path / "my home"
+    home.mkdir()
+    url = urls["postgres"].replace("store.test", "127.0.0.1").replace("verify-full", "verify-ca")
+    script = recipe + """exec electctl run names --store "$0" --tls-ca "$1" -- sh -c 'echo parent $PPID; exec sleep 600'"""
+    program = Program().run("sh", "-ec", script, url, pki / "ca.crt", cwd=tmp_path, env={"HOME": str(home), "PATH": "/usr/bin:/bin"})
+    try:
+        supervisor = program.wait_for(lambda: re.search(r"parent (\d+)", program.output), "the command to start")[1]
+        assert pathlib.Path(f"/proc/{program.pid}/comm").read_text() == "electctl\n"
+        assert f":{PASSWORD}@" not in pathlib.Path(f"/proc/{program.pid}/cmdline").read_text()
+        assert "electctl" not in pathlib.Path(f"/proc/{supervisor}/cmdline").read_text()
+    finally:
+        program.kill()
+
+
+@pytest.mark.parametrize("content, error", [(b"\xff/etc/ld.so.preload\0" * 2, ""), (b"/usr/lib/ld.so.preload\0", "not found"),
+                                            (b"/etc/ld.so.preload.d\0", "still present")], ids=["twice", "absent", "longer"])
+def test_edit_of_the_loader_fails_unless_it_applies(tmp_path, content, error):
+    loader = tmp_path / "loader"
+    loader.write_bytes(content)
+    done = subprocess.run([ROOT / "tools/bundle/disable_preload.sh", loader], capture_output=True, text=True, timeout=60)
+    assert done.returncode == bool(error) and error in done.stderr
+    assert loader.read_bytes() == (content if error else content.replace(b"/etc", b"\0etc"))
 
 
 def test_extraction_keeps_the_directories_of_the_image(architecture, tmp_path):

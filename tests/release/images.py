@@ -70,10 +70,29 @@ class Image:
         self.write("/etc/resolv.conf", "nameserver 127.0.0.1\nsearch test\n")
         if architecture == "arm64":
             shutil.copy(ROOT / ".deps/qemu/qemu-aarch64-static", self.directory / "qemu")
-            for program in list(self.directory.glob("opt/election-agent/*/elect*")):
-                program.rename(f"{program}.arm64")
-                compile_c(EMULATE, program, "-static")
+            compile_c(EMULATE, self.directory / "emulate", "-static")
+            self.emulate(self.directory.glob("opt/election-agent/*/elect*"))
         return self
+
+    def emulate(self, programs):
+        for program in list(programs):
+            program.rename(f"{program}.arm64")
+            shutil.copy(self.directory / "emulate", program)
+
+    def move_bundle(self, path):
+        top = self.directory / path.lstrip("/")
+        top.parent.mkdir(parents=True, exist_ok=True)
+        (self.directory / "opt/election-agent").rename(top)
+        # In a moved bundle, the kernel runs the loader, which reads the programs in libexec.
+        for program in list(top.glob("libexec/*.arm64")):
+            program.replace(program.with_suffix(""))
+        self.emulate(top.glob("lib/ld-linux-aarch64.so.1"))
+        return top
+
+    def link(self, path, target):
+        link = self.write(path, "")
+        link.unlink()
+        link.symlink_to(target)
 
     def copy(self, directory):
         run("cp", "-al", self.directory, directory)
