@@ -58,3 +58,47 @@ def test_target_of_a_handover_logs_its_lease(redis, start, clock):  # noqa: F811
 def test_healthy_jobs_and_an_explicit_level(flags, mode, lines):
     result = run("--store=memory", "--log_format=json", *flags, "--", ELECTCTL, "run", "job", *mode, "--", "true")
     assert result.returncode == 0 and len(changes(result.stderr.splitlines())) == lines, result.stderr
+
+
+# Each row has an election, its steps before and after a pause, and the reasons logged by then and in the end.
+FIRST_GRANTS = [
+    ("slow-job", "read take", "record resign", [], []),
+    ("leader", "take read", "", ["elected"], ["elected"]),
+    ("reelected", "take read resign take", "", ["elected", "resigned", "elected"], ["elected", "resigned", "elected"]),
+    ("inspected", "read take", "", [], ["elected"]),
+    ("inspected-and-resigned", "read take", "resign", [], ["elected", "resigned"]),
+    ("last", "take", "", ["elected"], ["elected"]),
+]
+
+
+def test_first_grant_of_a_job_is_not_logged_although_its_record_is_late(redis, start, clock):  # noqa: F811
+    command = start(f"--store={redis.url}", "--log_format=json", env=clock.environment())
+    tokens = {}
+
+    def is_ready():
+        return command.call("GET", "/readyz")[0] == 200
+
+    def perform(election, steps):
+        lease, checkpoint = f"/election/{election}", f"/elections/default/{election}/checkpoint"
+        for step in steps.split():
+            status, body = command.call(*{
+                "read": ("GET", checkpoint), "record": ("PUT", checkpoint, {"leader": "a", "token": tokens.get(election), "value": record}),
+                "take": ("POST", lease, {"candidate": "a", "term": 600000}), "resign": ("DELETE", lease, {"leader": "a"})}[step])
+            assert status == (404 if step == "read" else 200), body
+            if step == "take":
+                tokens[election] = json.loads(body)["token"]
+
+    def reasons(election):
+        return [reason for name, reason, *_ in changes(command.log) if name == election]
+
+    clock.wait_for(is_ready, "the store")
+    assert Electctl().run("run", "model", "--once-per=1h", "--store", redis.url, "--", "true")[0] == YES
+    record = json.loads(command.call("GET", "/elections/default/model/checkpoint")[1])["value"]
+    for election, before, *_ in FIRST_GRANTS:
+        perform(election, before)
+    clock.wait_for(lambda: is_ready() and reasons("last"), "the lines that are not deferred")
+    for election, _, after, early, _ in FIRST_GRANTS:
+        assert reasons(election) == early, election
+        perform(election, after)
+    clock.wait_for(lambda: is_ready() and reasons("inspected"), "the deferred line")
+    assert [reasons(row[0]) for row in FIRST_GRANTS] == [row[-1] for row in FIRST_GRANTS]

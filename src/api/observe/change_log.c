@@ -17,6 +17,8 @@
 #define CAUSES_MAX         1000
 /* The delay from the first log line that the rate limit drops until the count of dropped lines is logged. */
 #define SUMMARY_MS 5000
+/* The time for a new job to write its record. Hundreds of jobs that start together need several seconds. */
+#define NEW_JOB_MS 15000
 
 /* Rate limits for log lines. The limit per election keeps a single election from using up the total. */
 #define TOTAL_BURST          500
@@ -25,14 +27,6 @@
 #define ELECTION_INTERVAL_US INT64_C(1000000)
 #define ELECTION_SLOTS       1024 /* Rate limit buckets. Elections that hash to the same one share it. */
 
-struct change_log_line {
-    struct list link;
-    uint64_t key;
-    struct mono due;
-    struct election_event event;
-    char bytes[];
-};
-
 struct change_log_cause {
     struct list link;
     uint64_t key;
@@ -40,6 +34,18 @@ struct change_log_cause {
     const struct api_method *method;
     char caller[AUTH_SHOWN_BYTES];
     char client[64];
+    bool may_be_new_job;
+};
+
+struct change_log_line {
+    struct list link;
+    uint64_t key;
+    struct mono due;
+    struct election_event event;
+    struct change_log_cause
+        cause; /* A copy, which select_line() makes. Its method is NULL if it is unknown. */
+    enum election_action previous_end; /* Also set by select_line(). */
+    char bytes[];
 };
 
 struct change_log {
@@ -52,7 +58,8 @@ struct change_log {
     pthread_mutex_t lock; /* Protects the remaining fields. */
     bool closed;
     bool posted;
-    struct list lines; /* Log lines that are not written yet, oldest first. */
+    struct list lines;    /* Log lines that are not written yet, oldest first. */
+    struct list deferred; /* Grants that are logged only if no job record follows, oldest first. */
     struct list causes;
     size_t n_causes;
     struct election_map elections; /* The state of own_changes.h. */
@@ -172,6 +179,54 @@ static void write_line(const struct election_event *event, const struct change_l
     log_write(LOG_INFO, "election", "leader changed", fields, n);
 }
 
+/* Frees a line that is in no list, and first writes it if `is_wanted`. Releases the lock around the write. */
+static void finish_line(struct change_log *log, struct change_log_line *line, bool is_wanted)
+{
+    if (is_wanted && (!log->only_own || admit(log, &line->event, loop_now(log->loop)))) {
+        pthread_mutex_unlock(&log->lock);
+        write_line(&line->event, &line->cause, line->previous_end);
+        pthread_mutex_lock(&log->lock);
+    }
+    mem_free(line);
+}
+
+/*
+ * Finishes the deferred lines that are due, and any that must precede the event `later`, which can be NULL.
+ * Returns when the next one is due. Requires the lock.
+ */
+static struct mono finish_deferred(struct change_log *log, struct mono now,
+                                   const struct election_event *later)
+{
+    struct mono next = MONO_NEVER;
+    for (struct list *at = log->deferred.next; at != &log->deferred;) {
+        struct change_log_line *line = CONTAINER_OF(at, struct change_log_line, link);
+        const struct election_event *event = &line->event;
+        at = at->next;
+        if (!mono_before(now, line->due) ||
+            (later != NULL && str_eq(later->election, event->election) && str_eq(later->kind, event->kind))) {
+            list_remove(&line->link);
+            finish_line(log, line, !own_changes_is_job(&log->elections, event->kind, event->election));
+        } else {
+            next = mono_min(next, line->due);
+        }
+    }
+    return next;
+}
+
+/* Adds the cause to a line, and returns whether to log it. Requires the lock. */
+static bool select_line(struct change_log *log, struct change_log_line *line)
+{
+    struct change_log_cause *found = find_cause(log, line);
+    line->cause = (struct change_log_cause){.method = NULL};
+    line->previous_end = ACTION_COUNT;
+    if (found != NULL) {
+        line->cause = *found;
+        drop_cause(log, found);
+    }
+    return !log->only_own || own_changes_select(&log->elections, &line->event, line->cause.method != NULL,
+                                                line->due, &line->previous_end);
+}
+
 /*
  * Writes the lines that are due at `now`, and returns when the next one is due. The lock is released around
  * each write.
@@ -181,30 +236,25 @@ static struct mono write_due(struct change_log *log, struct mono now)
     struct mono next = MONO_NEVER;
     uint64_t omitted = 0;
     pthread_mutex_lock(&log->lock);
-    for (struct list *at = log->lines.next; at != &log->lines;) {
-        struct change_log_line *line = CONTAINER_OF(at, struct change_log_line, link);
+    while (!list_is_empty(&log->lines)) {
+        struct change_log_line *line = CONTAINER_OF(log->lines.next, struct change_log_line, link);
         if (mono_before(now, line->due)) {
             next = line->due;
             break;
         }
-        struct change_log_cause cause = {.method = NULL};
-        struct change_log_cause *found = find_cause(log, line);
-        if (found != NULL) {
-            cause = *found;
-            drop_cause(log, found);
-        }
-        enum election_action previous_end = ACTION_COUNT;
-        if (!log->only_own || (own_changes_select(&log->elections, &line->event, cause.method != NULL,
-                                                  line->due, &previous_end) &&
-                               admit(log, &line->event, line->due))) {
-            pthread_mutex_unlock(&log->lock);
-            write_line(&line->event, &cause, previous_end);
-            pthread_mutex_lock(&log->lock);
-        }
-        at = at->next;
         list_remove(&line->link);
-        mem_free(line);
+        bool is_selected = select_line(log, line);
+        if (is_selected && line->cause.may_be_new_job && line->previous_end != ACTION_EXPIRED) {
+            line->due = mono_add_ms(line->due, NEW_JOB_MS);
+            list_insert(&log->deferred, &line->link);
+            continue;
+        }
+        if (is_selected) {
+            (void)finish_deferred(log, now, &line->event);
+        }
+        finish_line(log, line, is_selected);
     }
+    next = mono_min(next, finish_deferred(log, now, NULL));
     if (log->omitted > 0 && mono_before(now, log->summary_due)) {
         next = mono_min(next, log->summary_due);
     } else {
@@ -284,9 +334,13 @@ void change_log_checkpoint(struct change_log *log, const struct election_request
 {
     struct str text = request->op == OP_SET_CHECKPOINT ? request->checkpoint : request->info.checkpoint;
     struct job_record record;
-    if (log->only_own && job_record_parse(text, &record)) {
+    if (log->only_own && request->err == EA_OK && job_record_parse(text, &record)) {
         pthread_mutex_lock(&log->lock);
         own_changes_mark_job(&log->elections, request->kind, request->election);
+        pthread_mutex_unlock(&log->lock);
+    } else if (log->only_own && request->op == OP_GET_CHECKPOINT && request->err == EA_NOT_FOUND) {
+        pthread_mutex_lock(&log->lock);
+        own_changes_note_empty_read(&log->elections, request->kind, request->election);
         pthread_mutex_unlock(&log->lock);
     }
 }
@@ -319,6 +373,8 @@ void change_log_cause(struct change_log *log, const struct api_call *call,
         cause->client[stream_peer(ex->stream, cause->client, sizeof cause->client - 1)] = '\0';
     }
     pthread_mutex_lock(&log->lock);
+    cause->may_be_new_job = log->only_own && request->op == OP_CAMPAIGN &&
+                            own_changes_note_grant(&log->elections, request->kind, request->election);
     trim_causes(log, now, CAUSES_MAX - 1);
     list_insert(&log->causes, &cause->link);
     log->n_causes++;
@@ -338,6 +394,7 @@ struct change_log *change_log_new(struct loop *loop, bool only_own)
     election_map_init(&log->elections, log->seed);
     pthread_mutex_init(&log->lock, NULL);
     list_init(&log->lines);
+    list_init(&log->deferred);
     list_init(&log->causes);
     return log;
 }

@@ -28,7 +28,7 @@ void change_log_free(struct change_log *log);
 /* Queues a log line for a leader change. Thread-safe. */
 void change_log_event(struct change_log *log, const struct election_event *event, struct mono now);
 
-/* Reports a checkpoint that a client has read or written, which shows whether the election is a job. Thread-safe. */
+/* Reports a completed read or write of a checkpoint, which shows whether the election is a job. Thread-safe. */
 void change_log_checkpoint(struct change_log *log, const struct election_request *request);
 
 /*

@@ -13,6 +13,8 @@ struct logged_election {
     enum election_action end; /* why the last lease ended; ACTION_COUNT during a lease */
     bool is_held_here;
     bool is_job;
+    bool was_read_empty;
+    bool was_granted_here;
     struct mono quiet_until; /* for the shards of the group with this name */
 };
 
@@ -46,6 +48,25 @@ static struct logged_election *entry_for(struct election_map *elections, struct 
 void own_changes_mark_job(struct election_map *elections, struct str kind, struct str election)
 {
     entry_for(elections, kind, election)->is_job = true;
+}
+
+bool own_changes_is_job(const struct election_map *elections, struct str kind, struct str election)
+{
+    const struct logged_election *entry = election_map_find(elections, kind, election);
+    return entry != NULL && entry->is_job;
+}
+
+void own_changes_note_empty_read(struct election_map *elections, struct str kind, struct str election)
+{
+    entry_for(elections, kind, election)->was_read_empty = true;
+}
+
+bool own_changes_note_grant(struct election_map *elections, struct str kind, struct str election)
+{
+    struct logged_election *entry = entry_for(elections, kind, election);
+    bool may_be_new_job = entry->was_read_empty && !entry->was_granted_here;
+    entry->was_granted_here = true;
+    return may_be_new_job;
 }
 
 static bool is_group_due(struct logged_election *group, struct mono now)

@@ -13,6 +13,15 @@
 void own_changes_clear(struct election_map *elections);
 
 void own_changes_mark_job(struct election_map *elections, struct str kind, struct str election);
+bool own_changes_is_job(const struct election_map *elections, struct str kind, struct str election);
+
+/*
+ * A new job has no record until its first leader writes one. Unlike other candidates, however, it reads the
+ * checkpoint before it campaigns. own_changes_note_grant() returns true if the first grant to a client of this
+ * agent follows such a read. That is only a hint, because an operator can read the checkpoint too.
+ */
+void own_changes_note_empty_read(struct election_map *elections, struct str kind, struct str election);
+bool own_changes_note_grant(struct election_map *elections, struct str kind, struct str election);
 
 /*
  * Call for every event, in order. Returns whether to log it. `is_caused_here` means that a client of this agent

@@ -27,7 +27,7 @@ static void on_done(struct election_request *request)
 {
     struct api_call *call = request->user;
     struct change_log *log = call->worker->api->options.change_log;
-    if (request->err == EA_OK && request->op != OP_SET_OPTIONS && log != NULL) {
+    if (request->op != OP_SET_OPTIONS && log != NULL) {
         change_log_checkpoint(log, request);
     }
     if (request->err != EA_OK) {
