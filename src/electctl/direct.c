@@ -29,7 +29,7 @@ struct direct {
     struct ctl_response *response;
     bool done;
     bool needs_tables;
-    bool has_found_data; /* a Redis store of an earlier release has data, but no store ID */
+    bool has_found_data; /* a Redis store can have data, but no store ID */
     bool has_reported_missing;
     json_t *standby_states; /* during direct_list_standby() */
     struct direct_observer *observer;
@@ -237,9 +237,26 @@ static enum err check_request(const struct election_request *request, struct err
     }
 }
 
-bool direct_is_missing(const struct direct *direct)
+static bool seems_missing(const struct direct *direct)
 {
     return direct->status.state == STORE_UP && direct->status.reason[0] != '\0' && !direct->has_found_data;
+}
+
+bool direct_is_missing(struct direct *direct)
+{
+    /* A Redis store that no agent has used has no ID, so only its jobs and leases show that it exists. */
+    if (seems_missing(direct) && direct->settings.driver != &store_postgres_ops) {
+        const struct election_request first_row = {.page_size = 1};
+        struct ctl_response *response = direct->response;
+        struct ctl_response ignored = {.json = NULL};
+        direct->response = &ignored;
+        if (submit(direct, &first_row, OP_LIST_CHECKPOINTS) == EA_OK && seems_missing(direct)) {
+            (void)submit(direct, &first_row, OP_KINDS);
+        }
+        direct->response = response;
+        response_fini(&ignored);
+    }
+    return seems_missing(direct);
 }
 
 /* Returns false and sets the response if the store is unavailable, or if it must exist and does not. */
@@ -451,7 +468,7 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
 
 void direct_warn_if_missing(struct direct *direct)
 {
-    if (direct_is_missing(direct) && !direct->has_reported_missing) {
+    if (seems_missing(direct) && !direct->has_reported_missing) {
         (void)fprintf(stderr, "electctl: %s\n", direct->status.reason);
     }
     direct->has_reported_missing = true;

@@ -27,9 +27,9 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
                      struct error *error) EA_MUST_CHECK;
 void direct_close(struct direct *direct);
 
-/* True if nothing is stored at this URL and key prefix. Call it after the requests, which can disprove that. */
-bool direct_is_missing(const struct direct *direct);
-/* Explains a missing store on standard error, at most once. */
+/* True if nothing is stored at this URL and key prefix. It scans Redis unless a request has found data. */
+bool direct_is_missing(struct direct *direct);
+/* Explains a missing store on standard error, at most once. It never scans. */
 void direct_warn_if_missing(struct direct *direct);
 
 /* Waits briefly for the store's ID. Returns false if the store is unavailable. The ID is empty if the store has none yet. */
