@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "core/peer_message.h"
 #include "electctl/jobs.h"
 #include "electctl/output.h"
 #include "electctl/session.h"
@@ -138,6 +139,13 @@ static void print_candidates(const json_t *candidates)
     output_table_print(&table, stdout);
 }
 
+/* A step-down is one action of the operator, and the grant to its placeholder already shows it. */
+static bool completes_step_down(const json_t *event)
+{
+    return strcmp(object_text(event, "leader"), STEP_DOWN_NAME) == 0 &&
+           strcmp(object_text(event, "action"), election_action_name(ACTION_RESIGNED)) == 0;
+}
+
 /* Prints the most recent EVENTS_SHOWN events. */
 static void print_events(const json_t *events)
 {
@@ -149,6 +157,9 @@ static void print_events(const json_t *events)
     output_table_add_header(&table, (const char *const[]){"TIME", "EVENT", "CANDIDATE", "TOKEN"});
     for (size_t i = n > EVENTS_SHOWN ? n - EVENTS_SHOWN : 0; i < n; i++) {
         const json_t *row = json_array_get(events, i);
+        if (completes_step_down(row)) {
+            continue;
+        }
         output_table_add(&table, STYLE_PLAIN, object_text(row, "at"));
         output_table_add(&table, STYLE_PLAIN, object_text(row, "action"));
         output_table_add(&table, STYLE_PLAIN, object_text(row, "leader"));
