@@ -6,6 +6,8 @@
 
 #include "base/mem.h"
 #include "config/suggest.h"
+#include "electctl/local_port.h"
+#include "electctl/target.h"
 #include "electctl/variables.h"
 #include "electctl/version.h"
 #include "election.h"
@@ -290,6 +292,9 @@ static int run(struct invocation *invocation, char **argv, char **env)
     }
     invocation->global = invocation->options[OPTIONS_GLOBAL].values;
     invocation->command_options = invocation->options[OPTIONS_COMMAND].values;
+    if (err == EA_OK) {
+        target_fall_back(invocation, local_port_is_closed);
+    }
     if (err != EA_OK || variables_check(invocation, env, &error) != EA_OK) {
         return command_fail(&error);
     }

@@ -47,6 +47,7 @@ struct invocation {
     const void *command_options; /* the struct that the command's option table fills */
     char **args;                 /* positional arguments after the command's name; ends with NULL */
     int n_args;
+    bool is_default_agent_absent; /* set by target_fall_back() */
 };
 
 struct command {

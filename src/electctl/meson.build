@@ -32,6 +32,7 @@ electctl_lib = static_library(
     'elect_info.c',
     'help.c',
     'jobs.c',
+    'local_port.c',
     'output.c',
     'request.c',
     'run/attempt.c',

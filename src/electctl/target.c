@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "agent_client/agent_client.h"
 #include "base/postgres_url.h"
 #include "client/setting_names.h"
 #include "store/postgres/url.h"
@@ -138,11 +139,26 @@ static bool prefers_default_agent(const struct command *command)
            command->run == command_status || command->run == command_set_status;
 }
 
+void target_fall_back(struct invocation *invocation, bool (*is_port_closed)(uint16_t port))
+{
+    bool alias = uses_alias(invocation);
+    invocation->is_default_agent_absent =
+        prefers_default_agent(invocation->command) &&
+        option_source(&invocation->options[OPTIONS_GLOBAL], "host") == OPTION_DEFAULT &&
+        source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE &&
+        is_port_closed(AGENT_DEFAULT_PORT);
+    if (invocation->is_default_agent_absent) {
+        (void)fprintf(stderr, "electctl: using %s, because no agent is listening at %s\n",
+                      url_name(invocation, alias), invocation->global->host);
+    }
+}
+
 /* The rank of the agent, for comparison with the source of the store. */
 static enum option_source host_rank(const struct invocation *invocation)
 {
     enum option_source host = option_source(&invocation->options[OPTIONS_GLOBAL], "host");
-    if (host == OPTION_DEFAULT && prefers_default_agent(invocation->command)) {
+    if (host == OPTION_DEFAULT && prefers_default_agent(invocation->command) &&
+        !invocation->is_default_agent_absent) {
         return OPTION_VARIABLE;
     }
     return target_has_host(invocation) ? host : OPTION_DEFAULT;

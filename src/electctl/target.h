@@ -27,6 +27,12 @@ void target_translate(const struct invocation *invocation, char *out, size_t byt
 /* Like command_fail(), but first translates the message with target_translate(). */
 int target_fail(const struct invocation *invocation, const struct error *error);
 
+/*
+ * Makes a command that prefers the default agent use the store variable, if no host was given and the agent's port
+ * is closed. Reports that on standard error. Call it once, before the other functions.
+ */
+void target_fall_back(struct invocation *invocation, bool (*is_port_closed)(uint16_t port));
+
 #define TARGET_NO_HOST "none"
 
 /* True if the user has specified agents, as opposed to the default or TARGET_NO_HOST. */

@@ -1,5 +1,6 @@
 foreach path : [
   'test_command',
+  'test_target',
   'bench/test_histogram',
   'bench/test_load',
   'bench/test_safety_check',

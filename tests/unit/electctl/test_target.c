@@ -1,0 +1,95 @@
+/* The fallback from the default agent to the store variable. */
+#include <errno.h>
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "base/mem.h"
+#include "electctl/local_port.h"
+#include "electctl/target.h"
+
+#define W(word) ((char[]){word})
+#define STORE   W("ELECTCTL_STORE=redis://db")
+
+enum port { UNCHECKED, OPEN, CLOSED };
+
+static bool is_port_closed(uint16_t port)
+{
+    assert_int_equal(port, 8080);
+    return mock_type(bool);
+}
+
+static void store_is_used_only_without_a_host_and_a_listener(void **state)
+{
+    const struct {
+        char *command[3];
+        char *option[2];
+        char *env[3];
+        enum port port;
+        bool is_store;
+    } rows[] = {
+        {{W("watch")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("watch")}, {NULL}, {STORE}, OPEN, false},
+        {{W("watch")}, {NULL}, {W("ELECTCTL_REDIS=redis://db")}, CLOSED, true},
+        {{W("watch")}, {NULL}, {NULL}, UNCHECKED, false},
+        {{W("watch")}, {NULL}, {STORE, W("ELECTCTL_HOST=localhost:8080")}, UNCHECKED, false},
+        {{W("watch")}, {NULL}, {STORE, W("ELECTCTL_HOST=none")}, UNCHECKED, true},
+        {{W("watch")}, {W("--host=localhost:8080")}, {STORE}, UNCHECKED, false},
+        {{W("watch")}, {W("--store=redis://db")}, {NULL}, UNCHECKED, true},
+        {{W("elect"), W("leaders")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("elect"), W("shards")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("elect"), W("resign")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("control"), W("status")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("control"), W("set-status")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("elect"), W("info")}, {NULL}, {STORE}, UNCHECKED, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct error error;
+        struct invocation invocation = {
+            .command = command_find(rows[i].command, &(int){0}),
+            .options = {option_new(options_none), option_new(options_global), option_new(options_store)}};
+        struct option_target *targets[] = {&invocation.options[OPTIONS_GLOBAL],
+                                           &invocation.options[OPTIONS_STORE]};
+        if (rows[i].option[0] != NULL) {
+            assert_int_equal(option_read(targets, ARRAY_LENGTH(targets), rows[i].option, &(int){0}, &error),
+                             EA_OK);
+        }
+        for (size_t k = 0; k < OPTIONS_COUNT; k++) {
+            assert_int_equal(option_complete(&invocation.options[k], rows[i].env, &error), EA_OK);
+        }
+        invocation.global = invocation.options[OPTIONS_GLOBAL].values;
+        if (rows[i].port != UNCHECKED) {
+            will_return(is_port_closed, rows[i].port == CLOSED);
+        }
+        target_fall_back(&invocation, is_port_closed);
+        assert_int_equal(target_is_store(&invocation), rows[i].is_store);
+        for (size_t k = 0; k < OPTIONS_COUNT; k++) {
+            option_free(&invocation.options[k]);
+        }
+    }
+}
+
+static void port_is_closed_only_if_neither_address_can_have_a_listener(void **state)
+{
+    static const struct {
+        int errnum;
+        bool is_closed;
+    } rows[] = {{ECONNREFUSED, true}, {EAFNOSUPPORT, true}, {EADDRNOTAVAIL, true}, {ENETUNREACH, true},
+                {0, false},           {EINPROGRESS, false}, {EMFILE, false},       {EPERM, false}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        assert_int_equal(local_port_errors_mean_closed(ECONNREFUSED, rows[i].errnum), rows[i].is_closed);
+        assert_int_equal(local_port_errors_mean_closed(rows[i].errnum, ECONNREFUSED), rows[i].is_closed);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(store_is_used_only_without_a_host_and_a_listener),
+        cmocka_unit_test(port_is_closed_only_if_neither_address_can_have_a_listener),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
