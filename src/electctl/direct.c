@@ -448,6 +448,7 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
     }
     if (err == EA_OK) {
         direct->settings.redis.other_prefix = NULL;
+        direct->settings.redis.waits_for_layout = access == DIRECT_READ || access == DIRECT_READ_ALL;
         if (access == DIRECT_READ_ALL) {
             direct->settings.postgres.election = STR("");
         }

@@ -5,7 +5,7 @@
 #include "agent_client/agent_client.h"
 #include "base/postgres_url.h"
 #include "client/setting_names.h"
-#include "store/postgres/url.h"
+#include "store/postgres/options.h"
 
 struct target_options {
     char *store;
@@ -104,18 +104,20 @@ enum err target_store(struct election_config *config, const struct invocation *i
     return EA_OK;
 }
 
-/* The store logs these warnings too, but electctl hides its log. It reports an invalid URL when it is opened. */
-static void warn_about_url(const char *store)
+static void print_warning(const char *parameter, const char *message)
 {
-    struct error ignored = ERROR_NONE;
-    struct pg_url url;
-    if (postgres_url_form(str_of(store), NULL) != POSTGRES_FORM_NONE && libpq_load(&ignored) == EA_OK) {
-        bool valid = pg_url_parse(&url, store, &ignored) == EA_OK;
-        for (size_t i = 0; valid && i < url.n_warnings; i++) {
-            (void)fprintf(stderr, "electctl: warning: parameter \"%s\": %s\n", url.warnings[i].parameter,
-                          url.warnings[i].message);
-        }
-        pg_url_fini(&url);
+    (void)fprintf(stderr, "electctl: warning: parameter \"%s\": %s\n", parameter, message);
+}
+
+/* The store logs these warnings too, but electctl hides its log. It reports an invalid URL when it is opened. */
+static void warn_about_url(const struct election_config *config)
+{
+    const struct postgres_options options = {.url = config->store,
+                                             .tls_ca = config->redis_tls_ca,
+                                             .tls_cert = config->redis_tls_cert,
+                                             .tls_key = config->redis_tls_key};
+    if (postgres_url_form(str_of(config->store), NULL) != POSTGRES_FORM_NONE) {
+        postgres_list_warnings(&options, print_warning);
     }
 }
 
@@ -186,7 +188,7 @@ enum err target_select(struct election_config *config, const struct invocation *
      */
     if (store > host ||
         (store == OPTION_VARIABLE && host == store && invocation->command->run == command_run)) {
-        warn_about_url(config->store);
+        warn_about_url(config);
         return err;
     }
     config->store = NULL;
