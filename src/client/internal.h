@@ -112,6 +112,7 @@ struct election {
     char arena_block[2048] __attribute__((aligned(16)));
     char handover_to[ELECTION_NAME_BYTES];
     struct loop_message inspect;
+    struct loop_message resume;
     struct loop_message retire;
     bool close_received;
     struct mono

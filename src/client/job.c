@@ -201,6 +201,33 @@ void job_declare_finite_work(struct election *e)
     (void)pthread_mutex_unlock(&e->lock);
 }
 
+void job_suspend(struct election *e)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    e->failover.pause_until = MONO_NEVER;
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
+static void on_resume(struct loop *loop, struct loop_message *message)
+{
+    struct election *e = CONTAINER_OF(message, struct election, resume);
+    (void)pthread_mutex_lock(&e->lock);
+    e->failover.pause_until = loop_now(loop);
+    failover_poll_soon(&e->failover, loop_now(loop));
+    (void)pthread_mutex_unlock(&e->lock);
+    engine_schedule(e);
+}
+
+void job_resume(struct election *e)
+{
+    (void)pthread_mutex_lock(&e->lock);
+    if (!e->is_loop_stopped) {
+        e->resume.deliver = on_resume;
+        loop_post(e->loop, &e->resume);
+    }
+    (void)pthread_mutex_unlock(&e->lock);
+}
+
 static void on_retire(struct loop *loop, struct loop_message *message)
 {
     struct election *e = CONTAINER_OF(message, struct election, retire);

@@ -56,5 +56,12 @@ void job_declare_unique_name(struct election *e);
  */
 void job_declare_finite_work(struct election *e);
 
+/*
+ * The node does not campaign between job_suspend() and job_resume(). Call job_suspend() only while the node
+ * leads, and job_resume() at most once after each such call.
+ */
+void job_suspend(struct election *e);
+void job_resume(struct election *e);
+
 /* Resigns and stops campaigning, but keeps the store open until election_close(). Call it at most once. */
 void job_retire(struct election *e);

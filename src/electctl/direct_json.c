@@ -5,7 +5,7 @@
 #include "core/checkpoint_page.h"
 #include "core/lease.h"
 #include "electctl/output.h"
-#include "jobs/record.h"
+#include "jobs/view.h"
 
 static void set_text(json_t *object, const char *key, struct str text)
 {
@@ -65,39 +65,15 @@ static void add_info(json_t *out, const struct election_request *request)
                        info->options.min_tenure_ms, "lock_delay", info->options.lock_delay_ms));
 }
 
-static json_t *new_job(const struct election_leader *row, const struct job_record *record, struct wall now)
-{
-    const struct job_attempt *from = &record->attempt;
-    json_t *success = json_object();
-    json_t *attempt = json_object();
-    json_t *job = json_object();
-    set_time(success, "at", record->success.finished);
-    set_text(success, "host", str_of(record->success.host));
-    set_time(attempt, "at", from->started);
-    set_text(attempt, "result", str_of(job_result_name(job_attempt_result(record, row->leader.n > 0, now))));
-    set_text(attempt, "host", str_of(from->host));
-    (void)json_object_update_new(attempt,
-                                 json_pack("{s:I,s:I,s:i}", "duration", (json_int_t)from->duration_ms,
-                                           "attempts", (json_int_t)from->number, "status", from->status));
-    set_text(job, "kind", row->kind);
-    set_text(job, "election", row->election);
-    set_text(job, "state", str_of(job_state_name(job_state(record, row->leader.n > 0, now))));
-    set_text(job, "leader", row->leader);
-    set_text(job, "schedule", str_of(record->schedule));
-    set_time(job, "due_at", record->due);
-    (void)json_object_update_new(job,
-                                 json_pack("{s:o,s:o}", "last_success", success, "last_attempt", attempt));
-    return job;
-}
-
 static json_t *new_jobs(const struct election_request *request, struct wall now)
 {
     const struct election_list *list = &request->list;
     struct job_record record;
     json_t *jobs = json_array();
     for (size_t i = 0; i < list->n; i++) {
-        if (job_record_parse(list->leaders[i].checkpoint, &record) && !record.forgotten) {
-            (void)json_array_append_new(jobs, new_job(&list->leaders[i], &record, now));
+        const struct election_leader *row = &list->leaders[i];
+        if (job_record_parse(row->checkpoint, &record) && !record.forgotten) {
+            (void)json_array_append_new(jobs, job_view(row->kind, row->election, row->leader, &record, now));
         }
     }
     json_t *out = json_pack("{s:o}", "jobs", jobs);

@@ -6,7 +6,7 @@
 
 #include <jansson.h>
 
-#include "jobs/record.h"
+#include "jobs/view.h"
 
 /*
  * Adds a job's record to `info`, the JSON result of `elect info`. The record becomes two fields,
@@ -18,5 +18,12 @@ void jobs_add_record(json_t *info, const struct job_record *record);
  * jobs_describe_attempt() turns a job's "last_attempt" JSON object into text such as "failed with status 42
  * after 3.0 s (attempt 2)". The text is not escaped.
  */
-#define JOBS_RESULT_BYTES 128
+#define JOBS_RESULT_BYTES (128 + JOB_ERROR_BYTES)
 const char *jobs_describe_attempt(const json_t *attempt, char out[JOBS_RESULT_BYTES]);
+
+/* Whether a row of ListJobs is failed or overdue. */
+bool jobs_needs_attention(const json_t *job);
+
+/* These print an array of rows of ListJobs, and one row. */
+void jobs_print_list(const json_t *jobs);
+void jobs_print_details(const json_t *job);

@@ -1,6 +1,6 @@
 jobs_lib = static_library(
   'jobs',
-  files('record.c'),
+  files('change.c', 'record.c', 'state.c', 'view.c'),
   include_directories: src_inc,
   dependencies: [base_dep, jansson_dep],
 )

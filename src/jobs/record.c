@@ -8,30 +8,23 @@
 #include "base/buf.h"
 #include "base/mem.h"
 
-#define SECOND_US          INT64_C(1000000)
-#define CLOCK_AHEAD_MAX_US (3600 * SECOND_US)
-#define DURATION_MAX_MS    (INT64_C(1) << 40)
-#define STATUS_MAX         255
-
-/*
- * An attempt that started less than this long ago is never reported as lost. The caller reads the leader
- * first and the record second. An attempt that starts between the two reads would appear to run without a
- * leader.
- */
-#define START_RACE_US (2 * SECOND_US)
+#define SECOND_US         INT64_C(1000000)
+#define SHORT_ERROR_BYTES 40
+#define DURATION_MAX_MS   (INT64_C(1) << 40)
+#define STATUS_MAX        255
 
 static const char *const result_names[] = {"",        "running", "succeeded", "failed",
                                            "timeout", "aborted", "lost"};
+static const char *const runner_names[] = {"", "service", "command"};
 
 const char *job_result_name(enum job_result result)
 {
     return result_names[result];
 }
 
-const char *job_state_name(enum job_state state)
+const char *job_runner_name(enum job_runner runner)
 {
-    static const char *const names[] = {"ok", "running", "failed", "overdue"};
-    return names[state];
+    return runner_names[runner];
 }
 
 bool job_result_is_failure(enum job_result result)
@@ -100,6 +93,27 @@ static void parse_attempt(const json_t *object, struct job_attempt *out)
     out->started = get_time(object, "started_at");
     out->duration_ms = get_number(object, "duration_ms", DURATION_MAX_MS);
     job_text_set(out->host, sizeof out->host, get_text(object, "host"));
+    job_text_set(out->error, sizeof out->error, get_text(object, "error"));
+}
+
+static enum job_runner parse_runner(const char *name)
+{
+    for (size_t i = 1; i < ARRAY_LENGTH(runner_names); i++) {
+        if (strcmp(name, runner_names[i]) == 0) {
+            return (enum job_runner)i;
+        }
+    }
+    return JOB_RUNNER_UNKNOWN;
+}
+
+/* Keeps the latest letters. It accepts any lowercase letter, because a newer release may define more. */
+static void parse_history(const char *text, char out[JOB_HISTORY_BYTES])
+{
+    size_t n = strspn(text, "abcdefghijklmnopqrstuvwxyz");
+    if (text[n] == '\0') {
+        job_text_set(out, JOB_HISTORY_BYTES,
+                     n < JOB_HISTORY_BYTES ? text : text + n - (JOB_HISTORY_BYTES - 1));
+    }
 }
 
 bool job_record_parse(struct str text, struct job_record *out)
@@ -122,6 +136,12 @@ bool job_record_parse(struct str text, struct job_record *out)
         job_text_set(out->schedule, sizeof out->schedule, get_text(job, "schedule"));
         out->forgotten = json_is_true(json_object_get(job, "forgotten"));
         parse_attempt(json_object_get(job, "attempt"), &out->attempt);
+        parse_attempt(json_object_get(job, "last_failure"), &out->last_failure);
+        parse_history(get_text(job, "history"), out->history);
+        out->runner = parse_runner(get_text(job, "runner"));
+        out->next = get_time(job, "next_at");
+        out->requested = get_time(job, "requested_at");
+        out->paused_until = get_time(job, "paused_until");
     }
     json_decref(root);
     return is_job;
@@ -129,7 +149,7 @@ bool job_record_parse(struct str text, struct job_record *out)
 
 /* --- formatting --- */
 
-/* add_time() and add_text() append a JSON member, followed by a comma. */
+/* The add_ functions append a JSON member, followed by a comma. */
 static void add_time(struct buf *out, const char *name, struct wall at)
 {
     char text[WALL_TEXT_BYTES];
@@ -146,9 +166,32 @@ static void add_text(struct buf *out, const char *name, const char *text, size_t
     buf_add_str(out, STR(","));
 }
 
+static void add_optional_text(struct buf *out, const char *name, const char *text)
+{
+    if (text[0] != '\0') {
+        add_text(out, name, text, strlen(text));
+    }
+}
+
+static void add_attempt(struct buf *out, const char *name, const struct job_attempt *attempt,
+                        size_t text_limit)
+{
+    if (attempt->result == JOB_RESULT_NONE) {
+        return;
+    }
+    buf_format(out, "\"%s\":{\"result\":\"%s\",\"status\":%d,\"number\":%u,", name,
+               job_result_name(attempt->result), attempt->status, attempt->number);
+    add_text(out, "host", attempt->host, text_limit);
+    add_time(out, "period", attempt->period);
+    add_time(out, "invoked_at", attempt->invoked);
+    add_time(out, "started_at", attempt->started);
+    add_optional_text(out, "error", attempt->error);
+    buf_format(out, "\"duration_ms\":%lld},", (long long)attempt->duration_ms);
+}
+
 static void format(struct buf *out, const struct job_record *record, size_t text_limit)
 {
-    const struct job_attempt *attempt = &record->attempt;
+    buf_clear(out);
     buf_add_str(out, STR("{"));
     if (record->success.invoked.us > 0) {
         add_time(out, "invoked_at", record->success.invoked);
@@ -162,60 +205,54 @@ static void format(struct buf *out, const struct job_record *record, size_t text
     if (record->forgotten) {
         buf_add_str(out, STR("\"forgotten\":true,"));
     }
-    if (attempt->result != JOB_RESULT_NONE) {
-        buf_format(out, "\"attempt\":{\"result\":\"%s\",\"status\":%d,\"number\":%u,",
-                   job_result_name(attempt->result), attempt->status, attempt->number);
-        add_text(out, "host", attempt->host, text_limit);
-        add_time(out, "period", attempt->period);
-        add_time(out, "invoked_at", attempt->invoked);
-        add_time(out, "started_at", attempt->started);
-        buf_format(out, "\"duration_ms\":%lld},", (long long)attempt->duration_ms);
-    }
+    add_optional_text(out, "runner", job_runner_name(record->runner));
+    add_time(out, "next_at", record->next);
+    add_time(out, "requested_at", record->requested);
+    add_time(out, "paused_until", record->paused_until);
+    add_optional_text(out, "history", record->history);
+    add_attempt(out, "attempt", &record->attempt, text_limit);
+    add_attempt(out, "last_failure", &record->last_failure, text_limit);
     out->n--; /* remove the last comma */
     buf_add_str(out, STR("}}"));
+}
+
+/* Removes the least useful details first. The libraries take the same steps, except for the last. */
+static void shorten(struct job_record *record, unsigned step, size_t *text_limit)
+{
+    switch (step) {
+    case 0:
+        record->attempt.error[prefix(record->attempt.error, SHORT_ERROR_BYTES).n] = '\0';
+        record->last_failure.error[prefix(record->last_failure.error, SHORT_ERROR_BYTES).n] = '\0';
+        break;
+    case 1:
+        record->success.candidate[0] = '\0';
+        break;
+    case 2:
+        record->last_failure.result = JOB_RESULT_NONE;
+        break;
+    case 3:
+        record->history[0] = '\0';
+        record->next.us = 0;
+        record->attempt.error[0] = '\0';
+        break;
+    case 4:
+        record->success.host[0] = '\0';
+        break;
+    default:
+        *text_limit = *text_limit * 3 / 4;
+    }
 }
 
 void job_record_format(const struct job_record *record, char out[JOB_RECORD_BYTES])
 {
     struct buf text = BUF_EMPTY;
+    struct job_record shortened = *record;
     size_t limit = JOB_CANDIDATE_BYTES;
-    do {
-        buf_clear(&text);
-        format(&text, record, limit);
-        limit = limit * 3 / 4;
-    } while (text.n >= JOB_RECORD_BYTES);
+    format(&text, record, limit);
+    for (unsigned step = 0; text.n >= JOB_RECORD_BYTES; step++) {
+        shorten(&shortened, step, &limit);
+        format(&text, &shortened, limit);
+    }
     (void)snprintf(out, JOB_RECORD_BYTES, "%.*s", STR_ARG(buf_str(&text)));
     buf_fini(&text);
-}
-
-/* --- state --- */
-
-enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now)
-{
-    const struct job_attempt *attempt = &record->attempt;
-    bool just_started =
-        now.us > attempt->started.us - START_RACE_US && now.us < attempt->started.us + START_RACE_US;
-    return attempt->result == JOB_RESULT_RUNNING && !has_leader && !just_started ? JOB_RESULT_LOST
-                                                                                 : attempt->result;
-}
-
-enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now)
-{
-    enum job_result result = job_attempt_result(record, has_leader, now);
-    /*
-     * If the last success has a timestamp far in the future, the host that recorded it had a wrong clock. The
-     * due time is then too late as well, and would hide missed runs. Report such a job as overdue.
-     */
-    bool from_future = record->success.finished.us > now.us + CLOCK_AHEAD_MAX_US;
-    if (record->due.us != 0 && (now.us > record->due.us || from_future)) {
-        return JOB_OVERDUE;
-    }
-    if (job_result_is_failure(result)) {
-        return JOB_FAILED;
-    }
-    /*
-     * Older electctl releases do not record attempts, so `result` is JOB_RESULT_NONE. Such a job counts as
-     * running while its election has a leader.
-     */
-    return result == JOB_RESULT_RUNNING || (result == JOB_RESULT_NONE && has_leader) ? JOB_RUNNING : JOB_OK;
 }

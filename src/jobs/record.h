@@ -1,14 +1,17 @@
 /*
- * The record of a scheduled job (`electctl run --schedule` or `--once-per`). It is stored as JSON in the
- * election's checkpoint:
+ * The record of a scheduled job, which `electctl run` or a service's library stores as JSON in the election's
+ * checkpoint:
  *
  *  {"invoked_at":…,"finished_at":…,"host":…,"candidate":…,
- *   "job":{"schedule":…,"due_at":…,"forgotten":true,
- *          "attempt":{"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,"duration_ms":…}}}
+ *   "job":{"schedule":…,"due_at":…,"forgotten":true,"runner":…,"next_at":…,"requested_at":…,"paused_until":…,
+ *          "history":…,"attempt":ATTEMPT,"last_failure":ATTEMPT}}
+ *
+ *  ATTEMPT: {"result":…,"status":…,"number":…,"host":…,"period":…,"invoked_at":…,"started_at":…,
+ *            "duration_ms":…,"error":…}
  *
  * The first four members describe the last successful run. They are absent until the job has succeeded.
- * Older electctl releases treat any top-level "invoked_at" as a success. Those releases ignore the
- * member "job", and drop it when they write the record.
+ * Older electctl releases treat any top-level "invoked_at" as a success. Every release ignores the members
+ * that it does not know, and drops them when it writes the record.
  *
  * Records are plain values that the caller owns. Any thread can use these functions.
  */
@@ -25,6 +28,8 @@
 #define JOB_HOST_BYTES      65
 #define JOB_CANDIDATE_BYTES 241
 #define JOB_SCHEDULE_BYTES  201
+#define JOB_ERROR_BYTES     121
+#define JOB_HISTORY_BYTES   31
 
 enum job_result {
     JOB_RESULT_NONE, /* no attempt is recorded */
@@ -36,7 +41,8 @@ enum job_result {
     JOB_RESULT_LOST,    /* the lease ended and no result was recorded; see job_attempt_result() */
 };
 
-enum job_state { JOB_OK, JOB_RUNNING, JOB_FAILED, JOB_OVERDUE };
+/* Releases before 0.4.0 record no runner. They ignore pauses and requests. */
+enum job_runner { JOB_RUNNER_UNKNOWN, JOB_RUNNER_SERVICE, JOB_RUNNER_COMMAND };
 
 /*
  * The job's last successful run.
@@ -56,7 +62,7 @@ struct job_attempt {
     int status; /* exit status; 0 while running */
     /*
      * 1 for the first attempt in `period`, 2 for the first retry on any host, and so on. A missing command does
-     * not raise the number, which can therefore be 0.
+     * not raise the number, and `electctl jobs run` resets it, so it can be 0.
      */
     uint32_t number;
     struct wall period; /* the scheduled time, or the start of the --once-per period */
@@ -64,6 +70,7 @@ struct job_attempt {
     struct wall started;
     int64_t duration_ms; /* 0 while running */
     char host[JOB_HOST_BYTES];
+    char error[JOB_ERROR_BYTES];
 };
 
 struct job_record {
@@ -73,31 +80,22 @@ struct job_record {
     char schedule[JOB_SCHEDULE_BYTES];
     struct wall due; /* the job is overdue after this time; 0 if an older electctl wrote the record */
     bool forgotten;  /* set by `electctl jobs forget`; lists and metrics omit the job */
+    enum job_runner runner;
+    struct wall next;                /* the next scheduled time, as of the runner's last write */
+    struct wall requested;           /* an additional scheduled time, set by `electctl jobs run` */
+    struct wall paused_until;        /* no attempt starts before this time; kept until the next success */
+    struct job_attempt last_failure; /* an attempt before `attempt` */
+    char history[JOB_HISTORY_BYTES]; /* the periods before that of `attempt`; see job_history() */
 };
 
 /* Returns false, with *out zeroed, if the checkpoint is not a job record. */
 bool job_record_parse(struct str text, struct job_record *out);
 
-/* Writes the record as JSON. Its strings are truncated if the result would not fit in `out`. */
+/* Writes the record as JSON. If it does not fit, members that no decision needs are shortened first. */
 void job_record_format(const struct job_record *record, char out[JOB_RECORD_BYTES]);
 
 /* Copies a text into a field of a record. A text that does not fit is cut between two characters. */
 void job_text_set(char *field, size_t size, const char *text);
-
-/*
- * Returns the result to show for the last attempt. Returns JOB_RESULT_LOST if the record shows a running
- * attempt but the election has no leader.
- *
- * The caller must read the leader before the record, or both at once. In the opposite order, a job that
- * finishes between the two reads would be reported as JOB_RESULT_LOST.
- */
-enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now);
-
-/*
- * Returns the job's overall state. A job that is past its due time is JOB_OVERDUE, even if it is still
- * running or has failed. An attempt with JOB_RESULT_LOST counts as a failure.
- */
-enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now);
 
 /* True for every result that ends an attempt without a success. */
 bool job_result_is_failure(enum job_result result);
@@ -105,5 +103,5 @@ bool job_result_is_failure(enum job_result result);
 /* Returns "", "running", "succeeded", "failed", "timeout", "aborted" or "lost". */
 const char *job_result_name(enum job_result result);
 
-/* Returns "ok", "running", "failed" or "overdue". */
-const char *job_state_name(enum job_state state);
+/* Returns "", "service" or "command". */
+const char *job_runner_name(enum job_runner runner);

@@ -45,7 +45,7 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
     struct metrics_job job = {
         .state = job_state(record, has_leader, now),
         .succeeded = record->success.finished.us != 0 ? record->success.finished : record->success.invoked,
-        .due = record->due,
+        .due = job_due(record),
     };
     if (job_result_is_failure(result)) {
         job.failed_attempts = attempt->number > 0 ? attempt->number : 1;
@@ -56,6 +56,9 @@ void metrics_jobs_add(struct metrics_jobs *jobs, struct str kind, struct str ele
          * failures, so that an alert stays active until the job succeeds.
          */
         job.failed_attempts = attempt->number - 1;
+    }
+    if (job_is_silenced(record, now)) {
+        job.failed_attempts = 0;
     }
     jobs->total[job.state]++;
     jobs->unhealthy += !is_healthy(&job);

@@ -5,10 +5,10 @@
 #pragma once
 
 #include "base/arena.h"
-#include "jobs/record.h"
+#include "jobs/state.h"
 
 #define METRICS_JOBS_MAX   2000
-#define METRICS_JOB_STATES (JOB_OVERDUE + 1)
+#define METRICS_JOB_STATES (JOB_PAUSED + 1)
 
 /* One job. A timestamp of 0 means that the time is unknown. */
 struct metrics_job {

@@ -3,14 +3,17 @@
  * checkpoints from the store until the response page is full. It skips elections that the caller has no
  * permission to observe.
  */
+#include <assert.h>
+
 #include "api/access/authorize.h"
 #include "api/codec/page_token.h"
 #include "api/codec/pb.h"
+#include "api/codec/protobuf.h"
 #include "api/service/election.h"
 #include "api/service/handlers.h"
 #include "base/mem.h"
 #include "core/checkpoint_page.h"
-#include "jobs/record.h"
+#include "jobs/view.h"
 
 #define READ_SIZE 500
 
@@ -25,42 +28,35 @@ struct job_listing {
     PB(Jobs) jobs;
 };
 
-static char *time_text(const struct api_call *call, struct wall at)
+/* Copies the members of a job's view into a new message, by their names. */
+static void *new_message(const struct api_call *call, const ProtobufCMessageDescriptor *type,
+                         const json_t *view)
 {
-    char text[WALL_TEXT_BYTES] = "";
-    if (at.us != 0) {
-        wall_format(at, text);
+    char *message = (char *)protobuf_new(type, call->arena);
+    for (unsigned i = 0; i < type->n_fields; i++) {
+        const ProtobufCFieldDescriptor *field = &type->fields[i];
+        const json_t *value = json_object_get(view, field->name);
+        void *member = message + field->offset;
+        if (field->type == PROTOBUF_C_TYPE_STRING) {
+            *(char **)member = call_text(call, str_of(json_string_value(value)));
+        } else if (field->type == PROTOBUF_C_TYPE_INT64) {
+            *(int64_t *)member = json_integer_value(value);
+        } else if (field->type == PROTOBUF_C_TYPE_INT32) {
+            *(int32_t *)member = (int32_t)json_integer_value(value);
+        } else {
+            assert(field->type == PROTOBUF_C_TYPE_MESSAGE);
+            *(void **)member = new_message(call, field->descriptor, value);
+        }
     }
-    return call_text(call, str_of(text));
+    return message;
 }
 
 static PB(Job) *
     new_job(const struct api_call *call, const struct election_leader *row, const struct job_record *record)
 {
-    struct wall now = loop_wall(call->worker->loop);
-    PB(Job) *job = arena_alloc(call->arena, sizeof *job);
-    PB(JobSuccess) *success = arena_alloc(call->arena, sizeof *success);
-    PB(JobAttempt) *attempt = arena_alloc(call->arena, sizeof *attempt);
-    *success = (PB(JobSuccess))GRPC__ELECTION_AGENT__V1__JOB_SUCCESS__INIT;
-    success->at = time_text(call, record->success.finished);
-    success->host = call_text(call, str_of(record->success.host));
-    *attempt = (PB(JobAttempt))GRPC__ELECTION_AGENT__V1__JOB_ATTEMPT__INIT;
-    attempt->at = time_text(call, record->attempt.started);
-    attempt->result =
-        call_text(call, str_of(job_result_name(job_attempt_result(record, row->leader.n > 0, now))));
-    attempt->host = call_text(call, str_of(record->attempt.host));
-    attempt->duration = record->attempt.duration_ms;
-    attempt->attempts = (int32_t)record->attempt.number;
-    attempt->status = record->attempt.status;
-    *job = (PB(Job))GRPC__ELECTION_AGENT__V1__JOB__INIT;
-    job->kind = call_text(call, row->kind);
-    job->election = call_text(call, row->election);
-    job->state = call_text(call, str_of(job_state_name(job_state(record, row->leader.n > 0, now))));
-    job->leader = call_text(call, row->leader);
-    job->schedule = call_text(call, str_of(record->schedule));
-    job->due_at = time_text(call, record->due);
-    job->last_success = success;
-    job->last_attempt = attempt;
+    json_t *view = job_view(row->kind, row->election, row->leader, record, loop_wall(call->worker->loop));
+    PB(Job) *job = new_message(call, &grpc__election_agent__v1__job__descriptor, view);
+    json_decref(view);
     return job;
 }
 

@@ -153,9 +153,11 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
 enum err attempt_record_spawn_error(struct run_attempt *attempt, uint64_t token,
                                     char reason[ELECTION_TEXT_BYTES])
 {
+    const struct run_state *run = attempt->leadership->run;
     start_record(attempt, token, attempt->decision.attempts);
     attempt->record.attempt.result = JOB_RESULT_FAILED;
-    attempt->record.attempt.status = attempt->leadership->run->spawn_error;
+    attempt->record.attempt.status = run->spawn_error;
+    plan_finish(&run->plan, &attempt->record, run->candidate, clock_wall(&clock_system));
     return write_record(attempt, reason);
 }
 

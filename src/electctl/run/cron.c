@@ -303,6 +303,10 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
     return EA_OK;
 }
 
+static const char extra_fields_hint[] =
+    "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in EventBridge, "
+    "seventh in Quartz), and write days of the week as names, because 1 is Sunday in Quartz and EventBridge";
+
 static enum err parse_fields(struct str text, struct cron *out, struct error *error)
 {
     unsigned n = 0;
@@ -312,7 +316,9 @@ static enum err parse_fields(struct str text, struct cron *out, struct error *er
     if (n != CRON_FIELDS) {
         return error_set(error, EA_CONFIG,
                          "expected 5 fields (minute, hour, day of month, month, day of week), got %u%s", n,
-                         n == 1 ? "; put the expression in quotes" : "");
+                         n == 1             ? "; put the expression in quotes"
+                         : n == 6 || n == 7 ? extra_fields_hint
+                                            : "");
     }
     for (unsigned i = 0; i < CRON_FIELDS; i++) {
         struct str list = take_word(&text);

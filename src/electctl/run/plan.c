@@ -147,8 +147,11 @@ static bool is_mismatch(const struct job_plan *plan, const struct job_record *re
     const struct plan_period *ours = contains(&plan->current, attempt->invoked)    ? &plan->current
                                      : contains(&plan->previous, attempt->invoked) ? &plan->previous
                                                                                    : NULL;
+    /* No time zone explains a time between two minutes. It comes from `electctl jobs run`. */
+    bool was_requested = record->runner == JOB_RUNNER_SERVICE && attempt->period.us % (60 * SECOND_US) != 0;
     return attempt->result != JOB_RESULT_NONE &&
-           (!has_same_text(plan, record) || (ours != NULL && attempt->period.us != ours->at * SECOND_US));
+           (!has_same_text(plan, record) ||
+            (ours != NULL && !was_requested && attempt->period.us != ours->at * SECOND_US));
 }
 
 /*
@@ -194,7 +197,11 @@ struct plan_decision plan_decide(const struct job_plan *plan, const struct job_r
          * ends. With a long --grace, it becomes overdue later than that.
          */
         decision.missed = record->due.us != 0 && record->due.us < end_us && !record->forgotten &&
-                          !decision.future && !decision.mismatch;
+                          !decision.future && !decision.mismatch &&
+                          record->paused_until.us < plan->previous.span.start * SECOND_US;
+    }
+    if (decision.action == PLAN_RUN && job_is_paused(record, now)) {
+        decision.action = PLAN_PAUSED;
     }
     return decision;
 }
@@ -245,12 +252,15 @@ void plan_start(const struct job_plan *plan, struct job_record *record, uint32_t
         record->due = first_due_time(plan);
     }
     record->forgotten = false;
-    record->attempt = (struct job_attempt){.result = JOB_RESULT_RUNNING,
-                                           .number = number,
-                                           .period = {plan->current.at * SECOND_US},
-                                           .invoked = plan->invoked,
-                                           .started = now};
-    job_text_set(record->attempt.host, sizeof record->attempt.host, host);
+    record->runner = JOB_RUNNER_COMMAND;
+    record->next.us = plan->next.at * SECOND_US;
+    struct job_attempt attempt = {.result = JOB_RESULT_RUNNING,
+                                  .number = number,
+                                  .period = {plan->current.at * SECOND_US},
+                                  .invoked = plan->invoked,
+                                  .started = now};
+    job_text_set(attempt.host, sizeof attempt.host, host);
+    job_replace_attempt(record, &attempt);
     job_text_set(record->schedule, sizeof record->schedule, plan->text);
 }
 
@@ -262,5 +272,11 @@ void plan_finish(const struct job_plan *plan, struct job_record *record, const c
         job_text_set(record->success.host, sizeof record->success.host, record->attempt.host);
         job_text_set(record->success.candidate, sizeof record->success.candidate, candidate);
         record->due = due_time(plan, &plan->next, record->attempt.duration_ms);
+        record->paused_until.us = 0;
+        if (record->requested.us <= record->attempt.period.us) {
+            record->requested.us = 0;
+        }
+    } else {
+        record->last_failure = (struct job_attempt){.result = JOB_RESULT_NONE};
     }
 }

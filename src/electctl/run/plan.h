@@ -6,7 +6,7 @@
 
 #include "electctl/run/cron.h"
 #include "electctl/run/once_per.h"
-#include "jobs/record.h"
+#include "jobs/change.h"
 
 /*
  * A period in which the job should succeed once. An invocation of `electctl run` belongs to the period whose
@@ -49,6 +49,7 @@ enum plan_action {
     PLAN_SKIP,       /* the job has already succeeded in this period */
     PLAN_EXHAUSTED,  /* the limit of --attempts has been reached */
     PLAN_SUPERSEDED, /* the job has been started for a later period */
+    PLAN_PAUSED,     /* the job would run, but `electctl jobs pause` is in effect */
 };
 
 struct plan_decision {

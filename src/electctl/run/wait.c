@@ -3,10 +3,11 @@
 #include "electctl/output.h"
 #include "electctl/target.h"
 
-#define CONNECT_MS   5000 /* minimum time allowed for reaching the store, even with --wait 0 */
-#define OUTAGE_MS    3000 /* how long the store must be unavailable before that is logged */
-#define FAST_POLL_MS 50
-#define SLOW_POLL_MS 1000
+#define CONNECT_MS    5000 /* minimum time allowed for reaching the store, even with --wait 0 */
+#define OUTAGE_MS     3000 /* how long the store must be unavailable before that is logged */
+#define FAST_POLL_MS  50
+#define SLOW_POLL_MS  1000
+#define PAUSE_POLL_MS 2000
 
 void wait_init(struct wait *wait, struct leadership *leadership, struct run_attempt *attempt, struct mono now)
 {
@@ -55,6 +56,54 @@ static void report(const struct run_state *run, const char *what, const char *re
     run_log(run, RUN_ALWAYS, "%s: %s", what, text);
 }
 
+/* --- during a pause --- */
+
+static void report_pause(const struct wait *wait, const char *consequence)
+{
+    char until[WALL_TEXT_BYTES];
+    wall_format(wait->attempt->record.paused_until, until);
+    run_log(wait->leadership->run, RUN_ON_TERMINAL, "%s: the job is paused until %s", consequence, until);
+}
+
+/*
+ * Waits for the end of a pause, because cron does not start a missed run again. The lease is released, so that
+ * `electctl jobs resume` can take it. Invocations with --once-per exit instead, because they could accumulate.
+ */
+static int begin_pause(struct wait *wait, struct mono now)
+{
+    wait->contended = true;
+    if (wait->leadership->run->plan.is_once_per || has_expired(wait, now)) {
+        report_pause(wait, "skipped");
+        return RUN_EXIT_HELD;
+    }
+    report_pause(wait, "waiting");
+    wait->is_paused = true;
+    wait->retry_at = mono_add_ms(now, PAUSE_POLL_MS);
+    job_suspend(wait->leadership->election);
+    leadership_release(wait->leadership, false);
+    return WAIT_CONTINUE;
+}
+
+static int check_pause(struct wait *wait, struct mono now)
+{
+    char reason[ELECTION_TEXT_BYTES];
+    if (has_expired(wait, now)) {
+        report_pause(wait, "skipped");
+        return RUN_EXIT_HELD;
+    }
+    if (mono_before(now, wait->retry_at)) {
+        return WAIT_CONTINUE;
+    }
+    wait->retry_at = mono_add_ms(now, PAUSE_POLL_MS);
+    /* After a failed read, campaign too. That reports an outage, and the winner reads the record again. */
+    if (attempt_read(wait->attempt, reason) != EA_OK || wait->attempt->decision.action != PLAN_PAUSED) {
+        wait->is_paused = false;
+        wait->healthy_at = now;
+        job_resume(wait->leadership->election);
+    }
+    return wait->attempt->decision.action == PLAN_SKIP ? 0 : WAIT_CONTINUE;
+}
+
 /* --- with the lease: checking a scheduled job's record --- */
 
 static int on_record_error(struct wait *wait, enum err err, const char *what, const char *reason,
@@ -79,10 +128,10 @@ static int on_record_error(struct wait *wait, enum err err, const char *what, co
 }
 
 /*
- * Returns WAIT_CONTINUE if the decision is to run the job. For any other decision, returns electctl's exit
- * status.
+ * Returns WAIT_CONTINUE if the decision is to run the job, now or after a pause. Otherwise returns electctl's
+ * exit status.
  */
-static int apply_decision(const struct wait *wait)
+static int apply_decision(struct wait *wait, struct mono now)
 {
     const struct run_attempt *attempt = wait->attempt;
     switch (attempt->decision.action) {
@@ -95,6 +144,8 @@ static int apply_decision(const struct wait *wait)
     case PLAN_SUPERSEDED:
         attempt_report_missed(attempt, "the job has already been started for a later period");
         return RUN_EXIT_HELD;
+    case PLAN_PAUSED:
+        return begin_pause(wait, now);
     case PLAN_RUN:
         break;
     }
@@ -141,9 +192,9 @@ static int check_job(struct wait *wait, struct election_context *context, struct
     }
     if (wait->read_token != token) {
         enum err err = attempt_read(wait->attempt, text);
-        int status = err == EA_OK ? apply_decision(wait)
+        int status = err == EA_OK ? apply_decision(wait, now)
                                   : on_record_error(wait, err, "cannot read the last success", text, now);
-        if (err != EA_OK || status != WAIT_CONTINUE) {
+        if (err != EA_OK || status != WAIT_CONTINUE || wait->is_paused) {
             return status;
         }
         if (run->spawn_error != 0) {
@@ -274,6 +325,12 @@ int wait_check(struct wait *wait, struct mono now)
         run_log(run, RUN_ON_TERMINAL, "skipped: %.*s succeeded within the last term",
                 (int)(strlen(leader) - strlen(RUN_DONE)), leader);
         return 0;
+    }
+    if (wait->is_paused) {
+        if (context != NULL) { /* A handover can give the lease to a process that does not campaign. */
+            leadership_release(wait->leadership, false);
+        }
+        return check_pause(wait, now);
     }
     if (context != NULL) {
         return run->is_job ? check_job(wait, context, now) : WAIT_START;

@@ -15,7 +15,7 @@ struct wait {
     struct mono checked_at; /* time of the last wait_check() */
     struct mono check_at;   /* when to call wait_check() again */
     struct mono healthy_at; /* when the store last worked */
-    struct mono retry_at;   /* end of the backoff after a failed attempt */
+    struct mono retry_at;   /* end of the backoff after a failed attempt, or the next read during a pause */
     uint64_t read_token;    /* token of the lease under which the job's record was last read */
     /*
      * True once another process has been seen leading, or the command has started. Either shows that the
@@ -24,6 +24,7 @@ struct wait {
     bool contended;
     bool outage;        /* an outage has been reported */
     bool record_failed; /* a failure to read or write the job's record has been reported */
+    bool is_paused;     /* the job is paused, so this process does not campaign */
     bool store_reported;
     enum election_block blocked; /* why no leader could be elected at the last check */
 };

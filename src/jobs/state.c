@@ -1,0 +1,108 @@
+#include "jobs/state.h"
+
+#include <stdio.h>
+
+#define SECOND_US          INT64_C(1000000)
+#define CLOCK_AHEAD_MAX_US (3600 * SECOND_US)
+#define PAUSE_GRACE_US     (300 * SECOND_US)
+
+/*
+ * An attempt that started less than this long ago is never reported as lost. The caller reads the leader
+ * first and the record second. An attempt that starts between the two reads would appear to run without a
+ * leader.
+ */
+#define START_RACE_US (2 * SECOND_US)
+
+const char *job_state_name(enum job_state state)
+{
+    static const char *const names[] = {"ok", "running", "failed", "overdue", "paused"};
+    return names[state];
+}
+
+bool job_is_paused(const struct job_record *record, struct wall now)
+{
+    return now.us < record->paused_until.us;
+}
+
+static int64_t last_duration_us(const struct job_record *record)
+{
+    if (record->attempt.result != JOB_RESULT_RUNNING) {
+        return record->attempt.duration_ms * 1000;
+    }
+    /* A running attempt has replaced the recorded duration. The last success gives an upper bound for it. */
+    int64_t us = record->success.finished.us - record->success.invoked.us;
+    return us > 0 ? us : 0;
+}
+
+static int64_t silence_end_us(const struct job_record *record)
+{
+    return record->paused_until.us != 0 ? record->paused_until.us + PAUSE_GRACE_US + last_duration_us(record)
+                                        : 0;
+}
+
+bool job_is_silenced(const struct job_record *record, struct wall now)
+{
+    return now.us <= silence_end_us(record);
+}
+
+struct wall job_due(const struct job_record *record)
+{
+    int64_t end_us = silence_end_us(record);
+    return record->due.us != 0 && record->due.us < end_us ? (struct wall){end_us} : record->due;
+}
+
+enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now)
+{
+    const struct job_attempt *attempt = &record->attempt;
+    bool just_started =
+        now.us > attempt->started.us - START_RACE_US && now.us < attempt->started.us + START_RACE_US;
+    return attempt->result == JOB_RESULT_RUNNING && !has_leader && !just_started ? JOB_RESULT_LOST
+                                                                                 : attempt->result;
+}
+
+enum job_state job_state(const struct job_record *record, bool has_leader, struct wall now)
+{
+    if (job_is_paused(record, now)) {
+        return JOB_PAUSED;
+    }
+    enum job_result result = job_attempt_result(record, has_leader, now);
+    /*
+     * If the last success has a timestamp far in the future, the host that recorded it had a wrong clock. The
+     * due time is then too late as well, and would hide missed runs. Report such a job as overdue.
+     */
+    bool from_future = record->success.finished.us > now.us + CLOCK_AHEAD_MAX_US;
+    if (record->due.us != 0 && !job_is_silenced(record, now) && (now.us > record->due.us || from_future)) {
+        return JOB_OVERDUE;
+    }
+    if (job_result_is_failure(result)) {
+        return JOB_FAILED;
+    }
+    /*
+     * Older electctl releases do not record attempts, so `result` is JOB_RESULT_NONE. Such a job counts as
+     * running while its election has a leader.
+     */
+    return result == JOB_RESULT_RUNNING || (result == JOB_RESULT_NONE && has_leader) ? JOB_RUNNING : JOB_OK;
+}
+
+bool job_has_request(const struct job_record *record)
+{
+    const struct job_attempt *attempt = &record->attempt;
+    int64_t at_us = record->requested.us;
+    return at_us > record->success.invoked.us &&
+           (at_us > attempt->period.us || (at_us == attempt->period.us && attempt->number == 0));
+}
+
+void job_history(const struct job_record *record, enum job_result result, char out[JOB_HISTORY_BYTES])
+{
+    const struct job_attempt *failure = &record->last_failure;
+    /* `electctl jobs run` restarts the numbering, so attempt 1 can be a retry too. */
+    bool is_retry = record->attempt.number > 1 ||
+                    (failure->result != JOB_RESULT_NONE && failure->period.us == record->attempt.period.us);
+    const char *letter = job_result_is_failure(result)    ? "f"
+                         : result != JOB_RESULT_SUCCEEDED ? ""
+                         : is_retry                       ? "r"
+                                                          : "s";
+    char all[JOB_HISTORY_BYTES + 1];
+    int n = snprintf(all, sizeof all, "%s%s", record->history, letter);
+    job_text_set(out, JOB_HISTORY_BYTES, n < JOB_HISTORY_BYTES ? all : all + 1);
+}
