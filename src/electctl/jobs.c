@@ -17,7 +17,7 @@ struct jobs_options {
 
 const struct option options_jobs[] = {
     OPTION(DURATION, struct jobs_options, pause_us, 0, "for", "TIME", NULL,
-           "Duration of the pause, at most 30d. Required for pause", .low = 1000 * CONFIG_MS_US,
+           "Duration of the pause, at most 30d. Required for pause", .low = CONFIG_SECOND_US,
            .high = PAUSE_MAX_US),
     OPTION(BOOL, struct jobs_options, all, 0, "all", NULL, NULL,
            "Pause or resume every job of the kind, instead of NAME"),

@@ -304,8 +304,8 @@ static enum err parse_item(const struct field *field, struct str item, uint64_t 
 }
 
 static const char extra_fields_hint[] =
-    "; remove the seconds field (first in Spring and Quartz) and the year field (sixth in EventBridge, "
-    "seventh in Quartz), and write days of the week as names, because 1 is Sunday in Quartz and EventBridge";
+    "; remove the seconds (first) and year (last) fields, and write days of the week as names, because 1 is "
+    "Sunday in Quartz and EventBridge";
 
 static enum err parse_fields(struct str text, struct cron *out, struct error *error)
 {

@@ -265,6 +265,68 @@ static void doubled_runs_and_disagreements_are_detected(void **state)
     assert_true(succeed(scheduled("0 2 * * *", local(5, 6, 2, 0))).mismatch);
 }
 
+static void set_controls(time_t paused_until, time_t requested, enum job_runner runner)
+{
+    struct job_record r = record();
+    r.paused_until = wall(paused_until);
+    r.requested = wall(requested);
+    r.runner = runner;
+    job_record_format(&r, stored);
+}
+
+static struct job_plan night(int day)
+{
+    return scheduled("0 2 * * *", local(5, day, 2, 0));
+}
+
+static void pause_postpones_a_run_and_excuses_missed_ones(void **state)
+{
+    succeed(night(1));
+    set_controls(local(5, 3, 3, 0), 0, JOB_RUNNER_COMMAND);
+    assert_int_equal(succeed(night(1)).action, PLAN_SKIP);
+    assert_int_equal(succeed(night(3)).action, PLAN_PAUSED);
+    struct plan_decision decision = invoke_at(night(3), local(5, 3, 3, 0), JOB_RESULT_FAILED);
+    assert_true(decision.action == PLAN_RUN && !decision.missed && record().paused_until.us != 0);
+    assert_true(succeed(night(5)).missed);
+    assert_int_equal(record().paused_until.us, 0);
+}
+
+static void runs_maintain_the_history_and_the_request(void **state)
+{
+    invoke(night(1), JOB_RESULT_FAILED);
+    invoke(night(2), JOB_RESULT_TIMEOUT);
+    assert_int_equal(record().last_failure.result, JOB_RESULT_NONE);
+    set_controls(0, local(5, 3, 2, 0), JOB_RUNNER_SERVICE);
+    succeed(night(2));
+    assert_int_not_equal(record().requested.us, 0);
+    succeed(night(3));
+    struct job_record r = record();
+    assert_string_equal(r.history, "fr");
+    assert_int_equal(r.last_failure.result, JOB_RESULT_TIMEOUT);
+    assert_int_equal(r.runner, JOB_RUNNER_COMMAND);
+    assert_int_equal(r.next.us, wall(local(5, 4, 2, 0)).us);
+    assert_int_equal(r.requested.us, 0);
+}
+
+static void requested_run_is_no_disagreement(void **state)
+{
+    static const struct {
+        enum job_runner runner;
+        int64_t offset_s;
+        bool mismatch;
+    } rows[] = {{JOB_RUNNER_SERVICE, HOUR + 1, false},
+                {JOB_RUNNER_SERVICE, HOUR, true},
+                {JOB_RUNNER_COMMAND, HOUR + 1, true}};
+    struct job_plan plan = night(2);
+    succeed(night(1));
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct job_record r = record();
+        r.runner = rows[i].runner;
+        r.attempt.period = wall(local(5, 1, 2, 0) + rows[i].offset_s);
+        assert_int_equal(plan_decide(&plan, &r, false, plan.invoked).mismatch, rows[i].mismatch);
+    }
+}
+
 static void fill(struct rng *rng, char *field, size_t size)
 {
     char text[512];
@@ -324,6 +386,9 @@ int main(void)
         cmocka_unit_test_setup(wrong_clock_has_no_lasting_effect, reset),
         cmocka_unit_test_setup(slightly_fast_clock_does_not_repeat_the_job, reset),
         cmocka_unit_test_setup(doubled_runs_and_disagreements_are_detected, reset),
+        cmocka_unit_test_setup(pause_postpones_a_run_and_excuses_missed_ones, reset),
+        cmocka_unit_test_setup(runs_maintain_the_history_and_the_request, reset),
+        cmocka_unit_test_setup(requested_run_is_no_disagreement, reset),
         cmocka_unit_test_setup(record_fits_and_parses_with_any_texts, reset),
         cmocka_unit_test_setup(other_checkpoints_are_not_jobs, reset),
     };

@@ -1,0 +1,300 @@
+"""electctl jobs run, pause, resume and show on every store. The test acts as the service's replica; tests/clients uses real ones."""
+import json
+import os
+import time
+
+import pytest
+
+from harness import clock as clocks
+from harness.alerts import Recording
+from harness.electctl import NO, WRONG_USE, YES, Electctl
+from harness.events import Events
+from harness.pairs import LONG, eventually, postgres_for
+from harness.postgres import PgBouncer
+from harness.previous import RELEASE_0_3, released, released_file
+from harness.program import BUILD, Program, wait_for
+from harness.redis_setup import all_count, servers  # noqa: F401
+from harness.rest_calls import campaign, leader_of, resign
+from harness.run import HELD
+from harness.run_fixtures import at_noon, read  # noqa: F401
+
+PAST, FUTURE = "2020-01-01T02:00:00.000Z", "2090-01-01T02:00:00.000Z"
+ERROR = "OSError: \x1b[2J\r<b>é"
+ESCAPED = r"OSError: \x1b[2J\r<b>é"
+NOON = "--schedule=0 12 * * *"
+WORK = ("--", "sh", "-c", "printf x >>work")
+thorough = pytest.mark.thorough
+on_one_agent = pytest.mark.parametrize("site", ["embedded"], indirect=True)
+
+
+def attempt(result, period=PAST, **members):
+    return {"result": result, "status": int(result == "failed"), "number": 1, "host": "web-1", "period": period, "invoked_at": period,
+            "started_at": period, "duration_ms": 0, **members}
+
+
+class Site:
+    """The replica's agent, and the operator's ways to reach its store: another agent, and the URL."""
+
+    def __init__(self, request, agent, other, url=None):
+        self.request, self.agent = request, agent
+        self.targets = [("--host", other.url)] + ([("--store", url)] if url else [])
+
+    def run(self, *words):
+        return Electctl().run(*self.targets[-1], *words)
+
+    def start(self, *words, target=None, program=BUILD / "electctl"):
+        command = Program().run(program, *(target or self.targets[-1]), *words, env={**os.environ, **clocks.environment()})
+        self.request.addfinalizer(command.kill)
+        return command
+
+    def show(self, name="job"):
+        return json.loads(self.run("jobs", "show", name, "-o", "json")[1])
+
+    def stored(self, name="job"):
+        return json.loads(self.agent.json("GET", f"/elections/default/{name}/checkpoint")[1]["value"])["job"]
+
+    def write(self, name="job", keeps_lease=False, **members):
+        wait_for(lambda: campaign(self.agent, name, "web-1", LONG)[1].get("elected"), "the replica's lease")
+        record = {"job": {"schedule": "0 2 * * *", "due_at": FUTURE, "runner": "service", **members}}
+        path = name if "/" in name else f"default/{name}"
+        assert self.agent.json("PUT", f"/elections/{path}/checkpoint", {"leader": "web-1", "value": json.dumps(record)})[0] == 200
+        assert keeps_lease or resign(self.agent, name, "web-1")[0] == 200
+
+
+@pytest.fixture(params=["redis", *(pytest.param(name, marks=thorough) for name in ("embedded", "quorum", "postgres", "pgbouncer"))])
+def site(request, agents):
+    if request.param == "embedded":
+        agent = agents(EMBEDDED_PATH=":memory:").start()
+        return Site(request, agent, agent)
+    nodes = []
+    if request.param == "redis":
+        url = request.getfixturevalue("redis").url
+    elif request.param == "quorum":
+        nodes = request.getfixturevalue("servers")(3)
+        url = ",".join(node.url for node in nodes)
+    else:
+        server = postgres_for(request)
+        if request.param == "pgbouncer":
+            server = PgBouncer(server)
+            request.addfinalizer(server.stop)
+            server.start()
+        url = server.url()
+    pair = [agents(name, DRIVER=None, EMBEDDED_PATH=None, STORE=url).start() for name in ("one", "two")]
+    for agent in pair:
+        request.addfinalizer(agent.stop)
+        if nodes:
+            all_count(agent, nodes)
+    return Site(request, *pair, url)
+
+
+def printed(command, text, wait=wait_for):
+    command.wait_for(lambda: text in command.output, repr(text), 60, wait)
+
+
+def test_commands_reach_a_replica_at_another_agent(site):
+    for target in site.targets:
+        check_commands(site, target, target[0].lstrip("-"))
+    # Equal text also shows that the API's message has exactly the fields of the view.
+    lists = {Electctl().run("jobs", "-o", "json", *target)[1] for target in site.targets}
+    assert len(lists) == 1 and json.loads(lists.pop())["jobs"][0] == site.show("host")
+
+
+def check_commands(site, target, name):
+    def jobs(*words):
+        return Electctl().run("jobs", *words, *target)
+
+    def notified(times):
+        wait_for(lambda: sum(line.startswith(f"resigned {name} electctl/jobs.") for line in events.words()) == times, "the command's resignation")
+
+    failure = attempt("failed", error=ERROR, number=7)
+    with Events(site.agent, "/elections/default/events") as events:
+        wait_for(lambda: "complete" in events.words(), "the snapshot")
+        for words in (["run"], ["pause", "--for=1h"], ["resume"], ["show"], ["forget"]):
+            code, _, err = jobs(*words, "typo")
+            assert code == NO and "no such job" in err
+        assert site.agent.json("GET", "/elections/default/typo")[0] == 404
+
+        site.write(name, keeps_lease=True, attempt=attempt("running"))
+        pause = site.start("jobs", "pause", name, "--for=1h", target=target)
+        printed(pause, 'waiting, because it is running on "web-1"')
+        assert leader_of(site.agent, name) == "web-1"
+        site.write(name, attempt=failure)
+        assert pause.ended() == YES
+        notified(1)
+        assert site.stored(name)["attempt"] == failure and site.show(name)["state"] == "paused"
+        assert "it is paused until" in jobs("run", name)[2]
+        assert jobs("resume", name)[:2] == (YES, f"{name} is resumed\n")
+        notified(2)
+
+        run = site.start("jobs", "run", name, target=target)
+        notified(3)
+        assert (site.stored(name)["requested_at"], site.stored(name)["attempt"]["number"]) == (PAST, 0)
+        site.write(name, attempt=attempt("succeeded", started_at="2020-01-02T00:00:00.000Z"), last_failure=failure, history="sf", next_at=FUTURE)
+        assert run.ended() == YES and f"{name} on web-1: succeeded" in run.output
+        shown = site.show(name)
+        assert (shown["history"], shown["last_failure"]["error"], shown["next_at"]) == ("sfr", ERROR, FUTURE)
+
+
+@on_one_agent
+def test_output_explains_a_new_job_and_a_failure(site):
+    site.write()
+    assert "never run" in site.run("jobs")[1] and "never run" in site.run("jobs", "show", "job")[1] and site.show()["state"] == "ok"
+    run = site.start("jobs", "run", "job")
+    site.write(attempt=attempt("failed", wait_for(lambda: site.stored().get("requested_at"), "the request"), error=ERROR))
+    assert run.ended() == NO
+    for output in (run.output, site.run("jobs")[1], site.run("jobs", "show", "job")[1], site.run("elect", "info", "job")[1]):
+        assert ESCAPED in output and "web-1" in output and "never run" not in output
+
+
+@on_one_agent
+def test_all_pauses_the_idle_jobs_of_one_kind_first(site):
+    site.write("busy", keeps_lease=True)
+    site.write("idle")
+    site.write("old", runner="")
+    site.write("other/job")
+    code, _, err = site.run("jobs", "pause", "busy", "--for=1h", "--wait=0")
+    assert code == NO and "nothing was changed" in err
+    pause = site.start("jobs", "pause", "--all", "--for=2d")
+    printed(pause, "busy: waiting")
+    assert site.show("idle")["state"] == "paused"
+    site.write("busy")
+    assert pause.ended() == NO and "upgrade" in pause.output
+    assert [row["state"] for row in site.agent.json("GET", "/jobs")[1]["jobs"]] == ["paused", "paused", "ok", "ok"]
+    assert site.run("jobs", "resume", "--all") == (YES, "busy is resumed\nidle is resumed\nold is not paused\n", "")
+    assert site.run("jobs", "resume", "--all", "--kind=typo")[0] == NO
+
+
+@on_one_agent
+def test_invalid_arguments_are_usage_errors(site):
+    for words in ("pause job", "pause --for=1h", "pause job --all --for=1h", "pause job --for=0", "pause job --for=31d", "run --all",
+                  "resume job --for=1h", "show", "forget job --wait=1s", "--all"):
+        assert site.run("jobs", *words.split())[0] == WRONG_USE, words
+
+
+@pytest.mark.parametrize("schedule", ["0 0 2 * * ?", "0 0 2 * * ? *"])
+@on_one_agent
+def test_a_quartz_schedule_is_explained(site, schedule):
+    code, _, err = site.run("run", "job", "--schedule", schedule, *WORK)
+    assert code == WRONG_USE and "remove the seconds" in err and "Quartz and EventBridge" in err
+
+
+@on_one_agent
+def test_run_reports_a_missing_replica_and_a_lost_attempt(clock, site):
+    site.write()
+    code, _, err = Electctl(site.agent).run("jobs", "run", "job", advance=60)
+    requested = site.show()["requested_at"]
+    assert code == NO and "no replica has started it" in err and requested
+    run = site.start("jobs", "run", "job")
+    printed(run, "waiting for a replica", clock.wait_for)
+    site.write(keeps_lease=True, attempt=attempt("running", requested), requested_at=requested)
+    printed(run, 'running on "web-1"', clock.wait_for)
+    clock.advance(10)
+    assert run.running() and resign(site.agent, "job", "web-1")[0] == 200
+    eventually(lambda: not run.running(), "the result")
+    assert run.ended() == NO and "job on web-1: lost" in run.output
+
+
+@on_one_agent
+def test_pause_lets_a_runner_take_its_lease_back(clock, site):
+    site.write(attempt=attempt("running"))
+    pause = site.start("jobs", "pause", "job", "--for=1h")
+    printed(pause, "may still be running")
+    assert campaign(site.agent, "job", "web-1", LONG)[1]["elected"]
+    printed(pause, "it is running on", clock.wait_for)
+    assert "paused_until" not in site.stored()
+    ended = clock.monotonic()
+    resign(site.agent, "job", "web-1")
+    eventually(lambda: not pause.running(), "the pause")
+    assert pause.ended() == YES and clock.monotonic() - ended >= 5 and site.show()["state"] == "paused"
+
+
+@pytest.mark.parametrize("site", ["embedded", pytest.param("redis", marks=thorough), pytest.param("postgres", marks=thorough)], indirect=True)
+def test_a_command_waits_for_the_end_of_a_pause_without_the_lease(clock, site):
+    assert site.run("run", "job", NOON, "--", "false")[0] == 1
+    assert "start it on its host" in site.run("jobs", "run", "job")[2]
+    assert site.run("jobs", "pause", "job", "--for=1h")[0] == YES
+    assert site.run("run", "job", NOON, "--wait=0", *WORK) == (HELD, "", "")
+    assert site.run("run", "job", "--once-per=1d", *WORK)[0] == HELD
+    run = site.start("run", "job", NOON, "--term=15s", "-v", *WORK)
+    printed(run, "waiting: the job is paused")
+    clock.advance(12)
+    history = site.agent.json("GET", "/elections/default/job")[1]["events"]
+    clock.advance(12)
+    assert site.agent.json("GET", "/elections/default/job")[1]["events"] == history and read("work") == ""
+    assert site.run("jobs", "resume", "job")[0] == YES
+    eventually(lambda: not run.running(), "the missed run")
+    shown = site.show()
+    assert run.ended() == 0 and read("work") == "x" and (shown["history"], shown["last_failure"]["status"]) == ("r", 1)
+
+
+@on_one_agent
+def test_pause_follows_a_running_command_before_the_waiting_hosts(clock, site):
+    first = site.start("run", "job", NOON, "--term=15s", "--priority=2", "--", "sh", "-c", "mkfifo stop; echo started; read x <stop; exit 42")
+    printed(first, "started")
+    second = site.start("run", "job", NOON, "-v", *WORK)
+    printed(second, "leads")
+    pause = site.start("jobs", "pause", "job", "--for=1h")
+    printed(pause, "waiting")
+    clock.advance(12)
+    os.close(os.open("stop", os.O_WRONLY | os.O_NONBLOCK))
+    assert (first.ended(), pause.ended()) == (42, YES)
+    printed(second, "the job is paused", clock.wait_for)
+    assert read("work") == ""
+
+
+@on_one_agent
+def test_a_pause_suppresses_the_metrics_of_a_failure_for_a_limited_time(clock, site):
+    def reports(state, failures):
+        metric = site.agent.metric
+        eventually(lambda: metric("election_agent_job_state", state=state) and metric("election_agent_job_failed_attempts") == failures, state)
+
+    site.write(attempt=attempt("failed"), due_at=PAST)
+    assert site.run("jobs", "pause", "job", "--for=1h")[0] == site.run("jobs")[0] == YES
+    reports("paused", 0)
+    assert site.agent.metric("election_agent_job_due_timestamp_seconds") > time.time() + 3600
+    clock.jump(3600)
+    reports("failed", 0)
+    clock.jump(300)
+    reports("overdue", 1)
+
+
+@thorough
+@on_one_agent
+@pytest.mark.parametrize("rules", ["current", "released"])
+def test_a_paused_job_alerts_only_if_it_does_not_run_afterward(clock, site, tmp_path, monkeypatch, rules):
+    if rules == "released":
+        (tmp_path / "rules.yaml").write_text(released_file(RELEASE_0_3, "deploy/prometheus/alerts.yaml"))
+        monkeypatch.setattr("harness.alerts.RULES", tmp_path / "rules.yaml")
+    site.write("failed", attempt=attempt("failed"))
+    site.write("missed", due_at=PAST)
+    assert site.run("jobs", "pause", "--all", "--for=10m")[0] == YES
+    recording = Recording(clock, tmp_path, site.agent)
+    recording.run(14 * 60)
+    assert recording.fired() == []
+    recording.run(8 * 60)
+    assert recording.firing() == ["ElectionJobFailed failed", "ElectionJobOverdue missed"]
+
+
+@thorough
+@pytest.mark.parametrize("site", ["redis"], indirect=True)
+def test_release_0_3_shares_records(site, agents):
+    def run_old(*words):
+        command = site.start(*words, program=released("electctl", RELEASE_0_3))
+        return command.ended(), command.output
+
+    def is_part(old, new):
+        return all(is_part(value, new[key]) for key, value in old.items()) if isinstance(old, dict) else old == new
+
+    old_agent = agents("old", DRIVER=None, EMBEDDED_PATH=None, STORE=site.targets[-1][1])
+    old_agent.program = released("election-agent", RELEASE_0_3)
+    old_agent.start()
+    assert run_old("run", "job", NOON, "--", "false")[0] == 1
+    assert is_part(old_agent.json("GET", "/jobs")[1]["jobs"][0], site.show())
+    assert "upgrade" in site.run("jobs", "pause", "job", "--for=1h")[2]
+
+    assert site.run("run", "job", NOON, *WORK) == (0, "", "")
+    for words in (["pause", "--for=1h"], ["resume"], ["show"]):
+        assert Electctl(old_agent).run("jobs", *words, "job")[0] == YES
+    [row] = old_agent.json("GET", "/jobs")[1]["jobs"]
+    assert "history" not in row and is_part(row, site.show()) and json.loads(run_old("jobs", "-o", "json")[1]) == {"jobs": [row]}
+    assert run_old("run", "job", NOON, *WORK) == (0, "") and read("work") == "x"
