@@ -4,7 +4,7 @@
 #   make build      Build the optimized programs, libelection and its examples in build/
 #   make test       Run the quick tests (a few minutes)
 #   make test-all   Run all tests, sanitizers, long simulations and static analysis
-#   make test-frameworks  Run the manual's recipes on current frameworks from PyPI and Maven Central
+#   make test-frameworks  Run the manual's recipes on current frameworks from PyPI and Maven Central, and `mvn test`
 #   make test-cluster  Run the Kubernetes guide on a temporary one-node cluster (needs root and cgroup v1)
 #   make test-release  Build a release, and run its archives and bundles in new roots and on old libraries (needs root)
 #   make test-arm64    Cross-build for arm64, and run the C tests and an election under qemu-user

@@ -45,7 +45,7 @@ def main() -> int:
     for counters in BUILD.rglob("*.gcda"):
         counters.unlink()
     # Some tests run a program that cannot write files, and compare its standard error.
-    env = {**os.environ, "GCOV_ERROR_FILE": os.devnull}
+    env = {**os.environ, "GCOV_ERROR_FILE": os.devnull, "EA_TEST_BUILD": str(BUILD)}
     status = subprocess.run([sys.executable, ROOT / "tools/test.py", "--only", "coverage", *sys.argv[1:]], env=env).returncode
     if any(BUILD.rglob("*.gcda")):
         report()
