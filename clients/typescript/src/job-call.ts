@@ -28,7 +28,11 @@ export async function call(
 ): Promise<Ending> {
   if (!lease.isValid()) return { result: 'aborted' }
   let used = false
-  const step = () => work(viewOf(lease, lastSuccess, () => (used = true)), scheduledAt)
+  const step = () =>
+    work(
+      viewOf(lease, lastSuccess, () => (used = true)),
+      scheduledAt,
+    )
   let thrown
   try {
     await (timeoutMs ? lease.watchdog(timeoutMs, step) : step())

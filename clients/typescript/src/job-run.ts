@@ -77,7 +77,7 @@ export class Run {
     await new Promise<void>((resolve) => {
       for (const signal of [returned, lease.signal]) onAbort(signal, () => resolve())
     })
-    for (let timeoutStored = false; !returned.aborted; ) {
+    for (let timeoutStored = false; !returned.aborted;) {
       const began = startStopwatch()
       try {
         const isHeld = job.session.isHeld() || (await job.session.reclaim())
@@ -99,7 +99,7 @@ export class Run {
   async #storeResult(outcome: Outcome, endedAt: number, cleanUp: () => unknown) {
     const { config, session, monitor, runtime } = this.job
     let failure: unknown
-    for (let closing: Stopwatch | undefined; !closing || closing() < config.termMs; ) {
+    for (let closing: Stopwatch | undefined; !closing || closing() < config.termMs;) {
       const began = startStopwatch()
       if (runtime.closed.aborted) closing ??= began
       try {

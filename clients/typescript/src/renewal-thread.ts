@@ -27,7 +27,8 @@ let warned = false
 function warn({ log }: Config, error: unknown): void {
   if (warned) return
   warned = true
-  const message = 'cannot start the renewal thread; a job that blocks the event loop may be repeated'
+  const message =
+    'cannot start the renewal thread; a job that blocks the event loop may be repeated'
   log('warn', message, { error: messageOf(error) })
 }
 

@@ -102,7 +102,8 @@ class Endpoint {
 
   tlsOptions() {
     const { tls, caFile } = this.settings
-    this.context ??= require('node:tls').createSecureContext({ ...tls, ca: reread(caFile, tls?.ca) })
+    const { createSecureContext } = require('node:tls')
+    this.context ??= createSecureContext({ ...tls, ca: reread(caFile, tls?.ca) })
     return { ...tls, ca: undefined, secureContext: this.context }
   }
 

@@ -60,11 +60,14 @@ export function settlesWithin(promise: Promise<unknown>, ms: number): Promise<bo
 /** Like setTimeout, but a blocked event loop uses up only one step, however long it lasts. */
 export function setSteppedTimeout(callback: () => void, ms: number): NodeJS.Timeout {
   let steps = TIMEOUT_STEPS
-  const timer = setInterval(() => {
-    if (--steps > 0) return
-    clearInterval(timer)
-    callback()
-  }, Math.ceil(ms / steps))
+  const timer = setInterval(
+    () => {
+      if (--steps > 0) return
+      clearInterval(timer)
+      callback()
+    },
+    Math.ceil(ms / steps),
+  )
   return timer
 }
 

@@ -52,7 +52,10 @@ test('one member owns every shard', async ({ options, logged, own }) => {
 test('local:// is never a fallback, and keeps the size limit', async ({ options }) => {
   for (const [invalid, message] of [
     [{ endpoints: 'agent.invalid,local://' }, /must be the only endpoint/],
-    [{ endpoints: ' local:// ,agent.invalid', caFile: '/nonexistent' }, /must be the only endpoint/],
+    [
+      { endpoints: ' local:// ,agent.invalid', caFile: '/nonexistent' },
+      /must be the only endpoint/,
+    ],
     [{ endpoints: 'local://name' }, /or local:\/\/, got "local:\/\/name"/],
   ]) {
     assert.throws(() => new Election('work', invalid), { name: 'ConfigError', message })

@@ -16,7 +16,9 @@ const recordOf = async (options, name = 'report') =>
 /** Adds a job that has missed a run, so that it starts immediately and only once. */
 async function addDue(jobs, options, work, { name = 'report', record, ...rest } = {}) {
   const job = { schedule: SCHEDULE, due_at: '2000-01-01T00:00:00Z' }
-  await withLease(options, name, (lease) => lease.writeCheckpoint(JSON.stringify({ ...record, job })))
+  await withLease(options, name, (lease) =>
+    lease.writeCheckpoint(JSON.stringify({ ...record, job })),
+  )
   jobs.add(name, SCHEDULE, work, rest)
 }
 
@@ -46,7 +48,7 @@ test('invalid arguments name their cause', async ({ options }) => {
   }
 })
 
-// For ICU, BST is Bangladesh and AST is Alaska. electctl and the other libraries reject these names.
+// For ICU, BST is Bangladesh and AST is Alaska. electctl and the other libraries reject both.
 test('zones that only ICU knows are rejected', ({ options }) => {
   const add = (zone) => new Jobs(options).add('a', '@daily', assert.fail, { zone })
   for (const zone of ['BST', 'bst', 'AST', 'IST', 'PST', '+02:00']) {
@@ -159,8 +161,12 @@ test('the record has the type of an error, and its message on request', async ({
     [undefined, 'undefined', 'undefined'],
   ]) {
     for (const errorMessages of [undefined, true]) {
-      const { attempt } = (await runOnce(options, () => Promise.reject(error), { errorMessages })).job
-      assert.deepEqual([attempt.result, attempt.error], ['failed', errorMessages ? withMessage : type])
+      const { attempt } = (await runOnce(options, () => Promise.reject(error), { errorMessages }))
+        .job
+      assert.deepEqual(
+        [attempt.result, attempt.error],
+        ['failed', errorMessages ? withMessage : type],
+      )
     }
   }
 })
@@ -217,8 +223,12 @@ test('commands are found in an event stream, however it is split', () => {
   ].join('\r\n\r\n')
   for (let size = 1; size <= stream.length; size *= 2) {
     const seen = []
-    const parse = eventParser({ onCommand: (job) => seen.push(job), onSnapshot: () => seen.push('*') })
-    for (let start = 0; start < stream.length; start += size) parse(stream.slice(start, start + size))
+    const parse = eventParser({
+      onCommand: (job) => seen.push(job),
+      onSnapshot: () => seen.push('*'),
+    })
+    for (let start = 0; start < stream.length; start += size)
+      parse(stream.slice(start, start + size))
     assert.deepEqual(seen, ['*', 'd', 'e'])
     assert.throws(() => parse('x'.repeat(70_000)), /too large/)
   }
