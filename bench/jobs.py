@@ -1,14 +1,19 @@
 #!/usr/bin/python3
 """Measures Jobs in three Python replicas under `election-agent exec`, with the default term. The jobs write to the store's database.
 
-The measurements run side by side, each with its own PostgreSQL server, and take about 7 minutes:
+The measurements run side by side, each with its own PostgreSQL servers, and take about 9 minutes:
 
   faults    lost and repeated runs, while replicas are killed and replaced and the database restarts and crashes
+  outage    completed runs of a function that ignores its lease, if the database is down for 20 s during the run
+  pooled    the same through PgBouncer, in transaction mode and otherwise with its defaults
   delay     time from the scheduled time to the start of the run, if the replica of the last run was killed 0.3 s earlier
+  takeover  time from a kill just after the start of a run to the start of the next attempt
+  request   time from the start of `electctl jobs run` to the start of the run
+  memory    memory of the thread that renews leases while Node.js's event loop is blocked, with 200 runs
   daily     commits of 20 daily jobs between their runs
   minutely  commits of 20 jobs that run every minute, with four workers per replica
 
-Measure `delay` and `minutely` on an idle machine. Under load, more processes campaign for each run, and a lost campaign can cost a commit.
+Measure the times and `minutely` on an idle machine. Under load, more processes campaign for each run, and a lost campaign can cost a commit.
 """
 import argparse
 import collections
@@ -25,10 +30,11 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from common import BUILD, ROOT, print_table, wait_for
-from harness.postgres import Postgres
+from harness import sdk
+from harness.postgres import PgBouncer, Postgres
 from harness.replicas import Replica, Replicas
 
 TERM_S = 15
@@ -39,6 +45,8 @@ INTERVALS_S = range(45, 80)
 RESULT_WINDOW_S = 1
 # Between two renewals and the grace period, a lease is only certain to survive half of its term.
 SURVIVABLE_OUTAGE_S = TERM_S / 2
+OUTAGE_S = 20
+LONG_RUN_S = 75  # outlasts the outage, PgBouncer's server_login_retry and a hold-off
 COMMITS_OF_WORK = 2  # that a run makes in the table `runs`
 
 Row = tuple[str, str, str]  # what was measured, the result and the target
@@ -72,10 +80,20 @@ class Service:
     def runs(self) -> list[Run]:
         return [Run(**json.loads(line)) for line in self.database.sql("SELECT row_to_json(runs) FROM runs ORDER BY started").splitlines()]
 
-    def registered_jobs(self) -> int:
+    def command(self, *words: str) -> list[str]:
+        return [str(BUILD / "electctl"), "jobs", *words, "--store", self.database.url(), "--key-prefix", "election.ela"]
+
+    def job_states(self) -> list[str]:
         time.sleep(1)
-        command = [BUILD / "electctl", "jobs", "--store", self.database.url(), "--key-prefix", "election.ela", "-o", "json"]
-        return len(json.loads(subprocess.run(command, capture_output=True, timeout=60).stdout or "{}").get("jobs", []))
+        output = subprocess.run(self.command("-o", "json"), capture_output=True, timeout=60).stdout
+        return [job["state"] for job in json.loads(output or "{}").get("jobs", [])]
+
+    def wait_for_runs(self, condition: Callable[[list[Run]], object], what: str) -> list[Run]:
+        def poll() -> list[Run] | None:
+            time.sleep(0.5)
+            return runs if condition(runs := self.runs()) else None
+
+        return wait_for(poll, what, 3 * LONG_RUN_S)
 
     def last_runner(self) -> Replica:
         replicas = [self.replicas.all[run.replica] for run in reversed(self.runs())] + self.replicas.all
@@ -124,15 +142,17 @@ class Service:
 
 
 @contextlib.contextmanager
-def deployed(schedules: dict[str, str], workers: int = 1, run_seconds: float = 0) -> Iterator[Service]:
-    with tempfile.TemporaryDirectory() as directory, Postgres(autovacuum="off") as database:
+def deployed(schedules: dict[str, str], workers: int = 1, run_seconds: float = 0, ignore_lease: bool = False, pooled: bool = False) -> Iterator[Service]:
+    with tempfile.TemporaryDirectory() as directory, Postgres(autovacuum="off") as database, PgBouncer(database, pool_mode="transaction") as pooler:
         database.start().sql("CREATE TABLE runs (job text, scheduled bigint, replica int, started float8, finished float8)", user="app")
-        with Replicas(pathlib.Path(directory), [sys.executable, "-B", ROOT / "bench/jobs_service.py"], database.url(), DATABASE=database.url(),
-                      PYTHONPATH=ROOT / "clients/python/src", SCHEDULES=json.dumps(schedules), WORKERS=workers, RUN_SECONDS=run_seconds) as replicas:
+        store = (pooler.start() if pooled else database).url()
+        with Replicas(pathlib.Path(directory), [sys.executable, "-B", ROOT / "bench/jobs_service.py"], store, DATABASE=database.url(),
+                      PYTHONPATH=ROOT / "clients/python/src", SCHEDULES=json.dumps(schedules), WORKERS=workers, RUN_SECONDS=run_seconds,
+                      IGNORE_LEASE="1" if ignore_lease else "") as replicas:
             service = Service(database, replicas, workers)
             for _ in range(3):
                 service.add()
-            wait_for(lambda: service.registered_jobs() == len(schedules), "the jobs to be registered", 60)
+            wait_for(lambda: len(service.job_states()) == len(schedules), "the jobs to be registered", 60)
             yield service
 
 
@@ -167,6 +187,48 @@ def faults(options: argparse.Namespace) -> list[Row]:
             ("Attempts that a fault interrupted", str(interrupted), "")]
 
 
+def distant_schedule(minute: int = 0) -> str:
+    return f"{minute} {(time.gmtime().tm_hour + 12) % 24} * * *"
+
+
+def one_time_schedule() -> str:
+    """Its time comes when the replicas have started, and the next follows in hours."""
+    return next(f"@every {n}s" for at in itertools.count(int(time.time()) + 20) for n in range(7200, 80000) if at % n == 0)
+
+
+def trials(options: argparse.Namespace, trial: Callable[[int], float]) -> list[float]:
+    with concurrent.futures.ThreadPoolExecutor(options.parallel) as pool:
+        return list(pool.map(trial, range(options.trials)))
+
+
+def outage(options: argparse.Namespace, pooled: bool = False) -> list[Row]:
+    def trial(number: int) -> int:
+        """Restarts and crashes alternate, and begin at different times between two renewals."""
+        with deployed({"job": one_time_schedule()}, run_seconds=LONG_RUN_S, ignore_lease=True, pooled=pooled) as service:
+            run = service.wait_for_runs(bool, "the run")[0]
+            sleep_until(run.started + 1 + TERM_S / 3 * number / options.trials)
+            service.database.shut_down(signal.SIGQUIT if number % 2 else signal.SIGINT)
+            time.sleep(OUTAGE_S)
+            service.database.start()
+            sleep_until(run.started + LONG_RUN_S)
+            wait_for(lambda: service.job_states() == ["ok"], "the success to be stored", 3 * LONG_RUN_S)
+            runs = service.wait_for_runs(lambda runs: all(run.finished for run in runs), "all runs to complete")
+            if len(runs) != 1:
+                print(f"trial {number}: {runs}", *(replica.output + replica.agent_log for replica in service.replicas.all), sep="\n", file=sys.stderr)
+            return len(runs)
+
+    what = f"Completed runs if the database is down for {OUTAGE_S} s during a run{', through PgBouncer' if pooled else ''}"
+    return [(what, ", ".join(map(str, trials(options, trial))), "1 in each trial")]
+
+
+def pooled(options: argparse.Namespace) -> list[Row]:
+    return outage(options, pooled=True)
+
+
+def delay_rows(what: str, delays: list[float], target: str) -> list[Row]:
+    return [(f"{what}, p50 (s)", f"{statistics.median(delays):.2f}", target), (f"The same, slowest of {len(delays)} (s)", f"{max(delays):.2f}", "")]
+
+
 def delay(options: argparse.Namespace) -> list[Row]:
     interval, delays = 5, []
     with deployed({"job": f"@every {interval}s"}) as service:
@@ -178,8 +240,40 @@ def delay(options: argparse.Namespace) -> list[Row]:
             runs = wait_for(lambda: [run for run in service.runs() if run.scheduled >= at], "the run", 60)
             delays.append(runs[0].started - at)
             service.add()
-    return [("Delay after a replica is killed just before the run, p50 (s)", f"{statistics.median(delays):.2f}", "0.35"),
-            (f"The same, slowest of {len(delays)} (s)", f"{max(delays):.2f}", "")]
+    return delay_rows("Delay after a replica is killed just before the run", delays, "0.35")
+
+
+def takeover(options: argparse.Namespace) -> list[Row]:
+    def trial(_: int) -> float:
+        with deployed({"job": one_time_schedule()}, run_seconds=LONG_RUN_S) as service:
+            runner = service.wait_for_runs(bool, "the run")[0].replica
+            service.kill(service.replicas.all[runner])
+            time.sleep(TERM_S)
+            return service.wait_for_runs(lambda runs: len(runs) > 1, "the next attempt")[1].started - service.killed[runner]
+
+    return delay_rows("Delay after a replica is killed during the run", trials(options, trial), "16")
+
+
+def request(options: argparse.Namespace) -> list[Row]:
+    delays = []
+    with deployed({"job": distant_schedule()}) as service:
+        for number in range(options.trials):
+            time.sleep(3)  # until no replica is about to check the job anyway
+            began = time.time()
+            subprocess.run(service.command("run", "job"), capture_output=True, check=True, timeout=60)
+            delays.append(service.runs()[number].started - began)
+    return delay_rows("Delay from `electctl jobs run` to the run", delays, "1")
+
+
+def memory(options: argparse.Namespace) -> list[Row]:
+    def resident_mib(*arguments: str) -> float:
+        with Postgres() as database:
+            command = [BUILD / "election-agent", "exec", f"--store={database.start().url()}", "--", *program, *arguments]
+            return int(sdk.execute(*command, cwd=ROOT)) / 2**20
+
+    program = sdk.program("typescript", ROOT / "bench/jobs_memory.mjs")
+    added = statistics.median(resident_mib() - resident_mib("without-worker") for _ in range(3))
+    return [("Memory that Node.js needs to renew 200 leases while its event loop is blocked (MiB)", f"{added:.1f}", "20")]
 
 
 def commits(service: Service, minutes: int) -> int:
@@ -191,8 +285,7 @@ def commits(service: Service, minutes: int) -> int:
 
 
 def daily(options: argparse.Namespace) -> list[Row]:
-    hour = (time.gmtime().tm_hour + 12) % 24
-    with deployed({f"job-{n}": f"{n} {hour} * * *" for n in range(20)}) as service:
+    with deployed({f"job-{n}": distant_schedule(n) for n in range(20)}) as service:
         time.sleep(TERM_S)  # the replicas that lost a registration check again
         rate = commits(service, options.minutes) / (options.minutes * 60)
     return [("Commits/s for 20 daily jobs, between runs", f"{rate:.2g}", "0")]
@@ -211,15 +304,17 @@ def minutely(options: argparse.Namespace) -> list[Row]:
 
 
 def main() -> None:
-    measurements = {measure.__name__: measure for measure in (faults, delay, daily, minutely)}
+    measurements = {measure.__name__: measure for measure in (faults, outage, pooled, delay, takeover, request, memory, daily, minutely)}
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", nargs="+", choices=measurements, default=list(measurements), help="measurements to run")
     parser.add_argument("--times", type=int, default=200, help="scheduled times of `faults`")
     parser.add_argument("--kills", type=int, default=20, help="samples of `delay`")
+    parser.add_argument("--trials", type=int, default=10, help="samples of `outage`, `pooled`, `takeover` and `request`")
+    parser.add_argument("--parallel", type=int, default=2, help="concurrent trials of `outage`, `pooled` and `takeover`")
     parser.add_argument("--minutes", type=int, default=5, help="duration of `daily` and `minutely`; an idle job is checked every 5 minutes")
     options = parser.parse_args()
-    if min(options.times, options.kills, options.minutes) < 1:
-        parser.error("--times, --kills and --minutes must be at least 1")
+    if min(options.times, options.kills, options.trials, options.parallel, options.minutes) < 1:
+        parser.error("--times, --kills, --trials, --parallel and --minutes must be at least 1")
     with concurrent.futures.ProcessPoolExecutor(len(options.only)) as pool:
         results = [pool.submit(measurements[name], options) for name in options.only]
     print_table(["", "Result", "Target"], [row for result in results if not result.exception() for row in result.result()])

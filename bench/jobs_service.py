@@ -21,6 +21,8 @@ def execute(statement: str, *values: object) -> None:
 
 
 def work(job: str, lease: Lease, scheduled_at: datetime.datetime) -> None:
+    if os.environ["IGNORE_LEASE"]:
+        lease = Lease(0)  # is never canceled
     started = time.time()
     execute("INSERT INTO runs VALUES (%s, %s, %s, %s)", job, scheduled_at.timestamp(), REPLICA, started)
     lease.wait(float(os.environ["RUN_SECONDS"]))
