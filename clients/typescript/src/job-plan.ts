@@ -40,6 +40,7 @@ export type Decision =
 export class Plan {
   readonly #host: string
   #finished?: number // a scheduled time, in case the record is lost
+  #requestedAt = 0
   #disruptedAt: number
   #takeoverAt = Infinity
 
@@ -64,6 +65,7 @@ export class Plan {
     if (isFinished(trusted, scheduled)) this.#finished = scheduled
     let startAt = this.#finished === scheduled ? Infinity : this.#startAt(trusted, scheduled)
     const { requestedAt, pausedUntil } = record
+    this.#requestedAt = requestedAt
     if (startAt === Infinity && requestedAt > scheduled && !isFinished(trusted, requestedAt)) {
       scheduled = requestedAt
       startAt = this.#startAt(trusted, requestedAt)
@@ -129,7 +131,8 @@ export class Plan {
 
   /** Returns the time to wait after a lost campaign or an error. */
   pause(now: number): number {
-    return Math.min(pauseAfter(now - this.latest(now)), this.next(now) - now)
+    const scheduled = Math.max(this.latest(now), this.#requestedAt <= now ? this.#requestedAt : 0)
+    return Math.min(pauseAfter(now - scheduled), this.next(now) - now)
   }
 
   latest(time: number): number {

@@ -90,6 +90,7 @@ export class JobSession {
     }
     if (!lease || !(await this.#hold(lease, NEVER))) return false
     this.protect(lease)
+    this.config.log('info', 'lease taken back')
     return true
   }
 

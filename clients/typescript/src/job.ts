@@ -53,8 +53,9 @@ export class Job {
     readonly runtime: Runtime,
   ) {
     this.monitor = new Monitor(config)
-    this.monitor.onRequestFailed = (error) =>
-      error instanceof UnavailableError ? runtime.onOutage() : plan.disrupted(Date.now())
+    this.monitor.onRequestFailed = (error) => {
+      if (error instanceof UnavailableError) runtime.onOutage()
+    }
     this.session = new JobSession(config, client, this.monitor, runtime.closed)
   }
 

@@ -43,6 +43,7 @@ export class Session {
   #name = ''
   #campaignId = 0
   #reserved?: { candidate: string; campaign_id: number }
+  #unanswered = false // the last call of campaignAgain failed
   #past = 0
   #failures = 0
   #pauseMs = 0 // before the next campaign
@@ -106,9 +107,19 @@ export class Session {
     return { leader, token: lease.fencingToken }
   }
 
-  /** Like `campaignOnce`, after `retire`. It never withdraws, and also works once stopped. */
-  campaignAgain(): Promise<Lease | undefined> {
-    return this.#tryCampaign(RECLAIM_MARGIN_MS)
+  /**
+   * Like `campaignOnce`, after `retire`, and also once stopped. A failed campaign is not withdrawn,
+   * because that would delay the next one, which recovers its grant.
+   */
+  async campaignAgain(): Promise<Lease | undefined> {
+    const mayHaveWon = this.#unanswered
+    this.#unanswered = true
+    const lease = await this.#tryCampaign(RECLAIM_MARGIN_MS)
+    this.#unanswered = false
+    if (lease || !mayHaveWon || !this.config.exactName) return lease
+    await this.#withdraw() // an exclusive campaign loses to its own earlier grant
+    this.#beginCampaign()
+    return this.campaignAgain()
   }
 
   /** Renews until `done` is aborted or the lease has ended. */
