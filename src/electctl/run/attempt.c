@@ -83,14 +83,14 @@ enum err attempt_read(struct run_attempt *attempt, char reason[ELECTION_TEXT_BYT
 {
     const struct run_state *run = attempt->leadership->run;
     struct job_record *record = &attempt->record;
-    struct job_attempt previous = record->attempt;
+    const struct job_attempt *begun = &attempt->begun;
     enum err err = job_read_checkpoint(attempt->leadership->election, reason);
     if (err != EA_OK && err != EA_NOT_FOUND) {
         return err;
     }
     (void)job_record_parse(str_of(err == EA_OK ? reason : ""), record);
-    if (attempt->is_in_progress && record->attempt.number == previous.number && record->attempt.number > 0 &&
-        record->attempt.started.us / 1000 == previous.started.us / 1000) {
+    if (begun->number > 0 && record->attempt.number == begun->number &&
+        record->attempt.started.us / 1000 == begun->started.us / 1000) {
         /*
          * The stored attempt is this process's own. It called attempt_begin() but did not start the command,
          * for example because it lost the lease. Do not count that attempt.
@@ -146,7 +146,7 @@ enum err attempt_begin(struct run_attempt *attempt, uint64_t token, char reason[
     }
     attempt->began = clock_mono(&clock_system);
     start_record(attempt, token, attempt->decision.attempts + 1);
-    attempt->is_in_progress = true;
+    attempt->begun = attempt->record.attempt;
     return write_record(attempt, reason);
 }
 
@@ -183,7 +183,7 @@ void attempt_end(struct run_attempt *attempt, enum job_result result, int status
     const struct run_state *run = attempt->leadership->run;
     struct job_attempt *last = &attempt->record.attempt;
     char reason[ELECTION_TEXT_BYTES];
-    attempt->is_in_progress = false;
+    attempt->begun.number = 0;
     attempt->has_run = true;
     last->result = result;
     last->status = status;

@@ -13,7 +13,7 @@ struct run_attempt {
     struct plan_decision decision; /* result of the last attempt_read() */
     uint64_t token;                /* fencing token passed to attempt_begin() */
     struct mono began;             /* when attempt_begin() was called */
-    bool is_in_progress;           /* true between attempt_begin() and attempt_end() */
+    struct job_attempt begun;      /* written by attempt_begin(); its number is 0 after attempt_end() */
     bool has_run;
     bool has_warned;
 };
