@@ -1,6 +1,8 @@
 foreach path : [
+  'test_candidate_name',
   'test_command',
   'test_target',
+  'test_direct_watch',
   'bench/test_histogram',
   'bench/test_load',
   'bench/test_safety_check',
@@ -22,3 +24,14 @@ endforeach
 
 executable('cron_times', 'run/cron_times.c', dependencies: electctl_dep) # for test_schedule.py
 subdir('commands')
+
+# These tests replace a symbol that other code in the program defines or needs.
+foreach name, symbol : {'attempt': 'clock_system', 'health': 'kill', 'wait': 'clock_system'}
+  exe = executable(
+    'test_electctl_' + name,
+    'run/test_' + name + '.c',
+    link_args: '-Wl,--wrap=' + symbol,
+    dependencies: [electctl_dep, cmocka_dep],
+  )
+  test('unit-electctl-' + name, exe, suite: 'unit', protocol: 'exitcode')
+endforeach

@@ -13,8 +13,10 @@
     "election_agent_leaderless_seconds{kind='k',election='e',reason='" reason "'} " seconds
 #define VERSION(version) "election_agent_build_info{version='" version "'} 1"
 
-/* Any other finding would come before this line, or after it. */
-#define HEALTHY "ok * ready, latency * ms\n"
+/* The metrics' findings come before the first of these lines, and those of the test election after it. */
+#define IS_READY "ok * ready, latency * ms\n"
+#define IS_LOCAL "ok * local connection is not encrypted\n"
+#define HEALTHY  IS_READY IS_LOCAL
 
 static void an_agent_must_be_ready(void **state)
 {
@@ -26,7 +28,7 @@ static void an_agent_must_be_ready(void **state)
         {"doctor",
          {"GET /readyz -> 503 {'message':'m'}", "GET /metrics -> 200"},
          1,
-         "wrong * agent not ready: m\n"},
+         "wrong * agent not ready: m\n" IS_LOCAL},
         {"doctor -o json", {AGENT(VERSION("9"))}, 0, "{'healthy':true,*'version 9, ready*"},
     };
     script_check(rows, ARRAY_LENGTH(rows));
@@ -70,24 +72,27 @@ static void waiting_continues_until_the_quorum_is_known_to_be_complete(void **st
 static void a_missing_permission_is_no_fault_of_the_agent(void **state)
 {
     static const struct script_row rows[] = {
-        {"doctor", {READY("200"), EVENTS DENIED}, 0, HEALTHY "note * permission denied*"},
-        {"doctor", {READY("200"), EVENTS "401"}, 1, HEALTHY "wrong * HTTP 401; check --bearer\n"},
-        {"doctor", {READY("200"), EVENTS UNAVAILABLE}, 1, HEALTHY "wrong * HTTP 412; no quorum\n"},
-        {"doctor", {READY("200"), EVENTS "500"}, 1, HEALTHY "wrong * HTTP 500\n"},
-        {"doctor", {READY("200"), EVENTS "garbage"}, 1, HEALTHY "wrong * event stream failed*"},
+        {"doctor", {READY("200"), EVENTS DENIED}, 0, IS_READY "note * permission denied*" IS_LOCAL},
+        {"doctor", {READY("200"), EVENTS "401"}, 1, IS_READY "wrong * HTTP 401; check --bearer\n" IS_LOCAL},
+        {"doctor", {READY("200"), EVENTS UNAVAILABLE}, 1, IS_READY "wrong * HTTP 412; no quorum\n" IS_LOCAL},
+        {"doctor", {READY("200"), EVENTS "500"}, 1, IS_READY "wrong * HTTP 500\n" IS_LOCAL},
+        {"doctor", {READY("200"), EVENTS "garbage"}, 1, IS_READY "wrong * event stream failed*" IS_LOCAL},
         {"doctor",
          {READY("200"), EVENTS "stream {}", "POST -> " DENIED},
          0,
-         HEALTHY "note * permission denied*"},
-        {"doctor", {READY("200"), EVENTS "stream {}", "POST -> 405"}, 0, HEALTHY "note * read-only*"},
+         IS_READY "note * permission denied*" IS_LOCAL},
+        {"doctor",
+         {READY("200"), EVENTS "stream {}", "POST -> 405"},
+         0,
+         IS_READY "note * read-only*" IS_LOCAL},
         {"doctor",
          {READY("200"), EVENTS "stream {}", "POST -> " UNAVAILABLE},
          1,
-         HEALTHY "wrong * test election failed: no quorum\n"},
+         IS_READY "wrong * test election failed: no quorum\n" IS_LOCAL},
         {"doctor",
          {READY("200"), EVENTS "stream {}", "POST -> garbage"},
          1,
-         HEALTHY "wrong * test election failed: *HTTP*"},
+         IS_READY "wrong * test election failed: *HTTP*" IS_LOCAL},
         {"doctor", {READY("200"), EVENTS "stream {}\n{}", GRANT("1"), "DELETE -> " DENIED}, 0, HEALTHY},
     };
     script_check(rows, ARRAY_LENGTH(rows));

@@ -1,0 +1,293 @@
+/* electctl jobs. The wall clock stays at T(10), and the monotonic clock moves only while the command sleeps. */
+#include "script.h"
+
+#include <poll.h>
+
+#include "base/clock.h"
+
+/* A record is JSON in a JSON string. */
+#define KEY(name)         "\\'" #name "\\':"
+#define TEXT(name, value) KEY(name) "\\'" value "\\'"
+#define T(hour)           "2024-10-04T" #hour ":00:00.000Z"
+#define RECORD(members)   "GET */checkpoint -> 200 {'value':'{" KEY(job) "{" TEXT(due_at, T(23)) members "}}'}"
+#define SERVICE           "," TEXT(runner, "service")
+#define COMMAND           "," TEXT(runner, "command")
+#define PAUSED            "," TEXT(paused_until, T(11))
+#define REQUESTED         SERVICE "," TEXT(requested_at, T(10))
+#define ATTEMPT(outcome, hour)                                                                         \
+    "," KEY(attempt) "{" TEXT(result, outcome) "," TEXT(host, "h") "," TEXT(period, T(hour)) "," TEXT( \
+        started_at, T(hour)) "}"
+
+#define INFO                   "GET /elections/default/j  -> "
+#define IDLE                   INFO NOT_FOUND
+#define LED                    INFO "200 {'leader':'h'}"
+#define ELECTED                "POST -> 200 {'elected':true,'token':'7'}"
+#define HELD                   "POST -> 200 {'leader':'h'}"
+#define WRITE                  "PUT */checkpoint *'token':'7' -> "
+#define RESIGN                 "DELETE *'token':'7' -> "
+#define OK                     "200 {}"
+#define CHANGE(members)        ELECTED, RECORD(members), WRITE OK, RESIGN OK
+#define REQUEST                RECORD(SERVICE), CHANGE(SERVICE)
+#define LIST(rows)             "GET /jobs -> 200 {'jobs':[" rows "]}"
+#define JOB(kind, name, state) "{'kind':'" kind "','election':'" name "','state':'" state "'}"
+
+#define PAUSE     "jobs pause j --for 1h"
+#define IS_PAUSED "j is paused until " T(11) "\n"
+
+static int64_t slept_us = 1000000;
+static int64_t sleep_ms; /* The length of every sleep, which keeps the scripts short. */
+
+static struct mono fake_mono(void *arg)
+{
+    return (struct mono){slept_us};
+}
+
+static struct wall fake_wall(void *arg)
+{
+    return (struct wall){INT64_C(1728036000000000)};
+}
+
+/* The linker substitutes these for clock_system and poll(). */
+const struct clock fake_clock __asm__("__wrap_clock_system") = {fake_mono, fake_wall};
+int fake_poll(struct pollfd *fds, nfds_t n, int ms) __asm__("__wrap_poll");
+int fake_poll(struct pollfd *fds, nfds_t n, int ms)
+{
+    assert_int_equal(n, 0);
+    slept_us += sleep_ms * 1000;
+    return 0;
+}
+
+static void check_rows(const struct script_row *rows, size_t n, int64_t each_sleep_ms)
+{
+    sleep_ms = each_sleep_ms;
+    script_check(rows, n);
+}
+
+static void each_subcommand_has_its_own_arguments(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs --all", {0}, 2, "*usage*"},
+        {"jobs start j", {0}, 2, "*usage*"},
+        {"jobs show", {0}, 2, "*usage: electctl jobs show*"},
+        {"jobs run --all", {0}, 2, "*usage: electctl jobs run*"},
+        {"jobs pause j", {0}, 2, "*usage: electctl jobs pause*"},
+        {"jobs resume j --all", {0}, 2, "*usage: electctl jobs resume*"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+static void the_list_fails_if_a_selected_job_needs_attention(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs",
+         {LIST(JOB("k", "a", "running") "," JOB("k", "b", "paused"))},
+         0,
+         "*\nk a running*\nk b paused*"},
+        {"jobs", {LIST(JOB("k", "a", "failed") "," JOB("k", "b", "ok"))}, 1, "*\nk a failed*"},
+        {"jobs --kind k", {LIST(JOB("k", "a", "overdue"))}, 1, "*\nk a overdue*"},
+        {"jobs --kind other -o json", {LIST(JOB("k", "a", "overdue"))}, 0, "{'jobs':[]}\n"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+static void show_needs_both_the_leader_and_the_record(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs show j", {INFO UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {"jobs show j", {IDLE, "GET -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {"jobs show j", {IDLE, "GET -> " NOT_FOUND}, 1, "*no such job*"},
+        {"jobs show j", {LED, RECORD(ATTEMPT("running", 09))}, 0, "*state running\n*"},
+        {"jobs show j", {IDLE, RECORD(ATTEMPT("running", 09))}, 0, "*state failed\n*result lost\n*"},
+        {"jobs show j", {IDLE, RECORD("," KEY(forgotten) "true")}, 0, "*never run\n*retired*"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+static void a_change_is_checked_before_and_under_the_lease(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE, {RECORD("")}, 1, "*upgrade*"},
+        {"jobs run j", {RECORD(COMMAND)}, 1, "*start it on its host\n"},
+        {"jobs run j", {RECORD(SERVICE PAUSED)}, 1, "*it is paused*"},
+        {"jobs run j", {RECORD(SERVICE), ELECTED, RECORD(SERVICE PAUSED), RESIGN OK}, 1, "*it is paused*"},
+        {"jobs resume j", {RECORD(SERVICE)}, 0, "j is not paused\n"},
+        {"jobs resume j",
+         {RECORD(SERVICE PAUSED), ELECTED, RECORD(SERVICE), RESIGN OK},
+         0,
+         "j is not paused\n"},
+        {"jobs resume j", {RECORD(SERVICE PAUSED), CHANGE(SERVICE PAUSED)}, 0, "j is resumed\n"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+static void the_lease_is_released_after_any_failure(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE, {RECORD(SERVICE), ELECTED, "GET -> " DENIED, RESIGN OK}, 2, "electctl: denied\n"},
+        {PAUSE, {RECORD(SERVICE), ELECTED, RECORD(SERVICE), WRITE UNAVAILABLE, RESIGN OK}, 3, "*no quorum*"},
+        {PAUSE,
+         {RECORD(SERVICE), ELECTED, RECORD(SERVICE), WRITE NOT_FOUND, RESIGN NOT_FOUND},
+         1,
+         "*the lease ended*"},
+        {PAUSE,
+         {RECORD(SERVICE), ELECTED, RECORD(SERVICE), WRITE "409 {}", RESIGN NOT_FOUND},
+         1,
+         "*the lease ended*"},
+        {PAUSE,
+         {RECORD(SERVICE), ELECTED, RECORD(SERVICE), WRITE OK, RESIGN UNAVAILABLE, RESIGN UNAVAILABLE,
+          RESIGN UNAVAILABLE},
+         0,
+         IS_PAUSED},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+static void a_change_waits_for_the_lease(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE,
+         {RECORD(SERVICE), HELD, HELD, CHANGE(SERVICE)},
+         0,
+         IS_PAUSED "electctl: j: waiting, because it is running on 'h'\n"},
+        {PAUSE " --wait 5s", {RECORD(SERVICE), HELD, HELD, HELD}, 1, "*nothing was changed\n"},
+        {PAUSE " --wait 0",
+         {RECORD(COMMAND), "POST *'priority':0 -> 200 {'blocked':'lock_delay'}"},
+         1,
+         "*not available (lock delay*"},
+        {PAUSE,
+         {RECORD(SERVICE), "POST *'priority':1000000 -> 200 {'blocked':'standby'}"},
+         1,
+         "*standby*retry later\n"},
+        {PAUSE, {RECORD(SERVICE), "POST -> 418 {'message':'standby'}"}, 3, "electctl: standby\n"},
+        {PAUSE, {RECORD(SERVICE), "POST -> " DENIED}, 2, "electctl: denied\n"},
+        {PAUSE, {RECORD(SERVICE), "POST -> 200 {'elected':true}"}, 3, "*no fencing token\n"},
+        {PAUSE,
+         {RECORD(SERVICE), "POST -> " UNAVAILABLE, CHANGE(SERVICE)},
+         0,
+         IS_PAUSED "*retrying after an error: no quorum\n"},
+        {PAUSE " --wait 0", {RECORD(SERVICE), "POST -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+        {"jobs forget j", {RECORD(SERVICE), HELD}, 1, "*retry later\n"},
+        {"jobs forget j", {RECORD(SERVICE), "POST -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+#define RUNNING(hour)           SERVICE ATTEMPT("running", hour)
+#define YIELD(hour, first_read) ELECTED, RECORD(RUNNING(hour)), RESIGN OK, first_read, RECORD("")
+
+static void a_service_gets_time_to_reclaim_a_running_attempt(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE, {RECORD(COMMAND), CHANGE(COMMAND ATTEMPT("running", 09))}, 0, IS_PAUSED},
+        {PAUSE,
+         {RECORD(SERVICE), YIELD(09, RECORD("")), CHANGE(RUNNING(09))},
+         0,
+         IS_PAUSED "*may still be running\n"},
+        {PAUSE,
+         {RECORD(SERVICE), YIELD(08, RECORD("")), YIELD(09, RECORD("")), CHANGE(RUNNING(09))},
+         0,
+         IS_PAUSED "*"},
+        {PAUSE,
+         {RECORD(SERVICE), YIELD(09, "GET -> " UNAVAILABLE), YIELD(09, RECORD("")), CHANGE(RUNNING(09))},
+         0,
+         IS_PAUSED "*"},
+        {PAUSE,
+         {RECORD(SERVICE), YIELD(09, RECORD("")), HELD, YIELD(09, RECORD("")), CHANGE(RUNNING(09))},
+         0,
+         IS_PAUSED "*"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+#define WAITING   RECORD(REQUESTED)
+#define STARTED   RECORD(REQUESTED ATTEMPT("running", 10))
+#define SUCCEEDED RECORD(REQUESTED ATTEMPT("succeeded", 10))
+
+static void a_requested_run_is_followed_to_its_result(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs run j", {REQUEST, IDLE, WAITING, IDLE, WAITING, IDLE, SUCCEEDED}, 0, "j on h: succeeded\n"},
+        {"jobs run j", {REQUEST, IDLE, RECORD(REQUESTED ATTEMPT("failed", 10))}, 1, "j on h: failed*"},
+        {"jobs run j", {REQUEST, IDLE, RECORD(SERVICE)}, 1, "*the request was removed*"},
+        {"jobs run j", {REQUEST, IDLE, RECORD(REQUESTED PAUSED)}, 1, "*paused before the run started*"},
+        {"jobs run j",
+         {REQUEST, IDLE, STARTED, IDLE, STARTED, IDLE, STARTED, IDLE, STARTED},
+         1,
+         "j on h: lost\n*"},
+        {"jobs run j",
+         {REQUEST, LED, STARTED, IDLE, STARTED, INFO UNAVAILABLE, IDLE, STARTED, IDLE, SUCCEEDED},
+         0,
+         "j on h: succeeded\n*"},
+        {"jobs run j --wait 5s",
+         {REQUEST, LED, STARTED, LED, STARTED},
+         1,
+         "j on h: running\n*the run continues\n"},
+        {"jobs run j --wait 0", {REQUEST, LED, WAITING}, 1, "*the request remains pending*"},
+        {"jobs run j --wait 0", {REQUEST, INFO UNAVAILABLE}, 3, "*its result is unknown*no quorum\n"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+#define DOWN    INFO UNAVAILABLE
+#define BLOCKED INFO "200 {'blocked':'hold_off','blocked_for':1}"
+
+static void the_default_limits_apply_only_to_an_idle_job_or_an_outage(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs run j", {REQUEST, IDLE, WAITING, IDLE, WAITING}, 1, "*no replica has started it*"},
+        {"jobs run j --wait 1h",
+         {REQUEST, IDLE, WAITING, IDLE, WAITING, IDLE, SUCCEEDED},
+         0,
+         "*waiting for a replica*"},
+        {"jobs run j", {REQUEST, LED, WAITING, LED, WAITING, IDLE, SUCCEEDED}, 0, "j on h: succeeded\n"},
+        {"jobs run j",
+         {REQUEST, BLOCKED, WAITING, BLOCKED, WAITING, IDLE, SUCCEEDED},
+         0,
+         "j on h: succeeded\n"},
+        {"jobs run j",
+         {REQUEST, DOWN, LED, STARTED, DOWN, DOWN, DOWN, DOWN, DOWN},
+         3,
+         "*its result is unknown*"},
+        {"jobs run j --wait 1h",
+         {REQUEST, DOWN, DOWN, DOWN, DOWN, DOWN, IDLE, SUCCEEDED},
+         0,
+         "j on h: succeeded\n*"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 30000);
+}
+
+#define TWO_JOBS LIST(JOB("default", "a", "ok") "," JOB("default", "b", "ok"))
+
+static void all_jobs_are_changed_with_the_running_ones_last(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs pause --all --for 1h",
+         {TWO_JOBS, RECORD(SERVICE), HELD, REQUEST, RECORD(SERVICE), HELD, CHANGE(SERVICE)},
+         0,
+         "b is paused*\na is paused*"},
+        {"jobs pause --all --for 1h",
+         {TWO_JOBS, RECORD(""), REQUEST},
+         1,
+         "b is paused*cannot pause job 'a'*"},
+        {"jobs resume --all", {LIST(JOB("other", "a", "paused"))}, 1, "*kind 'default' has none*"},
+        {"jobs resume --all", {"GET -> " UNAVAILABLE}, 3, "electctl: no quorum\n"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(each_subcommand_has_its_own_arguments),
+        cmocka_unit_test(the_list_fails_if_a_selected_job_needs_attention),
+        cmocka_unit_test(show_needs_both_the_leader_and_the_record),
+        cmocka_unit_test(a_change_is_checked_before_and_under_the_lease),
+        cmocka_unit_test(the_lease_is_released_after_any_failure),
+        cmocka_unit_test(a_change_waits_for_the_lease),
+        cmocka_unit_test(a_service_gets_time_to_reclaim_a_running_attempt),
+        cmocka_unit_test(a_requested_run_is_followed_to_its_result),
+        cmocka_unit_test(the_default_limits_apply_only_to_an_idle_job_or_an_outage),
+        cmocka_unit_test(all_jobs_are_changed_with_the_running_ones_last),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
