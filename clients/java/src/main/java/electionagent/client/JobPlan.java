@@ -61,6 +61,7 @@ final class JobPlan {
   private final String host;
   private long addedAt;
   private long finished = NEVER; // a scheduled time, in case the record is lost
+  private long requested; // in the last record
   private long disruptedAt;
   private long takeoverAt = NEVER;
 
@@ -84,7 +85,7 @@ final class JobPlan {
       finished = scheduled;
     }
     long startAt = finished == scheduled ? NEVER : startAt(trusted, scheduled);
-    long requested = record.requestedAt;
+    requested = record.requestedAt;
     if (startAt == NEVER && requested > scheduled && !isFinished(trusted, requested)) {
       scheduled = requested;
       startAt = startAt(trusted, requested);
@@ -156,8 +157,9 @@ final class JobPlan {
   }
 
   /** Returns the time to wait after a lost campaign or an error. */
-  long pause(long now) {
-    return Math.min(pauseAfter(now - latest(now)), next(now) - now);
+  synchronized long pause(long now) {
+    long scheduled = Math.max(latest(now), requested <= now ? requested : 0);
+    return Math.min(pauseAfter(now - scheduled), next(now) - now);
   }
 
   long latest(long time) {
@@ -220,8 +222,8 @@ final class JobPlan {
     if (attempt == null || attempt.period() != scheduled) {
       // A new or rescheduled job does not run on deployment, but a missed run does.
       boolean missed = record.dueAt < deadline(next(scheduled));
-      boolean requested = 0 < record.requestedAt && record.requestedAt <= scheduled;
-      return addedAt < scheduled || missed || requested ? scheduled : NEVER;
+      boolean hasRequest = 0 < record.requestedAt && record.requestedAt <= scheduled;
+      return addedAt < scheduled || missed || hasRequest ? scheduled : NEVER;
     }
     if (attempt.number() == 0) { // an operator has requested a retry
       return scheduled;

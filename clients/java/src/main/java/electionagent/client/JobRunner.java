@@ -63,7 +63,7 @@ final class JobRunner {
     this.shared = shared;
     clock = shared.clock;
     monitor = new Monitor(config, false);
-    monitor.onRequestFailure = this::requestFailed;
+    monitor.onOutage = shared.onOutage;
     session = new Session(config, client, monitor);
     session.forJob = true;
   }
@@ -307,7 +307,7 @@ final class JobRunner {
   }
 
   private void resume(Lease lease) throws InterruptedException {
-    config.log(INFO, "took the lease back", "token", lease.fencingToken());
+    config.log(INFO, "lease taken back");
     run.continueUnder(lease);
   }
 
@@ -331,15 +331,6 @@ final class JobRunner {
   private void write(Lease lease, JobRecord record) throws InterruptedException {
     LongSupplier millisLeft = () -> lease.remaining().toMillis();
     session.checkpoint().write(lease.fencingToken(), record.format(), millisLeft);
-  }
-
-  /** An outage concerns every job, because one that waits for a slot sends no request. */
-  private void requestFailed(ElectionException error) {
-    if (error instanceof UnavailableException) {
-      shared.onOutage.run();
-    } else {
-      disrupted();
-    }
   }
 
   private void failed(Throwable error) {

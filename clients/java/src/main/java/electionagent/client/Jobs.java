@@ -211,6 +211,7 @@ public final class Jobs implements AutoCloseable {
     return closeTimeouts.stream().anyMatch(BooleanSupplier::getAsBoolean);
   }
 
+  /** An outage concerns every job, because one that waits for a slot sends no request. */
   private void disrupted() {
     jobs.values().forEach(JobRunner::disrupted);
   }

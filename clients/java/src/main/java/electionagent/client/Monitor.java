@@ -10,7 +10,6 @@ import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.function.Consumer;
 
 /** Logs failures, and records the last contact and the last error. This class is thread-safe. */
 final class Monitor {
@@ -18,7 +17,7 @@ final class Monitor {
   private static final int MAX_CAUSES = 32;
 
   final WorkFailures work;
-  Consumer<ElectionException> onRequestFailure = error -> {}; // set before the first request
+  Runnable onOutage = () -> {}; // set before the first request
   private final Set<String> overridden; // the options that were logged
   private final Config config;
   private final Monitor history;
@@ -81,7 +80,9 @@ final class Monitor {
   /** Logs each cause once a minute. */
   void requestFailed(ElectionException error) {
     remember(error);
-    onRequestFailure.accept(error);
+    if (error instanceof UnavailableException) {
+      onOutage.run();
+    }
     logged.values().removeIf(age -> age.elapsedMillis() >= REPEAT_MILLIS);
     String cause = error.getMessage();
     String key = String.valueOf(cause).replaceAll("retry in \\d+ m?s", ""); // not a new cause

@@ -19,6 +19,8 @@ import java.util.function.BooleanSupplier;
 final class Session {
   private static final long MAX_WAIT_MILLIS = 20_000; // below the idle timeout of common proxies
   private static final long MAX_MARGIN_MILLIS = 5_000;
+  // Leaves time for another campaign before other processes take over.
+  private static final long RECLAIM_TIMEOUT_MILLIS = 3_000;
   private static final long MAX_WAITED_MILLIS = 3_600_000;
   private static final long MIN_BACKOFF_MILLIS = 100;
   // A lease must not expire in a backoff after the store has recovered.
@@ -70,7 +72,13 @@ final class Session {
 
   /** Returns an unconfirmed lease if the election is vacant. Does not wait for it. */
   Optional<Lease> campaignOnce() throws InterruptedException {
-    return campaignWithin(MAX_MARGIN_MILLIS);
+    beginCampaign();
+    try {
+      return campaignWithin(MAX_MARGIN_MILLIS);
+    } catch (InterruptedException | UnavailableException e) {
+      withdraw(); // it may have won
+      throw e;
+    }
   }
 
   /** Stops using a lease without resigning it, before a call of reclaim(). */
@@ -78,14 +86,16 @@ final class Session {
     lease.revoke(CancelReason.EXPIRING);
     past = lease.fencingToken();
     retired = Map.of("leader", name, "token", past);
+    beginCampaign();
   }
 
   /**
    * Tries to replace the retired lease. That is resigned only after a lost campaign, so that a
-   * resignation that keeps failing cannot delay the campaigns.
+   * resignation that keeps failing cannot delay the campaigns. They are not withdrawn after a
+   * failure, so each recovers a lease that a lost response has granted.
    */
   Optional<Lease> reclaim() throws InterruptedException {
-    Optional<Lease> lease = campaignWithin(config.resignTimeoutMillis);
+    Optional<Lease> lease = campaignWithin(RECLAIM_TIMEOUT_MILLIS);
     if (lease.isPresent() || retired == null) {
       return lease;
     }
@@ -95,23 +105,17 @@ final class Session {
       // It has expired.
     }
     retired = null;
-    return campaignWithin(config.resignTimeoutMillis);
+    return campaignWithin(RECLAIM_TIMEOUT_MILLIS);
   }
 
   private Optional<Lease> campaignWithin(long timeoutMillis) throws InterruptedException {
-    beginCampaign();
-    Reply reply;
-    try {
-      reply = send(config.exactName ? 1 : 0, timeoutMillis, 0); // "exclusive" requires a wait
-    } catch (InterruptedException | UnavailableException e) {
-      withdraw(); // it may have won
-      throw e;
-    }
+    Reply reply = send(config.exactName ? 1 : 0, timeoutMillis, 0); // "exclusive" requires a wait
     succeeded();
     if (!reply.elected() && reply.string("leader").isEmpty()) { // the agent may be in standby
       client.skip(client.index(), Call.Suspicion.FAILURE);
     } else if (!reply.elected() && reply.string("leader").equals(name)) {
       withdraw(); // if an exclusive request was repeated, the first one may hold the lease
+      beginCampaign();
     }
     return reply.elected() ? Optional.of(newLease(reply.number("token"))) : Optional.empty();
   }
