@@ -40,7 +40,7 @@ def parse(value: Any) -> Any:
 
 @pytest.mark.parametrize("title", TABLE["cases"])
 def test_decisions(title: str) -> None:
-    case = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, **TABLE["cases"][title]}
+    case: Any = {"schedule": "0 2 * * *", "host": "a", "attempts": 7, **TABLE["cases"][title]}
     added = milliseconds(case["added"])
     plan = Plan(Schedule(case["schedule"]), case["host"], case["attempts"], added)
     stored = run = None
