@@ -101,6 +101,16 @@ static enum err fail_unknown(struct option_target *const *targets, size_t n, str
                : error_set(error, EA_CONFIG, "%s%s: no such option; see --help", dashes, shown);
 }
 
+/* An underscore can replace a hyphen, as in the agent's flags. */
+static bool is_spelling_of(struct str name, const char *key)
+{
+    bool matches = name.n == strlen(key);
+    for (size_t i = 0; matches && i < name.n; i++) {
+        matches = name.p[i] == key[i] || (name.p[i] == '_' && key[i] == '-');
+    }
+    return matches;
+}
+
 enum err option_read(struct option_target *const *targets, size_t n, char *const *argv, int *at,
                      struct error *error)
 {
@@ -115,7 +125,7 @@ enum err option_read(struct option_target *const *targets, size_t n, char *const
     }
     for (size_t i = 0; i < n; i++) {
         for (const struct option *o = targets[i]->table; o->value.key != NULL; o++) {
-            if (is_long ? !str_eq(name, str_of(o->value.key)) : name.p[0] != o->letter) {
+            if (is_long ? !is_spelling_of(name, o->value.key) : name.p[0] != o->letter) {
                 continue;
             }
             char shown[SHOWN_BYTES];
