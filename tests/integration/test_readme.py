@@ -76,7 +76,9 @@ def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal,
     (info,) = (read for read in reads if "elect info" in read)
 
     def output(line):
-        program = terminal(f"{export.removeprefix('export')} {line}")
+        # These commands try localhost:8080 first, which is not this test's port. test_default_agent.py covers that.
+        host = {"ELECTCTL_HOST": "none"} if re.match("electctl (elect (leaders|shards)|control)", line) else {}
+        program = terminal(f"{export.removeprefix('export')} {line}", **host)
         assert program.ended() == 0, program.output
         return program.output
 
@@ -89,7 +91,8 @@ def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal,
     assert "leading" not in second.output
     output(step_down)
     assert token(second) > first_token
-    assert "electctl/step-down" in output(info)
+    history = output(info)
+    assert history.count("electctl/step-down") == 1 and re.search(rf"resigned +\S+ +{first_token}", history), history
     first.interrupt(signal.SIGTERM)
     second.interrupt(signal.SIGTERM)
 

@@ -121,6 +121,9 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
     if (r->checkpoint.n > 0) {
         add_string(out, ",\"checkpoint\":", r->checkpoint);
     }
+    if (r->stepped_down.n > 0) {
+        add_string(out, ",\"stepped_down\":", r->stepped_down);
+    }
     buf_add_str(out, STR(",\"events\":["));
     for (size_t i = 0; i < r->n_recent; i++) {
         buf_format(out, "%s[\"%s\",%" PRId64, i > 0 ? "," : "", election_action_name(r->recent[i].action),
@@ -180,6 +183,8 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->settled = json_is_true(json_object_get(doc, "settled"));
     r->metadata = get_optional_text(json_object_get(doc, "metadata"), METADATA_BYTES_MAX, &ok);
     r->checkpoint = get_optional_text(json_object_get(doc, "checkpoint"), CHECKPOINT_BYTES_MAX, &ok);
+    const json_t *stepped_down = json_object_get(doc, "stepped_down");
+    r->stepped_down = stepped_down != NULL ? get_holder(stepped_down, &ok) : STR("");
     for (; ok && r->n_recent < json_array_size(events); r->n_recent++) {
         const json_t *event = json_array_get(events, r->n_recent);
         struct cas_change *change = &r->recent[r->n_recent];

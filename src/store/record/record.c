@@ -14,7 +14,7 @@ static void move_slice(struct str *slice, char **at)
 void cas_record_copy(struct cas_record *to, const struct cas_record *from)
 {
     struct cas_record copy = *from;
-    size_t bytes = copy.metadata.n + copy.checkpoint.n;
+    size_t bytes = copy.metadata.n + copy.checkpoint.n + copy.stepped_down.n;
     for (size_t i = 0; i < copy.n_recent; i++) {
         bytes += copy.recent[i].holder.n;
     }
@@ -23,6 +23,7 @@ void cas_record_copy(struct cas_record *to, const struct cas_record *from)
     char *at = copy.owned;
     move_slice(&copy.metadata, &at);
     move_slice(&copy.checkpoint, &at);
+    move_slice(&copy.stepped_down, &at);
     for (size_t i = 0; i < copy.n_recent; i++) {
         move_slice(&copy.recent[i].holder, &at);
     }

@@ -83,6 +83,11 @@ struct cas_record {
     int64_t changes;                            /* the total number of leader changes */
     struct cas_change recent[CAS_CHANGES_KEPT]; /* the latest changes, oldest first */
     size_t n_recent;
+    /*
+     * The holder of the change before recent[0], if a step-down followed. A step-down takes four changes, none
+     * of which names the leader that stepped down.
+     */
+    struct str stepped_down;
 
     /* --- Reported by the back end, but not stored --- */
     /* True if the record was written before a failover or restore that may have lost later writes. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "core/lease.h"
+#include "core/peer_message.h"
 #include "store/record/holdoff.h"
 
 #define US_PER_MS 1000
@@ -348,6 +349,8 @@ static bool confirms_lease(const struct cas_plan *plan)
 static void add_change(struct cas_record *record, struct cas_change change)
 {
     if (record->n_recent == CAS_CHANGES_KEPT) {
+        bool is_step_down = str_eq(record->recent[2].holder, STR(STEP_DOWN_NAME));
+        record->stepped_down = is_step_down ? record->recent[0].holder : STR("");
         memmove(&record->recent[0], &record->recent[1], --record->n_recent * sizeof change);
     }
     record->recent[record->n_recent++] = change;

@@ -310,7 +310,7 @@ static void infer_end(struct cas_view *view, const struct cas_change *lease, con
 /* Fills a new view's history with the recent changes that the record contains. */
 static void load_history(struct cas_view *view, const struct cas_record *record)
 {
-    struct str leader = STR("");
+    struct str leader = record->stepped_down;
     for (size_t i = 0; i < record->n_recent; i++) {
         const struct cas_change *change = &record->recent[i];
         struct election_event event = {
