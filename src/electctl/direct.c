@@ -244,7 +244,7 @@ static bool seems_missing(const struct direct *direct)
 
 bool direct_is_missing(struct direct *direct)
 {
-    /* A Redis store that no agent has used has no ID, so only its jobs and leases show that it exists. */
+    /* On Redis, a short command can exit before it stores the ID, so look for jobs and leases too. */
     if (seems_missing(direct) && direct->settings.driver != &store_postgres_ops) {
         const struct election_request first_row = {.page_size = 1};
         struct ctl_response *response = direct->response;

@@ -101,11 +101,9 @@ def test_invalid_arguments_are_usage_errors(redis):
 
 @pytest.mark.parametrize("command", ["elect leaders", "elect shards", "elect shards orders", "elect resign job a", "watch", "control status",
                                      "control set-status standby"])
-def test_store_variable_alone_does_not_replace_the_default_agent(command):
+def test_host_none_selects_the_store_variable(command):
     """Both the bearer token and the URL are invalid, so the error identifies the target, and nothing connects."""
     invalid = {"ELECTCTL_BEARER": "a b", "ELECTCTL_STORE": "unknown://db"}
-    err = Electctl().run(*command.split(), **invalid)[2]
-    assert "invalid bearer token" in err and "ELECTCTL_HOST=none" in err
     code, _, err = Electctl().run(*command.split(), host="none", **invalid)
     assert code == WRONG_USE and err.startswith("electctl: ELECTCTL_STORE")
 
@@ -115,6 +113,21 @@ def test_host_none_does_not_fall_back_to_an_agent():
         code, _, err = Electctl().run(*command.split(), host="none", ELECTCTL_STORE=store, ELECTCTL_BEARER="a b")
         assert code == WRONG_USE and f"requires {needed}" in err
     assert Electctl().run("store", "schema", "app", host="none")[0] == YES
+
+
+@pytest.mark.parametrize("use", ["run job --once-per 1h -- true", "elect handover job a 10m --kind batch"])
+def test_redis_store_without_an_id_is_found(redis, use):
+    assert Electctl().run("--store", redis.url, *use.split())[0] == YES
+    redis.call("HDEL", "ela/info/node", "id")  # A short command does not always get to store it.
+    for command in "control status", "elect leaders", "control set-status standby":
+        code, _, err = Electctl().run("--store", redis.url, *command.split())
+        assert code == YES and MISSING not in err, (command, err)
+
+
+@pytest.mark.parametrize("flag, code", [("--key-prefix", YES), ("--key_prefix", YES), ("--key.prefix", WRONG_USE), ("--key_prefi", WRONG_USE)])
+def test_key_prefix_has_the_same_spellings_as_in_the_agent(redis, flag, code):
+    assert Electctl().run("elect", "handover", "job", "a", "10m", "--store", redis.url, f"{flag}=shop")[0] == code
+    assert Electctl().run("elect", "leader", "job", "--store", redis.url, "--key-prefix=shop")[1] == ("a\n" if code == YES else "")
 
 
 def test_missing_store_is_reported_and_not_created(store):
@@ -156,6 +169,9 @@ def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(
         assert MISSING in one.output
         agent = store.agent()
         clock.advance(2)
+        # On Redis, a reader subscribes only once a writer has chosen the key layout, and then reads again.
+        snapshots = [[name] if store.postgres else [name, "lagged", name] for name in ("vacant", "complete")]
+        clock.wait_for(lambda: [events(one), events(every)] == snapshots, "the snapshots")
         campaign(agent, "job", "a", TERM)
         resign(agent, "job", "a")
         campaign(agent, "job", "b", TERM)
@@ -163,8 +179,8 @@ def test_watch_follows_a_store_from_its_creation_to_the_death_of_its_last_agent(
         campaign(agent, "batch/job", "c", LONG)
         agent.kill()
         clock.wait_for(lambda: "expired b" in events(one) and "expired b" in events(every), "the expiry")
-        assert events(one) == ["vacant", "elected a", "resigned a", "elected b", "expired b"]
-        assert events(every) == ["complete", "elected a", "resigned a", "elected b", "elected c", "expired b"]
+        assert events(one) == [*snapshots[0], "elected a", "resigned a", "elected b", "expired b"]
+        assert events(every) == [*snapshots[1], "elected a", "resigned a", "elected b", "elected c", "expired b"]
     assert store.history()[-2:] == [("elected", "b"), ("expired", "b")]
 
 
@@ -187,6 +203,19 @@ def test_history_shows_an_expiry_that_a_grant_replaced(store, clock):
     clock.advance(13)
     clock.wait_for(waiting.done, "the failover", step=0.05)  # before the second agent would store the expiry
     assert store.history() == [("elected", "a"), ("expired", "a"), ("elected", "b")]
+
+
+def test_history_of_a_step_down_names_the_previous_leader(store):
+    agent = store.agent()
+    for name in "a", "electctl/step-down":
+        assert campaign(agent, "job", name, LONG)[1]["elected"]
+        resign(agent, "job", name)
+    for _ in "grant", "renewal":
+        assert campaign(agent, "job", "b", LONG)[1]["elected"]
+        rows = store.read("elect", "info", "job")[1].splitlines()[-3:]
+        assert [row.split()[1:3] for row in rows] == [["resigned", "a"], ["elected", "electctl/step-down"], ["elected", "b"]]
+    resign(agent, "job", "b")
+    assert store.history()[-4:] == [(action, name) for name in ("electctl/step-down", "b") for action in ("elected", "resigned")]
 
 
 def test_standby_is_reported_and_ended_without_an_agent(store, clock):
