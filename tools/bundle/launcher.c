@@ -29,9 +29,10 @@ static const char *find_moved_bundle(char buffer[PATH_MAX])
 {
     char path[PATH_MAX + sizeof "/lib/libisolate.so"];
     const char *directory = bundle_directory_of("/proc/self/exe", buffer);
-    if (directory == NULL) { /* A chroot may have no /proc. */
-        directory = bundle_directory_of((const char *)getauxval(AT_EXECFN),
-                                        buffer); // NOLINT(performance-no-int-to-ptr)
+    /* A chroot may have no /proc. */
+    if (directory == NULL) {
+        const char *file = (const char *)getauxval(AT_EXECFN); // NOLINT(performance-no-int-to-ptr)
+        directory = bundle_directory_of(file, buffer);
     }
     if (directory == NULL || (realpath(DEFAULT_DIRECTORY, path) != NULL && strcmp(path, directory) == 0)) {
         return NULL;
