@@ -92,10 +92,12 @@ def on_store(rig, stack, store):
 def test_a_job_moves_between_languages_on_every_store(bare_rig, store):
     """Each language reads the record of the one before it."""
     with contextlib.ExitStack() as stack:
-        agent, times = on_store(bare_rig, stack, store), []
+        agent, times, later = on_store(bare_rig, stack, store), [], Slot(3600)
         replicas = [start_replica(bare_rig, language, language, agent.url, term=15000) for language in [*LANGUAGES, "asyncio"]]
         for replica in replicas:
-            replica.add("report", "@every 1s").supervise().expect("completed")
+            replica.add("report", "@every 1s").add("manual", later.schedule).supervise().expect("completed")
+            wait_for(lambda: checkpoint(agent, "manual"), "the registration")
+            assert Electctl(agent).run("jobs", "run", "manual")[0] == 0 and len(completions([replica], "manual")) == 1
             times += completions([replica])
             assert last_attempt(agent) == ("succeeded", 0, 1, replica.options["name"]) and listed(agent)["report"]["state"] == "ok"
         assert len(times) == len(set(times))

@@ -1,8 +1,8 @@
 """The behavior of Jobs and the watchdog that only Python has."""
 import pytest
 
-from job_programs import Slot, last_attempt, store_checkpoint
-from job_scenario import owed
+from job_programs import Slot, last_attempt, start_replica, store_checkpoint
+from job_scenario import has_result, owed
 from scenario import python_program
 
 
@@ -210,3 +210,26 @@ def test_a_blocked_event_loop_keeps_the_lease_of_a_job_but_not_of_an_election(ba
         asyncio.run(main())
     """)
     assert "valid: True False" in output and last_attempt(bare_rig.agent)[:3] == ("succeeded", 0, 1)
+
+
+def test_a_blocked_event_loop_leaves_a_coroutine_to_another_replica(bare_rig):
+    slot = owed(bare_rig.agent, "report", "plain")
+    blocked = python_program(bare_rig, f"""
+        import os, time
+        async def main():
+            async def report(lease, at):
+                print("repeated")
+            async with AsyncJobs(name="blocked", term=600) as jobs:
+                jobs.add("report", "{slot.schedule}", report)
+                jobs.add("plain", "{slot.schedule}", lambda lease, at: None)
+                jobs.supervise()
+                while not os.path.exists("unblock"):
+                    time.sleep(0.02)
+                await asyncio.sleep(0.2)
+        asyncio.run(main())
+    """)
+    has_result(bare_rig.agent, "succeeded", 0, 1, "blocked", job="plain")
+    start_replica(bare_rig, "asyncio", "healthy").add("report", slot.schedule).supervise()
+    has_result(bare_rig.agent, "succeeded", 0, 1, "healthy")
+    (bare_rig.directory / "unblock").touch()
+    assert blocked.ended(60) == 0 and blocked.output == ""

@@ -79,6 +79,8 @@ func perform(ctx context.Context, action string, lease *election.Lease) error {
 	case "deaf":
 		defer context.AfterFunc(ctx, func() { emit("canceled", fields{}) })()
 		<-opened.Done()
+	case "fenced":
+		<-opened.Done()
 	case "block_log":
 		logOutput.Lock()
 		fallthrough
@@ -96,16 +98,35 @@ func perform(ctx context.Context, action string, lease *election.Lease) error {
 }
 
 func add(job, action, attempts, timeout string, schedule []string) {
+	started := func(at, lastSuccess time.Time, token any) {
+		var last any
+		if !lastSuccess.IsZero() {
+			last = lastSuccess.Unix()
+		}
+		emit("started", fields{"job": job, "at": at.Unix(), "token": token, "last_success": last})
+	}
+	unaware := func(at, lastSuccess time.Time) error {
+		started(at, lastSuccess, nil)
+		<-opened.Done()
+		emit("completed", fields{"job": job, "at": at.Unix()})
+		return nil
+	}
 	function := func(ctx context.Context, lease *election.Lease, at time.Time) error {
-		emit("started", fields{"job": job, "at": at.Unix(), "token": lease.FencingToken()})
+		started(at, lease.LastSuccess(), lease.FencingToken())
 		err := perform(ctx, action, lease)
-		if err == nil && lease.IsValid() {
+		if action == "fenced" || (err == nil && lease.IsValid()) {
 			emit("completed", fields{"job": job, "at": at.Unix()})
 		}
 		return err
 	}
 	opts := election.JobOptions{Attempts: must(strconv.Atoi(attempts)), Timeout: duration(timeout)}
-	if err := jobs.Add(job, strings.Join(schedule, " "), function, opts); err != nil {
+	var err error
+	if action == "unaware" {
+		err = jobs.AddFunc(job, strings.Join(schedule, " "), unaware, opts)
+	} else {
+		err = jobs.Add(job, strings.Join(schedule, " "), function, opts)
+	}
+	if err != nil {
 		emit("error", fields{"message": err.Error()})
 	} else {
 		emit("added", fields{})
@@ -116,6 +137,9 @@ func afterRun(context.Context) error {
 	emit("after_run", fields{})
 	if options["after_run"] == "fail" {
 		return errors.New("cannot clean up")
+	}
+	if options["after_run"] == "hang" {
+		<-opened.Done()
 	}
 	return nil
 }
@@ -209,6 +233,12 @@ func main() {
 	opts := election.Options{Name: options["name"], Term: duration(options["term"]), ExactName: options["exact_name"] != ""}
 	now := func() time.Time { return time.Now().Add(time.Duration(skew.Load())) }
 	jobs = must(election.NewJobs(election.JobsOptions{Options: opts, AfterRun: afterRun, Now: now}))
+	if limit := options["max_runs"]; limit != "" {
+		check(jobs.SetMaxRuns(must(strconv.Atoi(limit))))
+	}
+	if options["error_messages"] != "" {
+		check(jobs.SetErrorMessages(true))
+	}
 	opts.Grace = duration(options["grace"])
 	leader = must(election.New("work", opts))
 	go func() {
