@@ -125,8 +125,10 @@ def test_a_takeover_waits_only_if_the_runner_may_have_shared_an_outage(bare_rig,
     replica = start("a", proxy.url)
     has_checked(replica.add("earlier", slot.schedule).add("killed", slot.schedule).add("outage", slot.schedule).supervise())
     time.sleep(0.01)  # the record has milliseconds
-    assert agent.json("PUT", "/elections/default/outage/checkpoint", {"leader": "test", "value": running()})[0] == 200
-    store_checkpoint(agent, "killed", running())
+    for job in "killed", "outage":
+        assert agent.json("PUT", f"/elections/default/{job}/checkpoint", {"leader": "test", "value": running()})[0] == 200
+    time.sleep(1)  # the replica would also resign during the backoff
+    revoke(agent, "killed")
     has_result(agent, "succeeded", 0, 2, job="killed")
     wait_for(lambda: sent(proxy, "DELETE", "killed"), "the resignation")
     assert first("PUT", "killed") < first("DELETE", "killed")

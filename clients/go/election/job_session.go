@@ -16,6 +16,7 @@ type jobSession struct {
 	lease      *Lease      // nil unless a campaign has been won
 	leadership *leadership // nil unless the lease is being renewed
 	expired    fields      // resigns an earlier lease, which the store may still have
+	unanswered bool        // the last campaign of reclaim has failed
 }
 
 func noRetries() time.Duration { return 0 }
@@ -43,8 +44,7 @@ func (s *jobSession) hold(ctx, stop context.Context, token int64) (err error) {
 }
 
 // reclaim tries to replace a lease that has ended. It resigns the old lease only after a lost
-// campaign, so that a resignation that keeps failing cannot delay the campaigns. They are not
-// withdrawn, so each recovers a lease that a lost response has granted.
+// campaign, so that a resignation that keeps failing cannot delay the campaigns.
 func (s *jobSession) reclaim() error {
 	if s.isHeld() {
 		return nil
@@ -63,9 +63,16 @@ func (s *jobSession) reclaim() error {
 	return s.campaignAgain()
 }
 
+// campaignAgain also recovers a lease that a lost response has granted.
 func (s *jobSession) campaignAgain() error {
 	ctx := context.Background()
 	token, err := s.tryCampaign(ctx, reclaimTimeout)
+	mayHaveWon := s.unanswered
+	if s.unanswered = err != nil; err == nil && token == 0 && mayHaveWon && s.opts.ExactName {
+		s.withdraw() // an exclusive campaign takes that lease for another process's
+		s.beginCampaign()
+		return s.campaignAgain()
+	}
 	if token != 0 {
 		if err = s.hold(ctx, ctx, token); s.isHeld() {
 			s.opts.Logger.Info("lease taken back")

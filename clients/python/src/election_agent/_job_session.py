@@ -40,6 +40,7 @@ class JobSession(Session):
         self.leadership: Leadership | None = None
         self._on_outage = on_outage
         self._expired: dict[str, object] | None = None  # a lease that the store may still have
+        self._unanswered = False  # the last campaign of reclaim() has failed
 
     @property
     def candidate(self) -> str:
@@ -69,8 +70,7 @@ class JobSession(Session):
         """Replace a lease that has ended, and return whether that succeeded.
 
         The old lease is resigned only after a lost campaign, so that a resignation that keeps
-        failing cannot delay the campaigns. They are not withdrawn, so each recovers a lease that
-        a lost response has granted.
+        failing cannot delay the campaigns.
         """
         if token := self._end_leadership():
             self._expired = self._retire(token)
@@ -85,7 +85,15 @@ class JobSession(Session):
         return self._campaign_again()
 
     def _campaign_again(self) -> bool:
-        if lease := self._hold(self._try_campaign(_RECLAIM_TIMEOUT, Flag()), Flag()):
+        """Repeat the campaign, which also recovers a lease that a lost response has granted."""
+        may_have_won, self._unanswered = self._unanswered, True
+        token = self._try_campaign(_RECLAIM_TIMEOUT, Flag())
+        self._unanswered = False
+        if not token and may_have_won and self._config.exact_name:
+            self._withdraw()  # an exclusive campaign takes that lease for another process's
+            self._begin_campaign()
+            return self._campaign_again()
+        if lease := self._hold(token, Flag()):
             self._config.log.write(logging.INFO, "lease taken back")
         return lease is not None
 
