@@ -1,30 +1,11 @@
 // The table of jobs. Job records have no event stream, so they are polled.
 import { json } from './api.js';
-import { by, clock, h, link, say, span } from './dom.js';
+import { by, h, link, say } from './dom.js';
+import { jobColumns } from './job.js';
 
 const PAGE = 20;
 const PAUSE = 1e3; // at least, between two listings
-const ORDER = ['overdue', 'failed', 'running', 'ok'];
-
-const time = (text) => Date.parse(text) || 0;
-
-// The facts about a job, as [title, text].
-export function jobFacts(job, now) {
-  const { last_success: success, last_attempt: attempt } = job;
-  const relative = (at) => (at > now ? `in ${span(Math.max(1e3, at - now))}` : `${span(Math.max(1e3, now - at))} ago`);
-  const where = ({ host }) => (host ? ` on ${host}` : '');
-  const took = Number(attempt?.duration) ? ` after ${span(Number(attempt.duration))}` : '';
-  const status = attempt?.result === 'failed' ? ` (status ${attempt.status})` : '';
-  const tries = attempt?.attempts > 1 ? ` (attempt ${attempt.attempts})` : '';
-  return [
-    ['Schedule', job.schedule || 'Unknown'],
-    ['Last success', time(success?.at) ? `${relative(time(success.at))}${where(success)}` : 'Never'],
-    ['Last attempt', attempt?.result ? `${attempt.result}${status}${took}${where(attempt)}, ${clock(time(attempt.at))}${tries}` : 'Not recorded'],
-    ['Success due', time(job.due_at) ? relative(time(job.due_at)) : 'Unknown'],
-  ];
-}
-
-export const jobState = (job) => h('span', { className: `state ${job.state}` }, job.state);
+const ORDER = ['overdue', 'failed', 'paused', 'running', 'ok'];
 
 export class Jobs {
   shown = PAGE;
@@ -79,19 +60,24 @@ export class Jobs {
     const found = [...jobs].filter(([key]) => key.toLowerCase().includes(search))
       .sort(([a, x], [b, y]) => ORDER.indexOf(x.state) - ORDER.indexOf(y.state) || (a < b ? -1 : 1));
     const body = by('job-rows');
-    // Rows are reused, so that a link keeps the keyboard focus.
+    // Rows and unchanged cells are reused, so that a link keeps the focus and an error stays selected.
     const rows = new Map([...body.children].map((/** @type {HTMLTableRowElement & {key: string}} */ row) => [row.key, row]));
     const shown = found.slice(0, this.shown);
     shown.forEach(([key, job], i) => {
       const row = rows.get(key) || Object.assign(h('tr', {}, h('th', { scope: 'row' }, ...link(job.kind, job.election))), { key });
-      while (row.cells.length > 1) row.lastChild.remove();
-      row.append(h('td', { 'data-label': 'State' }, jobState(job)),
-        ...jobFacts(job, now).map(([title, text]) => h('td', { 'data-label': title }, text)));
+      jobColumns(job, now).forEach(([title, content], column) => {
+        const cell = h('td', { 'data-label': title }, content);
+        const old = row.cells[column + 1];
+        if (!old) row.append(cell);
+        else if (!old.isEqualNode(cell)) old.replaceWith(cell);
+      });
       if (body.children[i] !== row) body.insertBefore(row, body.children[i] || null);
     });
     while (body.children.length > shown.length) body.lastChild.remove();
     say(by('job-count'), found.length === jobs.size ? `${jobs.size}` : `${found.length} of ${jobs.size}`);
     by('job-table').hidden = !found.length;
+    by('job-legend').hidden = !body.querySelector('.results');
+    by('failed-legend').hidden = !body.querySelector('.result.f'); // a healthy page has no red
     by('more-jobs').hidden = found.length <= this.shown;
   }
 }

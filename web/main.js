@@ -1,6 +1,7 @@
 import { election as readElection, events, json, metrics, signedIn, signIn } from './api.js';
 import { by, clock, h, say, span } from './dom.js';
 import { Elections } from './elections.js';
+import { isTroubled } from './job.js';
 import { Jobs } from './jobs.js';
 import { List } from './list.js';
 import { One } from './one.js';
@@ -127,7 +128,7 @@ function summary() {
   const vacant = active.filter((e) => elections.lacksLeader(e));
   const since = vacant.reduce((first, e) => Math.min(first, (e.leader ? e.overdueAt : e.since) || Infinity), Infinity);
   const longest = since < Infinity ? span(Math.max(1e3, elections.now() - since)) : 'Unknown';
-  const troubled = [...elections.jobs.values()].filter(({ state }) => state === 'failed' || state === 'overdue').length;
+  const troubled = [...elections.jobs.values()].filter(isTroubled).length;
   const failing = active.filter((e) => elections.keepsFailing(e));
   by('figures').replaceChildren(
     figure('With leader', live ? short.format(active.filter((e) => e.leader && !elections.isOverdue(e)).length) : 'Unknown'),

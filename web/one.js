@@ -1,7 +1,7 @@
 // One election whole, and what an operator may do with it.
 import { election as readElection, electionPath, json } from './api.js';
 import { by, clock, dot, h, reignBar, say, span } from './dom.js';
-import { jobFacts, jobState } from './jobs.js';
+import { jobDetails } from './job.js';
 
 const WORDS = {
   elected: 'was elected', handed_over: 'took over', resigned: 'resigned', expired: 'lease expired', stepped_down: 'stepped down',
@@ -131,8 +131,8 @@ export class One {
 
   showJob() {
     const job = this.elections.jobs.get(`${this.kind}/${this.name}`);
-    this.job.replaceChildren(job ? h('dl', { className: 'figures' }, fact('Job', jobState(job)),
-      ...jobFacts(job, this.elections.now()).map(([title, text]) => fact(title, text))) : '');
+    this.job.replaceChildren(job ? h('dl', { className: 'figures' },
+      ...jobDetails(job, this.elections.now()).map(([title, content]) => fact(title, content))) : '');
   }
 
   // Removes everything that could be mistaken for the current state.

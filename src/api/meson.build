@@ -66,6 +66,7 @@ embedded_web = custom_target(
     '../../web/elections.js',
     '../../web/icon.svg',
     '../../web/index.html',
+    '../../web/job.js',
     '../../web/jobs.js',
     '../../web/list.js',
     '../../web/main.js',

@@ -23,6 +23,14 @@ def elect_all(agent, names, term=600000):
     pipeline(agent, [("POST", f"/election/{name}", {"candidate": "a", "term": term}) for name in names])
 
 
+def store_job(agent, name, record, running=False):
+    """Writes a job's record as a runner does. A running job keeps its leader."""
+    elect_all(agent, [name])
+    pipeline(agent, [("PUT", f"/elections/default/{name}/checkpoint", {"leader": "a", "value": json.dumps(record)})])
+    if not running:
+        pipeline(agent, [("DELETE", f"/election/{name}", {"leader": "a"})])
+
+
 def record_jobs(agent, names):
     """Records a success for each KIND/ELECTION that "a" leads."""
     pipeline(agent, [("PUT", f"/elections/{name}/checkpoint", {"leader": "a", "value": JOB_RECORD}) for name in names])
