@@ -86,6 +86,7 @@ groups:
         annotations:
           summary: "Members of group {{ $labels.kind }}/{{ $labels.group }} repeatedly fail to take their shards"
           action: "Search the agents' logs for `shard was not taken` to find the member, which may be hung or in a crash loop. See docs/operations/troubleshooting.md#a-shard-has-no-owner"
+      # During a pause and shortly after it, agents report a job as neither failing nor overdue.
       - alert: ElectionJobFailed
         expr: >-
           max by (job, agent, kind, election) (election_agent_job_failed_attempts) > 0
@@ -94,14 +95,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Job {{ $labels.kind }}/{{ $labels.election }} has failed, and no retry has succeeded"
-          action: "Run `electctl jobs` to find the host and the result of the last attempt, and read the job's output there."
+          action: "Run `electctl jobs show` for the error and the host, and read the job's log there. See docs/operations/troubleshooting.md#a-job-has-not-run"
       - alert: ElectionJobOverdue
         expr: max by (job, agent, kind, election) (election_agent_job_state{state="overdue"})
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "Job {{ $labels.kind }}/{{ $labels.election }} did not succeed in time"
-          action: "Run `electctl jobs`. If there is no recent attempt, check cron on the hosts. If the job is retired, run `electctl jobs forget`."
+          action: "Run `electctl jobs show`. If there is no recent attempt, check that the service's replicas are running, or that cron starts the command. If the job is retired, run `electctl jobs forget`. See docs/operations/troubleshooting.md#a-job-has-not-run"
       - alert: ElectionJobsNotMonitored
         expr: min by (job, agent) (election_agent_listing_failed) == 1
         for: 10m
@@ -140,7 +141,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "Prometheus cannot scrape {{ $labels.instance }}"
-          action: "Check `systemctl status election-agent` and the log. If the agent is running, check the bearer token and CA that Prometheus uses. See docs/operations/troubleshooting.md#the-agent-does-not-start"
+          action: "Check that the monitor, replica or shared agent at this address is running, and read its log. If it is running, check its bind setting, and the bearer token and CA that Prometheus uses. See docs/operations/troubleshooting.md#the-agent-does-not-start"
       # A monitor receives no requests that could fail, so the rule also checks the store's state.
       # A hold-off also fails requests. It is an incident only for an election that has no leader.
       - alert: ElectionAgentStoreUnavailable
@@ -195,7 +196,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "All agents are in standby, so no leader can be elected"
-          action: "Activate one site with `electctl control set-status active`. See docs/operations/high-availability.md#standby-agents"
+          action: "End the standby with `electctl control set-status active`. If there are several sites, activate only one. See docs/operations/high-availability.md#standby-agents"
       - alert: ElectionAgentSlow
         expr: histogram_quantile(0.99, sum by (instance, action, le) (rate(election_agent_request_duration_seconds_bucket[3m]))) > 0.1
         for: 5m

@@ -96,7 +96,7 @@ tests:
           - exp_labels: {severity: critical, job: election-agent}
             exp_annotations:
               summary: "All agents are in standby, so no leader can be elected"
-              action: "Activate one site with `electctl control set-status active`. See docs/operations/high-availability.md#standby-agents"
+              action: "End the standby with `electctl control set-status active`. If there are several sites, activate only one. See docs/operations/high-availability.md#standby-agents"
 
   - name: a node keeps recovering
     interval: 1m

@@ -6,7 +6,7 @@ import subprocess
 import pytest
 
 from harness.agent import wait_for
-from harness.alerts import Recording
+from harness.alerts import RULES, Recording
 from harness.bulk import elect_all, pipeline
 from harness.electctl import NO, YES, Electctl
 from harness.pairs import postgres_for
@@ -15,6 +15,7 @@ from harness.redis import Server
 from harness.redis_setup import make_cluster, servers  # noqa: F401
 from harness.replicated import synchronize
 from harness.shards import Member, settle
+from test_docs import blocks
 from test_redis_cluster import move_slot
 
 pytestmark = pytest.mark.thorough
@@ -356,6 +357,49 @@ def test_a_job_that_ran_late_and_succeeded_is_silent(agent, clock, tmp_path):
     clock.jump(3600)
     recording.run(120)
     assert recording.fired() == ["ElectionJobOverdue backup"]
+
+
+@pytest.mark.parametrize("ending", ["expiry", "resume"])
+def test_a_paused_job_is_silent_and_alerts_if_it_does_not_run_afterward(agent, clock, tmp_path, ending):
+    def run(name, command):
+        return electctl.run("run", "--schedule", "0 * * * *", name, "--", command, TZ="UTC")[0]
+
+    electctl = Electctl(agent)
+    clock.jump((60 - clock.time()) % 3600)
+    assert [run("recovers", "false"), run("failed", "false"), run("healthy", "true")] == [1, 1, 0]
+    start = clock.time()
+    assert electctl.run("jobs", "pause", "--all", "--for", "3h")[0] == 0
+    recording = Recording(clock, tmp_path, agent)
+    for seconds in 0, 2 * 3600:  # without the pause, the jobs would be failed and then overdue
+        clock.jump(seconds)
+        recording.run(15)
+        recording.repeat(360)
+    assert agent.metric("election_agent_jobs", state="paused") == 3
+    if ending == "resume":
+        assert electctl.run("jobs", "resume", "--all")[0] == 0
+    else:
+        clock.jump(start + 3 * 3600 - clock.time())
+    recording.run(180)
+    assert run("recovers", "true") == 0
+    assert recording.fired() == []
+    recording.run(180)
+    recording.repeat(360)
+    assert recording.fired() == ["ElectionJobOverdue failed", "ElectionJobOverdue healthy"]
+
+
+def test_the_selector_in_the_manual_excludes_a_kind_from_flapping(agent, clock, tmp_path):
+    def lead_briefly():
+        for election in "locks/import", "default/scheduler":
+            assert campaign(agent, "ann", election)["elected"]
+            assert agent.json("DELETE", f"/election/{election}", {"leader": "ann"})[0] == 200
+
+    recording = Recording(clock, tmp_path, agent)
+    recording.run(900, lead_briefly)
+    assert recording.fired() == ["ElectionFlapping import", "ElectionFlapping scheduler"]
+    selector = blocks("docs/operations/monitoring.md", "promql")[0].strip()
+    edited = tmp_path / "alerts.yaml"
+    edited.write_text(RULES.read_text().replace(re.sub(r"\{.*\}", "", selector), selector))
+    assert recording.fired(edited) == ["ElectionFlapping scheduler"]
 
 
 def test_failing_jobs_beyond_the_series_limit_alert(agent, clock, tmp_path):

@@ -10,9 +10,10 @@
 
 #include "api/call/readiness.h"
 
-/* Do not reword: older versions of electctl match "stands by". */
-#define CONTROL_STANDBY_MESSAGE \
-    "agent in standby: it stands by and does not change leases; use an active agent"
+/* Older versions of electctl match "stands by". */
+#define CONTROL_STANDBY_MESSAGE                                             \
+    "agent in standby: no lease is granted or renewed while it stands by; " \
+    "if no other site is active, run electctl control set-status active"
 
 struct api_call;
 

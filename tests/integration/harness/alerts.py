@@ -43,7 +43,7 @@ class Recording:
         self.scrape()
         self.samples += self.samples[-1:] * (seconds // INTERVAL_S)
 
-    def evaluate(self, expression: str) -> list[str]:
+    def evaluate(self, expression: str, rules: pathlib.Path = RULES) -> list[str]:
         series = []
         for n, history in enumerate(zip(*self.samples)):
             for name in set().union(*history):
@@ -51,7 +51,7 @@ class Recording:
                                "values": " ".join(sample.get(name, "stale") for sample in history)})
         query = {"expr": f"count by ({','.join(NAMES)}) ({expression}) * 0", "eval_time": f"{INTERVAL_S * (len(self.samples) - 1)}s", "exp_samples": []}
         path = self.directory / "recording.json"
-        path.write_text(json.dumps({"rule_files": [str(RULES)], "evaluation_interval": f"{INTERVAL_S}s",
+        path.write_text(json.dumps({"rule_files": [str(rules)], "evaluation_interval": f"{INTERVAL_S}s",
                                     "tests": [{"interval": f"{INTERVAL_S}s", "input_series": series, "promql_expr_test": [query]}]}))
         # promtool prints the result of a query only if it differs from the expected one.
         done = subprocess.run(["promtool", "test", "rules", path], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=240)
@@ -59,9 +59,9 @@ class Recording:
         assert bool(found) == (done.returncode != 0), done.stdout
         return sorted(" ".join(re.findall(r'"([^"]*)"', labels)) for labels in found)
 
-    def fired(self) -> list[str]:
+    def fired(self, rules: pathlib.Path = RULES) -> list[str]:
         """Every alert that has fired so far, as its name followed by its election, group or type."""
-        return self.evaluate('max_over_time(ALERTS{alertstate="firing"}[1d])')
+        return self.evaluate('max_over_time(ALERTS{alertstate="firing"}[1d])', rules)
 
     def firing(self) -> list[str]:
         return self.evaluate('ALERTS{alertstate="firing"}')
