@@ -135,6 +135,20 @@ def test_concurrent_first_starts_with_a_serializable_default(postgres, on, prefi
 
 
 @pytest.mark.thorough
+def test_polls_leave_no_predicate_locks_with_a_serializable_default(on):
+    with Postgres(default_transaction_isolation="serializable", max_prepared_transactions=1, log_statement="all") as server:
+        def quick_polls():
+            return server.output.count("SELECT WHERE concat(")
+
+        on(server.start().url()).start()
+        # Predicate locks are kept while an overlapping transaction is open.
+        server.sql("BEGIN; CREATE TABLE orders (); PREPARE TRANSACTION 'open'")
+        before = quick_polls()
+        wait_for(lambda: quick_polls() >= before + 3, "three quick polls", 30)
+        assert server.sql("SELECT count(*) FROM pg_locks WHERE mode = 'SIReadLock'") == "0"
+
+
+@pytest.mark.thorough
 def test_tls_with_certificate_verification(tmp_path, on):
     certificates.make(tmp_path, "IP:127.0.0.1")
     with Postgres() as server:

@@ -174,6 +174,9 @@ def test_tls_is_configured_separately_for_sentinels(agents, secure, sentinels, p
     url = f"{'rediss' if data_tls else 'redis'}://{peer}?master_name=main"
     url += f"&sentinel_tls={str(sentinel_tls).lower()}" if sentinel_tls != data_tls else ""
     elect(agents(**on([url]), **trusting(pki)).start(), "alice")
+    _, report = Electctl().json("doctor", "--store", url, f"--tls-ca={pki}/ca.crt", f"--tls-cert={pki}/client.crt",
+                                f"--tls-key={pki}/client.key", "--redis-server-name=redis.test")
+    assert ["are verified" in f["text"] for f in report["findings"] if "encrypted" in f["text"]] == [sentinel_tls, data_tls]
     mismatched = agents("mismatched", **on([f"{'redis' if sentinel_tls else 'rediss'}://{peer}?master_name=main"]), **trusting(pki)).spawn()
     wait_for(lambda: says(mismatched, f"Sentinel {peer}: ", hint), "the hint")
 

@@ -1,4 +1,6 @@
 """The log and the metrics mean the same on Kubernetes Leases as on the other stores."""
+import json
+
 import pytest
 
 from harness.agent import Agent, wait_for
@@ -20,3 +22,12 @@ def test_the_monitor_only_reads(agents, kube_servers):  # noqa: F811
     wait_for(lambda: monitor.metric("election_agent_recent_failed_leases") == 1 and monitor.metric("election_agent_store_info"), "the expiry", 30)
     assert {request["verb"] for request in kube.requests if request["user"] == "monitor"} == {"get", "list", "watch"}
     assert "store is empty" in monitor.output
+
+
+@pytest.mark.parametrize("insecure", [True, False])
+def test_skipped_verification_is_logged(agents, kube, tmp_path, insecure):  # noqa: F811
+    agent = agents(kube)
+    config = json.loads((tmp_path / "config-0").read_text())
+    config["clusters"][0]["cluster"]["insecure-skip-tls-verify"] = insecure
+    (tmp_path / "config-0").write_text(json.dumps(config))
+    assert ("API server is not verified" in agent.start().output) == insecure

@@ -111,3 +111,11 @@ def test_the_notes_print_the_endpoint(kube, tmp_path, values, endpoint):
                            env={"HOME": str(tmp_path), "KUBECONFIG": str(config)}, capture_output=True, text=True, check=True,
                            timeout=60 * SLOW).stdout
     assert f"ELECTION_ENDPOINTS={endpoint}\n" in notes and f"ELECTCTL_HOST={endpoint}\n" in notes
+
+
+def test_valkey_scheme_is_no_change_of_store(render):
+    def address(url):
+        [deployment] = of_kind(render({"driver": "redis", "env": {"EA_STORE": url}}), "Deployment")
+        return deployment["metadata"]["annotations"]["election-agent/store-address"]
+
+    assert address("valkey://a,valkeys://:secret@b") == address("redis://a,rediss://b") != address("valkey://a,valkeys://c")

@@ -1,0 +1,103 @@
+"""Providers' URLs with old and new libpq, and the warnings and findings about TLS."""
+import json
+import shutil
+from collections.abc import Callable, Iterator
+from pathlib import Path
+
+import pytest
+
+from harness import certificates
+from harness.agent import Agent
+from harness.postgres import Postgres
+from harness.program import wait_for
+from harness.servers import INSTALLED
+from test_postgres_clients import electctl, job_runs
+from test_redis_tls import TlsServer, pki, secure, trusting  # noqa: F401
+
+pytestmark = pytest.mark.xdist_group("connection security")
+
+VERIFIED = "ok: encrypted with TLS, and the certificate and host name are verified"
+CA_ONLY = "note: encrypted with TLS and the CA is trusted, but the host name is not verified"
+UNVERIFIED = "note: encrypted with TLS, but the certificate is not verified"
+LOCAL = "ok: not encrypted"
+PLAINTEXT_WARNING = "without TLS; set sslmode=verify-full"
+
+
+@pytest.fixture(scope="module")
+def server() -> Iterator[Postgres]:
+    """Accepts logins with and without TLS. Its directory holds the certificates."""
+    with Postgres() as postgres:
+        certificates.make(postgres.directory, "IP:127.0.0.1")
+        yield postgres.use_tls(postgres.directory / "server.crt", postgres.directory / "server.key").start()
+
+
+def connections(*arguments: str, **env: str) -> list[str]:
+    findings = json.loads(electctl("doctor", "-o", "json", *arguments, **env).stdout)["findings"]
+    return [f"{f['grade']}: {f['text'].split('connection is ')[1].split(';')[0]}" for f in findings if "encrypted" in f["text"]]
+
+
+def test_provider_url_with_direct_tls(server: Postgres) -> None:
+    store = server.url() + "?sslmode=verify-full&sslrootcert=system&sslnegotiation=direct"
+    command = "run", "--store", store, "--wait", "60s", "job", "--", "true"
+    trusted = electctl(*command, SSL_CERT_FILE=server.directory / "ca.crt")
+    assert (trusted.returncode, trusted.stderr) == (0, "")
+    untrusted = electctl(*command, SSL_CERT_FILE=server.directory / "other-ca.crt")
+    assert untrusted.returncode == 78 and "certificate verify failed" in untrusted.stderr
+
+
+def test_ca_without_sslmode_is_reported(server: Postgres, agents: Callable[..., Agent]) -> None:
+    store = f"{server.url()}?sslrootcert={server.directory}/other-ca.crt"
+    agent = agents(DRIVER=None, STORE=store).start()
+    agent.wait_for(lambda: PLAINTEXT_WARNING in agent.output, "the warning")
+    assert electctl("doctor", "--store", store).stdout.count(PLAINTEXT_WARNING) == 1
+    assert electctl("run", "--store", store, "job", "--", "true").stderr.count(PLAINTEXT_WARNING) == 1
+
+
+@pytest.mark.parametrize("query, expected", [
+    ("sslrootcert={}/other-ca.crt", LOCAL), ("ssl=true", UNVERIFIED), ("sslmode=require&sslrootcert={}/ca.crt", CA_ONLY),
+    ("sslmode=verify-full&sslrootcert={}/ca.crt", VERIFIED)])
+def test_doctor_reports_the_postgres_connection(server: Postgres, tmp_path: Path, query: str, expected: str) -> None:
+    assert connections("--store", f"{server.url()}?{query.format(server.directory)}", HOME=str(tmp_path)) == [expected]
+
+
+@pytest.mark.thorough
+def test_doctor_counts_only_a_ca_file_that_exists(server: Postgres, tmp_path: Path) -> None:
+    (tmp_path / ".postgresql").mkdir()
+    shutil.copy(server.directory / "ca.crt", tmp_path / ".postgresql/root.crt")
+    assert connections("--store", server.url(), HOME=str(tmp_path)) == [CA_ONLY]
+    assert connections("--store", server.url(), HOME=str(tmp_path), PGSSLROOTCERT="/missing.crt") == [UNVERIFIED]
+
+
+@pytest.mark.thorough
+def test_libpq_18_receives_its_parameters(server: Postgres, tmp_path: Path) -> None:
+    library = INSTALLED / "libpq=18/lib"
+    if not library.exists():
+        pytest.skip("libpq=18 is not installed: tools/deps.sh takes it from conda-forge where there is micromamba")
+    env = {"LD_LIBRARY_PATH": str(library)}
+    store = f"{server.url()}?sslmode=require&gssdelegation=0&sslcertmode=disable&sslkeylogfile={tmp_path}/keys&"
+    assert job_runs(store + "require_auth=scram-sha-256&load_balance_hosts=random", **env) and (tmp_path / "keys").exists()
+    for parameter, error in ("load_balance_hosts=yes", "invalid load_balance_hosts"), ("require_auth=gss", "authentication method"):
+        done = electctl("run", "--store", store + parameter, "--wait", "30s", "job", "--", "true", **env)
+        assert done.returncode == 78 and error in done.stderr, done.stderr
+
+
+@pytest.mark.thorough
+def test_doctor_reports_an_agent_with_tls(server: Postgres, agents: Callable[..., Agent]) -> None:
+    agent = agents(TLS_CERT=server.directory / "server.crt", TLS_KEY=server.directory / "server.key").spawn()
+    host = "--host=" + agent.url.replace("http:", "https:")
+    wait_for(lambda: connections(host, f"--tls-ca={server.directory}/ca.crt") == [VERIFIED], "the finding", 30)
+    assert connections(host, f"--tls-ca={server.directory}/other-ca.crt") == []
+
+
+@pytest.mark.thorough
+def test_valkey_urls(agents: Callable[..., Agent], secure: Callable[..., list[TlsServer]], pki: Path) -> None:  # noqa: F811
+    nodes = secure(3, "--requirepass", "hunter2")
+    urls = [f"valkey://:hunter2@127.0.0.1:{nodes[0].port}", *(f"valkeys://:hunter2@127.0.0.1:{node.tls_port}" for node in nodes[1:])]
+    store = ",".join(urls)
+    flags = f"--tls-ca={pki}/ca.crt", f"--tls-cert={pki}/client.crt", f"--tls-key={pki}/client.key", "--redis-server-name=redis.test"
+    agent = agents(DRIVER=None, **trusting(pki)).start("--store=" + store)
+    assert job_runs(store, *flags)
+    assert connections("--store", store, *flags) == [LOCAL, VERIFIED, VERIFIED]
+    assert connections("--store", urls[1] + "?skip_verify=true", *flags) == [UNVERIFIED]
+    assert "hunter2" not in agent.output + Path(f"/proc/{agent.pid}/cmdline").read_text()
+    assert "not encrypted" not in agent.output
