@@ -123,6 +123,11 @@ static void tls_is_not_weakened_silently(void **state)
     expect(URL, "/dev/null", "verify-full, no warning");
     expect(URL "ssl=true", "/dev/null", "overrides a stricter default");
     expect(URL "sslmode=prefer", "/dev/null", "a CA is set");
+    /* If the real libpq is 17 or later, it reads the variable and rejects the default sslmode. */
+    PQconninfoOption *known = libpq.conninfoParse("sslnegotiation=direct", NULL);
+    assert_int_equal(setenv("PGSSLNEGOTIATION", "direct", 1), 0);
+    expect(URL, NULL, known != NULL ? "weak sslmode" : "PGSSLNEGOTIATION: ignoring");
+    libpq.conninfoFree(known);
 }
 
 int main(void)
