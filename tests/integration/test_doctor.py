@@ -139,7 +139,7 @@ def test_it_waits_until_a_server_that_was_restarted_counts_again(agents, servers
     assert code == NO and f"node {address(nodes[1])} is down" in out
     nodes[1].start()
     code, out, _ = ctl.run("doctor", "--wait", "1m")
-    assert code == YES and "recovering" not in out and out.count("ok ") == 2
+    assert code == YES and "recovering" not in out and out.count(", ready, ") == 2
 
 
 @pytest.mark.parametrize("words, cure", [(["--redis", "redis://a:secret@x,redis://y"], "must be odd"), (["--redis", "http://x"], "redis://")])
