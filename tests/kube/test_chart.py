@@ -1,5 +1,6 @@
 """The chart's values, schema and notes, rendered by Helm. test_real_cluster.py covers upgrades, which need an API server."""
 import json
+import shutil
 import subprocess
 
 import pytest
@@ -113,9 +114,12 @@ def test_the_notes_print_the_endpoint(kube, tmp_path, values, endpoint):
     assert f"ELECTION_ENDPOINTS={endpoint}\n" in notes and f"ELECTCTL_HOST={endpoint}\n" in notes
 
 
-def test_valkey_scheme_is_no_change_of_store(render):
+def test_valkey_scheme_is_no_change_of_store(tmp_path):
+    """Helm reads the URL's Secret only in a cluster, so a copy of the chart prints the hash."""
+    copy = shutil.copytree(CHART, tmp_path / "chart")
+
     def address(url):
-        [deployment] = of_kind(render({"driver": "redis", "env": {"EA_STORE": url}}), "Deployment")
-        return deployment["metadata"]["annotations"]["election-agent/store-address"]
+        (copy / "templates/hash.yaml").write_text('hash: {{ include "election-agent.addressHash" "%s" }}' % url)
+        return subprocess.check_output([program("kubernetes-helm", "helm"), "template", copy, "-s", "templates/hash.yaml"], timeout=60)
 
     assert address("valkey://a,valkeys://:secret@b") == address("redis://a,rediss://b") != address("valkey://a,valkeys://c")
