@@ -41,6 +41,7 @@ static const char tables_sql[] =
 static const char server_sql[] =
     "SELECT " PG_SERVER_STARTED ", (extract(epoch FROM now() - pg_postmaster_start_time()) * 1000)::int8,"
     " pg_is_in_recovery(), current_setting('transaction_read_only')::bool, pg_backend_pid(),"
+    " current_setting('default_transaction_isolation') = 'serializable',"
     " coalesce(current_schema(), CASE WHEN btrim(current_setting('search_path'), '\" ') = '" PG_OWN_SCHEMA "' THEN '" PG_OWN_SCHEMA "' END),"
     " to_regnamespace('" PG_OWN_SCHEMA "') IS NULL, has_database_privilege(current_database(), 'CREATE'),"
     " (" PG_STORE_PREFIXES " AND NOT EXISTS (SELECT FROM pg_class WHERE relname = '$P_records') ORDER BY r.oid LIMIT 1)";
@@ -94,6 +95,7 @@ enum {
     SERVER_STANDBY,
     SERVER_READ_ONLY,
     SERVER_PID,
+    SERVER_SERIALIZABLE,
     SERVER_SCHEMA,
     SERVER_LACKS_OWN_SCHEMA,
     SERVER_MAY_CREATE_SCHEMA,
@@ -254,6 +256,7 @@ bool pg_inspect_read(struct pg_sql *sql, const struct pg_connection *connection,
         .read_only = pg_is_true(row, 0, SERVER_READ_ONLY),
         .has_read_only_login = pg_is_true(row, 0, SERVER_READ_ONLY_LOGIN),
         .lacks_standby = pg_is_true(row, 0, SERVER_LACKS_STANDBY),
+        .is_serializable = pg_is_true(row, 0, SERVER_SERIALIZABLE),
         .pooled =
             !str_to_i64(pg_field(row, 0, SERVER_PID), &pid) || pid != libpq.backendPID(connection->conn),
         .few_slots_free = pg_is_true(row, 0, SERVER_FEW_SLOTS_FREE),

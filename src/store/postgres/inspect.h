@@ -32,6 +32,7 @@ struct pg_server {
     bool read_only;           /* the server is a standby, or has default_transaction_read_only set */
     bool has_read_only_login; /* the role or the URL sets default_transaction_read_only, not the server */
     bool lacks_standby;       /* commits wait for a synchronous standby, and none is connected */
+    bool is_serializable;     /* the default isolation level is serializable */
     bool pooled;
     bool few_slots_free;
     bool has_tables;

@@ -41,12 +41,8 @@ static const char begin_sql[] =
 static const char poll_sql[] =
     "SET TRANSACTION ISOLATION LEVEL REPEATABLE READ;" SETTINGS "SET LOCAL lock_timeout = $1;";
 
-/*
- * Each statement adds to the response, so a quick poll applies its settings in one that returns no row. The isolation
- * level must be set before it. With a serializable default, each poll would leave predicate locks.
- */
+/* Each statement adds to the response, so a quick poll applies its settings in one that returns no row. */
 static const char quick_poll_sql[] =
-    "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;"
     PG_OWN_ROLE "SELECT WHERE concat(set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),"
     " set_config('plan_cache_mode', 'force_generic_plan', true), set_config('lock_timeout', $1, true)) = '';";
 
@@ -193,6 +189,9 @@ static void send_poll(struct postgres *pg)
 static void send_quick_poll(struct postgres *pg)
 {
     pg->quick_poll_due = false;
+    if (pg->server.is_serializable) { /* each poll would leave predicate locks */
+        pg_add(pg, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;", STR(""));
+    }
     begin(pg, quick_poll_sql);
     pg_feed_add_quick_poll(pg);
     send_message(pg, PG_QUICK_POLL);
