@@ -1120,10 +1120,9 @@ paths:
                   last_success: {at: '2026-09-21T02:04:10.000Z', host: db-1}
                   last_attempt: {at: '2026-09-21T02:00:01.000Z', result: succeeded, host: db-1, duration: 249000,
                     attempts: 1, status: 0, error: ''}
-                  last_failure: {at: '2026-09-20T02:00:01.000Z', result: failed, host: db-2, duration: 1200,
-                    attempts: 1, status: 1, error: ConnectionError}
-                  history: ssrs
-                  runner: service
+                  last_failure: {at: '', result: '', host: '', duration: 0, attempts: 0, status: 0, error: ''}
+                  history: s
+                  runner: command
                   next_at: '2026-09-22T02:00:00.000Z'
                   requested_at: ''
                   paused_until: ''
