@@ -10,7 +10,8 @@ from harness.events import Events
 from harness.pairs import pair  # noqa: F401
 
 CAMPAIGN = {"candidate": "node-1", "term": 60000}
-VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age", "store_id", "due_at", "duration", "host", "version"}
+VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age", "store_id", "due_at", "next_at", "duration",
+           "host", "version"}
 
 
 def stable(value):
