@@ -216,6 +216,10 @@ static enum err campaign(struct jobs_session *job, bool waits, bool *has_waited)
                        ? EA_OK
                        : jobs_session_fail(job, EA_PROTOCOL, "the response has no fencing token");
         }
+        if (err == EA_BAD_METHOD) {
+            return jobs_session_fail(job, err,
+                                     "the address is read-only, like that of a monitor; use --store");
+        }
         if (err == EA_OK) {
             err = on_lost_campaign(job, waits);
         }

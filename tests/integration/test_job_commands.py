@@ -298,3 +298,16 @@ def test_release_0_3_shares_records(site, agents):
     [row] = old_agent.json("GET", "/jobs")[1]["jobs"]
     assert "history" not in row and is_part(row, site.show()) and json.loads(run_old("jobs", "-o", "json")[1]) == {"jobs": [row]}
     assert run_old("run", "job", NOON, *WORK) == (0, "") and read("work") == "x"
+
+
+@thorough
+@pytest.mark.parametrize("site", ["redis"], indirect=True)
+def test_the_monitor_shows_a_job_but_cannot_change_it(site, agents):
+    site.write()
+    before = site.stored()
+    monitor = Electctl(agents("monitor", EMBEDDED_PATH=None, STORE=site.targets[-1][1]).as_monitor().start())
+    assert monitor.json("jobs", "show", "job") == (YES, site.show())
+    for words in (["run"], ["pause", "--for=1h"], ["forget"]):
+        code, _, err = monitor.run("jobs", *words, "job")
+        assert code == WRONG_USE and "use --store" in err
+    assert site.stored() == before
