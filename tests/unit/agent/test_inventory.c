@@ -98,19 +98,19 @@ static void every_page_of_every_stage_is_read(void **state)
 {
     static const struct {
         enum election_op op;
+        bool more;
         const char *kind;
         const char *after;
         const char *names;
-        bool more;
     } rows[] = {
-        {OP_LIST_CHECKPOINTS, "default", "", "ab", true},
-        {OP_LIST_CHECKPOINTS, "default", "k/b", "c", false},
-        {OP_KINDS, "default", "", "xy", true},
-        {OP_KINDS, "default", "y", "z", false},
-        {OP_LIST, "x", "", "ab", true},
-        {OP_LIST, "x", "b", "c", false},
-        {OP_LIST, "y", "", "", true}, /* an empty page has no cursor to continue from */
-        {OP_LIST, "z", "", "a", false},
+        {OP_LIST_CHECKPOINTS, true, "default", "", "ab"},
+        {OP_LIST_CHECKPOINTS, false, "default", "k/b", "c"},
+        {OP_KINDS, true, "default", "", "xy"},
+        {OP_KINDS, false, "default", "y", "z"},
+        {OP_LIST, true, "x", "", "ab"},
+        {OP_LIST, false, "x", "b", "c"},
+        {OP_LIST, true, "y", "", ""}, /* an empty page has no cursor to continue from */
+        {OP_LIST, false, "z", "", "a"},
     };
     start(true);
     for (int round = 0; round < 2; round++) {
@@ -206,22 +206,22 @@ static void the_pause_follows_the_faster_of_the_last_two_listings(void **state)
 static void three_failures_in_a_row_remove_the_outdated_metrics(void **state)
 {
     static const struct {
-        bool counts_elections;
+        const char *counts;
         enum store_state store;
         enum election_op failing;
         int failures;
-        const char *counts;
+        bool counts_elections;
         bool has_jobs;
         bool alerts;
     } rows[] = {
-        {true, STORE_UP, OP_LIST_CHECKPOINTS, 2, "a=1", .has_jobs = true},
-        {true, STORE_UP, OP_LIST_CHECKPOINTS, 3, "", .alerts = true},
-        {true, STORE_UP, OP_LIST_CHECKPOINTS, 5, "", .alerts = true},
-        {true, STORE_UP, OP_KINDS, 3, "", .has_jobs = true, .alerts = true},
-        {true, STORE_UP, OP_LIST, 3, "", .has_jobs = true, .alerts = true},
-        {true, STORE_DOWN, OP_LIST_CHECKPOINTS, 3, ""},
-        {true, STORE_STARTING, OP_LIST_CHECKPOINTS, 3, ""},
-        {false, STORE_UP, OP_LIST_CHECKPOINTS, 3, "local=1", .alerts = true},
+        {"a=1", STORE_UP, OP_LIST_CHECKPOINTS, 2, true, .has_jobs = true},
+        {"", STORE_UP, OP_LIST_CHECKPOINTS, 3, true, .alerts = true},
+        {"", STORE_UP, OP_LIST_CHECKPOINTS, 5, true, .alerts = true},
+        {"", STORE_UP, OP_KINDS, 3, true, .has_jobs = true, .alerts = true},
+        {"", STORE_UP, OP_LIST, 3, true, .has_jobs = true, .alerts = true},
+        {"", STORE_DOWN, OP_LIST_CHECKPOINTS, 3, true},
+        {"", STORE_STARTING, OP_LIST_CHECKPOINTS, 3, true},
+        {"local=1", STORE_UP, OP_LIST_CHECKPOINTS, 3, false, .alerts = true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         start(rows[i].counts_elections);
