@@ -42,9 +42,6 @@ static uint64_t count_connections(const struct agent *agent, uint64_t by_protoco
     uint64_t total = 0;
     memset(by_protocol, 0, sizeof(uint64_t[2][2]));
     for (unsigned i = 0; i < agent->n_workers; i++) {
-        if (agent->workers[i].server == NULL) {
-            continue;
-        }
         const struct http_counts *counts = http_server_counts(agent->workers[i].server);
         total += atomic_load_explicit(&counts->undecided, memory_order_relaxed);
         for (int version = 0; version < 2; version++) {
@@ -104,48 +101,13 @@ static void on_message(void *user, struct str text)
     }
 }
 
-static void log_store_id(struct agent *agent, const struct store_status *status)
-{
-    if (status->id[0] == '\0' || strcmp(status->id, agent->store_id) == 0) {
-        return;
-    }
-    if (agent->store_id[0] == '\0') {
-        log_info("store", "store identified", LOG_TEXT("store", store_name(agent->store)),
-                 LOG_TEXT("store_id", status->id));
-    } else {
-        log_warning("store", "store ID changed; the store was emptied or replaced",
-                    LOG_TEXT("store_id", status->id), LOG_TEXT("previous", agent->store_id));
-    }
-    memcpy(agent->store_id, status->id, sizeof agent->store_id);
-}
-
 static void on_status(void *user)
 {
     struct agent *agent = user;
     struct store_status status;
     store_status(agent->store, &status);
     flight_note(clock_mono(&clock_system), "store status", status.state, 0);
-    bool was_up = agent->store_is_up;
-    agent->store_is_up = status.state == STORE_UP;
-    log_store_id(agent, &status);
-    if (status.state == STORE_UP) {
-        if (!was_up) { /* If it was up already, only the store ID has changed. */
-            /* A private agent logs only warnings, so its log would otherwise end with the outage. */
-            enum log_level level =
-                agent->private_port != NULL && agent->has_logged_outage ? LOG_WARNING : LOG_INFO;
-            LOG_AT(level, "store", "store is available");
-        }
-        if (agent->is_monitor && status.reason[0] != '\0') {
-            log_warning("store",
-                        "store is empty; check store.url and key_prefix if the application has already run",
-                        LOG_TEXT("why", status.reason));
-        }
-    } else if (status.state == STORE_DOWN || (status.state == STORE_STARTING && was_up)) {
-        /* Redis can report its ID before the start has completed, which is no failure. */
-        log_warning("store", "store is unavailable or degraded; requests may fail",
-                    LOG_TEXT("why", status.reason));
-        agent->has_logged_outage = true;
-    }
+    store_log_status(&agent->store_log, &status);
     if (agent->api != NULL) {
         api_readiness_changed(agent->api);
     }
@@ -292,6 +254,9 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
     }
     arena_reset(&arena);
     if (err == EA_OK && !check) {
+        agent->store_log = (struct store_log){.store_name = store_name(agent->store),
+                                              .is_private = agent->private_port != NULL,
+                                              .is_monitor = agent->is_monitor};
         agent->server_id = rng_next(loop_rng(agent->loops[0]));
         agent->inventory = inventory_new(agent->store, agent->loops[0], agent->metrics, is_on_redis(agent));
         /*
@@ -566,7 +531,7 @@ void agent_run(struct agent *agent)
 {
     struct store_status status;
     store_status(agent->store, &status);
-    log_store_id(agent, &status);
+    store_log_id(&agent->store_log, &status);
     if (agent->private_port == NULL) { /* Many private agents are never scraped, so they wait for a scrape. */
         required_elections_start(agent->required, agent->store, agent->loops[0]);
     }

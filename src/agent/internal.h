@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "agent/agent.h"
+#include "agent/store_log.h"
 #include "api/api.h"
 #include "auth/auth.h"
 #include "base/stamp.h"
@@ -74,11 +75,8 @@ struct agent {
     struct required_elections *required;
     uint64_t server_id; /* Random. Distinguishes agents whose embedded stores are copies of one directory. */
     struct store *store;
-    /* The store ID that was logged last. Only worker 0 accesses it and the next three fields. */
-    char store_id[STORE_ID_BYTES];
-    bool store_is_up;
-    bool has_logged_outage;
-    bool draining;
+    struct store_log store_log;
+    bool draining; /* Only worker 0 accesses this field. */
     bool is_monitor;
     struct kube *kube; /* NULL if Kubernetes is not enabled. */
     struct kube_cache *kube_cache;
