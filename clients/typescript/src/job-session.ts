@@ -9,8 +9,6 @@ import type { Config } from './options.js'
 import { startBackup } from './renewal-thread.js'
 import { Session } from './session.js'
 
-const NEVER = new AbortController().signal
-
 /** Holds at most one lease at a time, and renews it in the background. */
 export class JobSession {
   readonly #session: Session
@@ -88,7 +86,7 @@ export class JobSession {
       this.#expired = undefined
       lease = await this.#session.campaignAgain()
     }
-    if (!lease || !(await this.#hold(lease, NEVER))) return false
+    if (!lease || !(await this.#hold(lease))) return false
     this.protect(lease)
     this.config.log('info', 'lease taken back')
     return true
@@ -122,7 +120,7 @@ export class JobSession {
     return checkpointOf(config, this.client, this.candidate, { fencingToken, remaining })
   }
 
-  async #hold(lease: Lease, stop: AbortSignal): Promise<boolean> {
+  async #hold(lease: Lease, stop = new AbortController().signal): Promise<boolean> {
     const done = new AbortController()
     this.#held = { lease, done }
     this.#expired = undefined
