@@ -133,19 +133,24 @@ bool target_has_host(const struct invocation *invocation)
            strcmp(invocation->global->host, TARGET_NO_HOST) != 0;
 }
 
+/* Health checks run these commands, so they must fail while the agent is down. */
+static bool is_control(const struct command *command)
+{
+    return command->run == command_status || command->run == command_set_status;
+}
+
 /* In earlier releases these commands used the default agent despite a store variable, and scripts rely on that. */
 static bool prefers_default_agent(const struct command *command)
 {
     return command->run == command_leaders || command->run == command_shards ||
-           command->run == command_resign || command->run == command_watch ||
-           command->run == command_status || command->run == command_set_status;
+           command->run == command_resign || command->run == command_watch || is_control(command);
 }
 
 void target_fall_back(struct invocation *invocation, bool (*is_port_closed)(uint16_t port))
 {
     bool alias = uses_alias(invocation);
     invocation->is_default_agent_absent =
-        prefers_default_agent(invocation->command) &&
+        prefers_default_agent(invocation->command) && !is_control(invocation->command) &&
         option_source(&invocation->options[OPTIONS_GLOBAL], "host") == OPTION_DEFAULT &&
         source_of(invocation, alias ? "redis" : "store") == OPTION_VARIABLE &&
         is_port_closed(AGENT_DEFAULT_PORT);

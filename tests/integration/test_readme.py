@@ -77,7 +77,7 @@ def test_one_replica_leads_under_exec_and_an_operator_moves_the_leader(terminal,
 
     def output(line):
         # These commands try localhost:8080 first, which is not this test's port. test_default_agent.py covers that.
-        host = {"ELECTCTL_HOST": "none"} if re.match("electctl (elect (leaders|shards)|control)", line) else {}
+        host = {"ELECTCTL_HOST": "none"} if re.match("electctl elect (leaders|shards)", line) else {}
         program = terminal(f"{export.removeprefix('export')} {line}", **host)
         assert program.ended() == 0, program.output
         return program.output

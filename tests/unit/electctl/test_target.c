@@ -42,8 +42,9 @@ static void store_is_used_only_without_a_host_and_a_listener(void **state)
         {{W("elect"), W("leaders")}, {NULL}, {STORE}, CLOSED, true},
         {{W("elect"), W("shards")}, {NULL}, {STORE}, CLOSED, true},
         {{W("elect"), W("resign")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("control"), W("status")}, {NULL}, {STORE}, CLOSED, true},
-        {{W("control"), W("set-status")}, {NULL}, {STORE}, CLOSED, true},
+        {{W("control"), W("status")}, {NULL}, {STORE}, UNCHECKED, false},
+        {{W("control"), W("status")}, {NULL}, {STORE, W("ELECTCTL_HOST=none")}, UNCHECKED, true},
+        {{W("control"), W("set-status")}, {NULL}, {STORE}, UNCHECKED, false},
         {{W("elect"), W("info")}, {NULL}, {STORE}, UNCHECKED, true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
