@@ -49,6 +49,11 @@ const char *kube_server(const struct kube *kube)
     return "http://played";
 }
 
+bool kube_skips_verification(const struct kube *kube)
+{
+    return false;
+}
+
 struct kube_watch *kube_watch_start(struct kube *kube, const struct kube_watch_options *options)
 {
     scene.watch = *options;
