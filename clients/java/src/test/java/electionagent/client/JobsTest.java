@@ -18,7 +18,7 @@ import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 
-@Timeout(120)
+@Timeout(60)
 final class JobsTest {
   private static final Instant NOW = Instant.parse("2025-03-02T12:00:00Z");
   private static final ZoneId TOKYO = ZoneId.of("Asia/Tokyo");
@@ -29,11 +29,14 @@ final class JobsTest {
   private void runOnDay(int day, Consumer<Jobs> add) throws InterruptedException {
     var ran = new CountDownLatch(1);
     now = NOW.plus(Duration.ofDays(day - 1));
-    try (var jobs = builder.clock(() -> now).afterRun(ran::countDown).build()) {
+    var jobs = builder.clock(() -> now).afterRun(ran::countDown).build();
+    try {
       add.accept(jobs);
       now = now.plus(Duration.ofDays(1));
       jobs.supervise();
       ran.await();
+    } finally {
+      jobs.closeWithin(Duration.ZERO);
     }
   }
 
