@@ -71,18 +71,18 @@ final class JobCall {
 
   @SuppressWarnings("try") // the block does not refer to the watchdog
   private End call() {
-    Throwable error = null;
     lease.interruptOnCancel(code.cancelable ? thread : null);
+    if (!lease.isValid()) {
+      lease.detach();
+      return endNow(Result.ABORTED, null);
+    }
+    Throwable error = null;
     try (var watchdog = code.timeout == null ? null : lease.watchdog(code.timeout)) {
-      if (!lease.isValid()) {
-        return endNow(Result.ABORTED, null);
-      }
       code.task.run(lease, scheduledAt);
     } catch (Throwable e) {
       error = e;
-    } finally {
-      lease.detach();
     }
+    lease.detach();
     if (lease.timeout() != null) {
       return endNow(Result.TIMEOUT, lease.timeout());
     }
