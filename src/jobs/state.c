@@ -48,7 +48,8 @@ bool job_is_silenced(const struct job_record *record, struct wall now)
 struct wall job_due(const struct job_record *record)
 {
     int64_t end_us = silence_end_us(record);
-    return record->due.us != 0 && record->due.us < end_us ? (struct wall){end_us} : record->due;
+    bool is_postponed = record->due.us != 0 && record->due.us < end_us;
+    return (struct wall){is_postponed ? end_us : record->due.us};
 }
 
 enum job_result job_attempt_result(const struct job_record *record, bool has_leader, struct wall now)
