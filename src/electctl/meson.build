@@ -41,6 +41,7 @@ electctl_lib = static_library(
     'run/attempt.c',
     'run/cron.c',
     'run/deadlines.c',
+    'run/ending.c',
     'run/frontend.c',
     'run/health.c',
     'run/leadership.c',

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "client/job.h"
+#include "electctl/run/ending.h"
 #include "electctl/run/health.h"
 #include "electctl/run/leadership.h"
 #include "electctl/run/process_tree.h"
@@ -33,9 +34,6 @@
 #define ARM_TIMEOUT_MS      1000
 #define LEFTOVER_GRACE_MS   1000 /* how long processes that outlive the command may take to exit */
 #define RESTART_INTERVAL_MS 1000 /* with --restart, the minimum time between starts */
-#define BACKOFF_MIN_MS      INT64_C(30000)
-#define BACKOFF_MAX_MS      INT64_C(3600000)
-#define STABLE_MS           600000 /* backoff_ms is reset once the command has run for this long */
 #define READMIT_MS          30000
 #define READMIT_POLL_MS     10
 
@@ -416,41 +414,26 @@ static void step_running(struct supervisor *s, struct mono now)
     }
 }
 
-static enum job_result job_result(const struct supervisor *s)
-{
-    if (s->abort_reason == NULL && s->exit_signal == 0) {
-        return s->code == 0 ? JOB_RESULT_SUCCEEDED : JOB_RESULT_FAILED;
-    }
-    return s->abort_reason == lease_lost       ? JOB_RESULT_LOST
-           : s->abort_code == RUN_EXIT_TIMEOUT ? JOB_RESULT_TIMEOUT
-                                               : JOB_RESULT_ABORTED;
-}
-
-/*
- * Sets the final exit status after the command has ended. For a scheduled job, also records the result.
- *
- * With --restart and --priority, a host whose command failed does not preempt other hosts for backoff_ms.
- * That time doubles with each failure.
- */
+/* Sets the final exit status after the command has ended. For a scheduled job, also records the result. */
 static void finish_run(struct supervisor *s, struct mono now)
 {
-    const struct run_options *options = s->run->options;
-    if (s->abort_reason != NULL) {
-        s->code = s->abort_code;
-    } else if (s->code == 0 && s->exit_signal != 0 && (s->run->is_job || s->is_detached)) {
-        s->code = 128 + s->exit_signal; /* interrupted, so the job is not done */
-    }
+    const struct command_ending ending = {.code = s->code,
+                                          .abort_code = s->abort_reason != NULL ? s->abort_code : 0,
+                                          .exit_signal = s->exit_signal,
+                                          .is_lost = s->abort_reason == lease_lost,
+                                          .is_detached = s->is_detached,
+                                          .has_failed = s->has_command_failed,
+                                          .ran_ms = mono_sub(now, s->started_at) / 1000,
+                                          .backoff_ms = s->backoff_ms};
+    struct ending_decision decision = ending_decide(s->run, &ending);
+    s->code = decision.code;
+    s->backoff_ms = decision.backoff_ms;
     if (s->run->is_job) {
-        attempt_end(&s->attempt, job_result(s), s->code);
-    } else if (options->restart && s->code != 0 && s->abort_reason == NULL && s->exit_signal == 0) {
+        attempt_end(&s->attempt, decision.result, s->code);
+    } else if (s->run->options->restart && decision.result == JOB_RESULT_FAILED) {
         run_log(s->run, RUN_ALWAYS, "command failed with status %d; campaigning again", s->code);
     }
-    if (!mono_before(now, mono_add_ms(s->started_at, STABLE_MS))) {
-        s->backoff_ms = 0;
-    }
-    if (s->has_command_failed && s->exit_signal == 0 && options->restart && options->priority > 0) {
-        int64_t doubled_ms = s->backoff_ms > 0 ? 2 * s->backoff_ms : BACKOFF_MIN_MS;
-        s->backoff_ms = doubled_ms < BACKOFF_MAX_MS ? doubled_ms : BACKOFF_MAX_MS;
+    if (decision.demotes) {
         job_demote(s->leadership.election, s->backoff_ms);
         run_log(s->run, RUN_ON_TERMINAL, "command failed; not preempting other hosts for %d s",
                 (int)(s->backoff_ms / 1000));

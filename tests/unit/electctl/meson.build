@@ -9,6 +9,7 @@ foreach path : [
   'doctor/test_metrics_parser',
   'run/test_cron',
   'run/test_deadlines',
+  'run/test_ending',
   'run/test_once_per',
   'run/test_plan',
   'run/test_spawn',
