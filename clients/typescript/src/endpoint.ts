@@ -54,10 +54,12 @@ export class Endpoint {
   async send({ method, suffix = '', headers, payload = '', ...exchange }: Exchange) {
     const { url, config } = this
     const secure = url.protocol === 'https:'
+    const path = url.pathname.replace(/\/+$/, '') + config.path + suffix
     const options = {
       ...(secure && config.tls?.options(exchange.fresh)),
       method,
-      path: url.pathname.replace(/\/+$/, '') + config.path + suffix,
+      path,
+      pathname: path, // node:https in Node.js 18 derives the path from this
       // The length is not implied for DELETE.
       headers: { ...headers, 'content-length': Buffer.byteLength(payload) },
       autoSelectFamily: true, // tries every address

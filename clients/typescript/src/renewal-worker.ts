@@ -111,13 +111,15 @@ class Endpoint {
   send(method, { path, bearer }, body, callback) {
     const secure = this.url.protocol === 'https:'
     const { Agent, request } = require(secure ? 'node:https' : 'node:http')
+    const pathname = this.url.pathname.replace(/\/+$/, '') + path
     const sent = request(this.url, {
       lookup: this.lookup,
       ...(secure && this.tlsOptions()),
       agent: (this.agent ??= new Agent({ keepAlive: true, maxSockets: MAX_SOCKETS })),
       autoSelectFamily: true,
       method,
-      path: this.url.pathname.replace(/\/+$/, '') + path,
+      path: pathname,
+      pathname, // node:https in Node.js 18 derives the path from this
       headers: {
         accept: 'application/json',
         'content-type': 'application/json',
