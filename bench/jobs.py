@@ -201,7 +201,7 @@ def trials(options: argparse.Namespace, trial: Callable[[int], float]) -> list[f
         return list(pool.map(trial, range(options.trials)))
 
 
-def outage(options: argparse.Namespace, pooled: bool = False) -> list[Row]:
+def runs_after_outage(options: argparse.Namespace, pooled: bool) -> list[Row]:
     def trial(number: int) -> int:
         """Restarts and crashes alternate, and begin at different times between two renewals."""
         with deployed({"job": one_time_schedule()}, run_seconds=LONG_RUN_S, ignore_lease=True, pooled=pooled) as service:
@@ -221,8 +221,12 @@ def outage(options: argparse.Namespace, pooled: bool = False) -> list[Row]:
     return [(what, ", ".join(map(str, trials(options, trial))), "1 in each trial")]
 
 
+def outage(options: argparse.Namespace) -> list[Row]:
+    return runs_after_outage(options, pooled=False)
+
+
 def pooled(options: argparse.Namespace) -> list[Row]:
-    return outage(options, pooled=True)
+    return runs_after_outage(options, pooled=True)
 
 
 def delay_rows(what: str, delays: list[float], target: str) -> list[Row]:
