@@ -185,4 +185,5 @@ def test_home_directory_of_another_user(tls, tmp_path):
                           env={"PATH": os.environ["PATH"], "HOME": tmp_path / "home", "SSL_CERT_FILE": tls.directory / "ca.crt"},
                           capture_output=True, text=True, timeout=120)
     (tmp_path / "home").rmdir()
-    assert (done.returncode, done.stderr) == (0, "")
+    # Under `make coverage`, this user cannot write the counters.
+    assert (done.returncode, [line for line in done.stderr.splitlines() if not line.startswith("profiling:")]) == (0, [])
