@@ -242,7 +242,7 @@ static bool seems_missing(const struct direct *direct)
     return direct->status.state == STORE_UP && direct->status.reason[0] != '\0' && !direct->has_found_data;
 }
 
-bool direct_is_missing(struct direct *direct)
+bool direct_has_data(struct direct *direct)
 {
     /* On Redis, a short command can exit before it stores the ID, so look for jobs and leases too. */
     if (seems_missing(direct) && direct->settings.driver != &store_postgres_ops) {
@@ -256,7 +256,12 @@ bool direct_is_missing(struct direct *direct)
         direct->response = response;
         response_fini(&ignored);
     }
-    return seems_missing(direct);
+    return direct->has_found_data;
+}
+
+bool direct_is_missing(struct direct *direct)
+{
+    return !direct_has_data(direct) && seems_missing(direct);
 }
 
 /* Returns false and sets the response if the store is unavailable, or if it must exist and does not. */

@@ -27,7 +27,9 @@ enum err direct_open(struct direct **out, const struct invocation *invocation,
                      struct error *error) EA_MUST_CHECK;
 void direct_close(struct direct *direct);
 
-/* True if nothing is stored at this URL and key prefix. It scans Redis unless a request has found data. */
+/* True if a request has found data. If none has, it scans a Redis store that has no ID. */
+bool direct_has_data(struct direct *direct);
+/* True if nothing is stored at this URL and key prefix. It can scan, like direct_has_data(). */
 bool direct_is_missing(struct direct *direct);
 /* Explains a missing store on standard error, at most once. It never scans. */
 void direct_warn_if_missing(struct direct *direct);

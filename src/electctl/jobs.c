@@ -37,7 +37,7 @@ static bool is_store_unused(struct ctl_session *session)
     char id[STORE_ID_BYTES];
     return session->direct != NULL && session->response.result == EA_OK &&
            json_array_size(json_object_get(session->response.json, "jobs")) == 0 &&
-           direct_store_id(session->direct, id) && id[0] == '\0';
+           direct_store_id(session->direct, id) && id[0] == '\0' && !direct_has_data(session->direct);
 }
 
 static enum outcome list(struct ctl_session *session)

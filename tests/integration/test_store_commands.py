@@ -119,7 +119,7 @@ def test_host_none_does_not_fall_back_to_an_agent():
 def test_redis_store_without_an_id_is_found(redis, use):
     assert Electctl().run("--store", redis.url, *use.split())[0] == YES
     redis.call("HDEL", "ela/info/node", "id")  # A short command does not always get to store it.
-    for command in "control status", "elect leaders", "control set-status standby":
+    for command in "jobs", "control status", "elect leaders", "control set-status standby":
         code, _, err = Electctl().run("--store", redis.url, *command.split())
         assert code == YES and MISSING not in err, (command, err)
 
