@@ -8,6 +8,9 @@
 #define POLL_MIN_MS   25
 #define POLL_MAX_MS   500
 
+/* When a command waits for a lease that is held. */
+enum wait_policy { WAIT_NEVER, WAIT_IF_PAUSED, WAIT_ALWAYS };
+
 /* Prints "NAME TEXT". In JSON, prints the job's kind and name, and `members`, which it releases. */
 static void print_result(const struct jobs_session *job, const char *text, json_t *members)
 {
@@ -55,10 +58,16 @@ static enum err apply(struct jobs_session *job, const struct jobs_order *order, 
 }
 
 /* Tries the change without the lease first, so that a mistyped name or a rejected action creates nothing. */
-static enum err change_record(struct jobs_session *job, const struct jobs_order *order, bool waits,
-                              enum job_change *change)
+static enum err change_record(struct jobs_session *job, const struct jobs_order *order,
+                              enum wait_policy policy, enum job_change *change)
 {
     enum err err = jobs_session_read(job);
+    bool waits = policy == WAIT_ALWAYS;
+    if (err == EA_OK && policy == WAIT_IF_PAUSED) {
+        waits = job_is_paused(&job->record, clock_wall(&clock_system));
+        jobs_session_note(job, "renewing its pause, which %s while the command waited for other jobs",
+                          waits ? "has partly elapsed" : "has ended");
+    }
     if (err == EA_OK) {
         err = apply(job, order, change);
     }
@@ -69,11 +78,18 @@ static enum err change_record(struct jobs_session *job, const struct jobs_order 
     if (err != EA_OK) {
         return err;
     }
+    struct wall previous_end = job->record.paused_until;
     err = apply(job, order, change);
     if (*change == JOB_CHANGE_WRITE) {
         err = jobs_session_write(job);
     }
     jobs_session_release(job);
+    /* Another operator may be relying on the longer pause. */
+    if (err == EA_OK && order->action == JOB_ACTION_PAUSE && job->record.paused_until.us < previous_end.us) {
+        char until[WALL_TEXT_BYTES];
+        wall_format(previous_end, until);
+        jobs_session_note(job, "this shortens a pause that would have lasted until %s", until);
+    }
     return err;
 }
 
@@ -118,7 +134,8 @@ static enum err check_start(struct jobs_session *job, int64_t idle_ms, bool has_
     if (has_expired || (job->deadline.us == MONO_NEVER.us && idle_ms >= START_MAX_MS)) {
         return jobs_session_fail(
             job, EA_CANCELLED,
-            "no replica has started it; the request remains pending, so check that the service is running");
+            "no replica has started it; the request remains pending, so check that the service is running "
+            "and has not reached max_runs");
     }
     if (idle_ms >= START_NOTE_MS) {
         jobs_session_note(job, "waiting for a replica to start the run");
@@ -186,13 +203,14 @@ static enum outcome follow_run(struct jobs_session *job)
 
 /* --- the commands --- */
 
-/* If `busy` is not NULL, a job whose lease is held is appended to that array instead of being waited for. */
-static enum outcome change_job(const struct jobs_order *order, const char *name, json_t *busy)
+/* If `busy` is not NULL, a job whose lease is held is appended to that array, which is not an error. */
+static enum outcome change_job(const struct jobs_order *order, const char *name, enum wait_policy policy,
+                               json_t *busy)
 {
     struct jobs_session job;
     enum job_change change = JOB_CHANGE_NOT_NEEDED;
     jobs_session_open(&job, order->invocation, name, DIRECT_CHANGE, order->deadline);
-    enum err err = change_record(&job, order, busy == NULL && order->action != JOB_ACTION_FORGET, &change);
+    enum err err = change_record(&job, order, policy, &change);
     if (err == EA_HELD && busy != NULL) {
         (void)json_array_append_new(busy, json_string(name));
         err = EA_OK;
@@ -206,7 +224,7 @@ static enum outcome change_job(const struct jobs_order *order, const char *name,
 
 enum outcome jobs_change(const struct jobs_order *order, const char *name)
 {
-    return change_job(order, name, NULL);
+    return change_job(order, name, order->action == JOB_ACTION_FORGET ? WAIT_NEVER : WAIT_ALWAYS, NULL);
 }
 
 static enum outcome list_names(const struct invocation *invocation, json_t *names)
@@ -231,17 +249,47 @@ static enum outcome list_names(const struct invocation *invocation, json_t *name
     return (enum outcome)session_close(&session, outcome);
 }
 
+/*
+ * The first pauses elapse while the command waits for other jobs, so this renews each that has lost more than a
+ * tenth of its duration. A job that is running again is an error, because waiting for it could repeat forever.
+ */
+static enum outcome renew_pauses(const struct jobs_order *order, json_t *paused_at, enum outcome worst)
+{
+    int64_t oldest_us = clock_mono(&clock_system).us - order->pause_us / 10;
+    const char *name;
+    json_t *at_us;
+    json_object_foreach(paused_at, name, at_us)
+    {
+        if (json_integer_value(at_us) < oldest_us) {
+            enum outcome outcome = change_job(order, name, WAIT_IF_PAUSED, NULL);
+            worst = outcome > worst ? outcome : worst;
+        }
+    }
+    return worst;
+}
+
 enum outcome jobs_change_all(const struct jobs_order *order)
 {
+    json_t *changed_at = json_object();
     json_t *names = json_array();
     enum outcome worst = list_names(order->invocation, names);
     size_t n_listed = json_array_size(names);
     /* Running jobs move to the end of the list, so that no idle job starts while the command waits for them. */
     for (size_t i = 0; i < json_array_size(names); i++) {
-        enum outcome outcome =
-            change_job(order, json_string_value(json_array_get(names, i)), i < n_listed ? names : NULL);
+        const char *name = json_string_value(json_array_get(names, i));
+        enum outcome outcome = i < n_listed ? change_job(order, name, WAIT_NEVER, names)
+                                            : change_job(order, name, WAIT_ALWAYS, NULL);
+        if (outcome == OUTCOME_SUCCESS) {
+            (void)json_object_set_new(changed_at, name, json_integer(clock_mono(&clock_system).us));
+        } else {
+            (void)json_object_del(changed_at, name); /* It may have been added when it was busy. */
+        }
         worst = outcome > worst ? outcome : worst;
     }
+    if (order->action == JOB_ACTION_PAUSE) {
+        worst = renew_pauses(order, changed_at, worst);
+    }
+    json_decref(changed_at);
     json_decref(names);
     return worst;
 }

@@ -27,7 +27,7 @@ struct script_row {
      *   stream LINES  the same, but the stream stays open
      *   garbage       bytes that are not HTTP
      */
-    const char *steps[20];
+    const char *steps[24];
     int status;
     const char *output; /* A pattern for all of standard output, followed by standard error. */
     bool is_terminal;   /* Whether standard error is a terminal. */

@@ -275,6 +275,44 @@ static void all_jobs_are_changed_with_the_running_ones_last(void **state)
     check_rows(rows, ARRAY_LENGTH(rows), 2500);
 }
 
+#define PAUSE_ALL  "jobs pause --all --for 1h"
+#define WAIT_FOR_A TWO_JOBS, RECORD(SERVICE), HELD, REQUEST, RECORD(SERVICE), HELD
+
+static void pauses_are_renewed_after_a_long_wait_for_another_job(void **state)
+{
+    static const struct script_row rows[] = {
+        {PAUSE_ALL,
+         {WAIT_FOR_A, CHANGE(SERVICE), RECORD(SERVICE PAUSED), HELD, CHANGE(SERVICE PAUSED)},
+         0,
+         "b is paused*\na is paused*\nb is paused*b: renewing its pause, which has partly elapsed*"},
+        {PAUSE_ALL,
+         {WAIT_FOR_A, CHANGE(SERVICE), REQUEST},
+         0,
+         "*\nb is paused*b: renewing its pause, which has ended*"},
+        {PAUSE_ALL,
+         {WAIT_FOR_A, CHANGE(SERVICE), RECORD(SERVICE), HELD},
+         1,
+         "*has ended*cannot pause job 'b': it is running*"},
+        {PAUSE_ALL " --wait 1m",
+         {WAIT_FOR_A, HELD, REQUEST},
+         1,
+         "b is paused*\nb is paused*cannot pause job 'a'*"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 600000);
+}
+
+static void shortening_a_pause_is_reported(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs pause j --for 1m",
+         {RECORD(SERVICE), CHANGE(SERVICE PAUSED)},
+         0,
+         "*shortens a pause*" T(11) "\n"},
+        {PAUSE, {RECORD(SERVICE), CHANGE(SERVICE PAUSED)}, 0, IS_PAUSED},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -288,6 +326,8 @@ int main(void)
         cmocka_unit_test(a_requested_run_is_followed_to_its_result),
         cmocka_unit_test(the_default_limits_apply_only_to_an_idle_job_or_an_outage),
         cmocka_unit_test(all_jobs_are_changed_with_the_running_ones_last),
+        cmocka_unit_test(pauses_are_renewed_after_a_long_wait_for_another_job),
+        cmocka_unit_test(shortening_a_pause_is_reported),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
