@@ -11,7 +11,6 @@ import pytest
 
 from fault_proxy import forward, unavailable
 from harness import sdk
-from harness.agent import free_port
 from harness.program import BUILD, Program
 from job_programs import last_attempt
 
@@ -63,8 +62,8 @@ def test_all_runs_outlast_a_term_with_tls_a_rotated_token_and_failing_endpoints(
     relay = bare_rig.relay(int(url.rpartition(":")[2]))
     (tmp_path / "bearer").write_text("old\n")
     with socket.socket() as refusing:
-        refusing.bind(("127.0.0.1", port := free_port()))
-        endpoints = f"https://localhost:{relay.port},https://127.0.0.1:{port},{url}"
+        refusing.bind(("127.0.0.1", 0))
+        endpoints = f"https://localhost:{relay.port},https://127.0.0.1:{refusing.getsockname()[1]},{url}"
         program = start(endpoints, others=20, termMs=9000, caFile=pki / "ca.crt", bearerFile="bearer")
         relay.silent.add(0)
         (tmp_path / "bearer").write_text("new\n")
