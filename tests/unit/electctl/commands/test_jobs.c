@@ -313,6 +313,26 @@ static void shortening_a_pause_is_reported(void **state)
     check_rows(rows, ARRAY_LENGTH(rows), 2500);
 }
 
+#define SUCCESS(members) "GET */checkpoint -> 200 {'value':'{" TEXT(invoked_at, T(08)) members "}'}"
+#define DUE              "," KEY(job) "{" TEXT(due_at, T(23)) "}"
+
+static void an_old_or_incomplete_record_has_a_state(void **state)
+{
+    static const struct script_row rows[] = {
+        {"jobs show j", {IDLE, SUCCESS("")}, 1, "*no such job*"},
+        {"jobs show j",
+         {IDLE, SUCCESS("," TEXT(finished_at, "2024-10-04T09:00:00Z"))},
+         0,
+         "*state ok\nlast success*"},
+        {"jobs show j -o json", {LED, SUCCESS("," TEXT(finished_at, T(09)))}, 0, "*'state':'running'*"},
+        {"jobs show j", {IDLE, SUCCESS("," TEXT(finished_at, T(11)) DUE)}, 0, "*state ok\n*"},
+        {"jobs show j", {IDLE, SUCCESS("," TEXT(finished_at, T(12)) DUE)}, 0, "*state overdue\n*"},
+        {"jobs show j", {IDLE, RECORD(ATTEMPT("running", 10))}, 0, "*state running\n*"},
+        {"jobs show j", {IDLE, RECORD(ATTEMPT("running", 11))}, 0, "*state failed\n*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -328,6 +348,7 @@ int main(void)
         cmocka_unit_test(all_jobs_are_changed_with_the_running_ones_last),
         cmocka_unit_test(pauses_are_renewed_after_a_long_wait_for_another_job),
         cmocka_unit_test(shortening_a_pause_is_reported),
+        cmocka_unit_test(an_old_or_incomplete_record_has_a_state),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
