@@ -50,7 +50,7 @@ spec:
       # older versions, move it to `containers` and remove restartPolicy.
       initContainers:
         - name: elector
-          image: elector:0.3.0
+          image: elector:0.4.0
           restartPolicy: Always
           env:
             - name: ELECTOR_ELECTION

@@ -53,7 +53,9 @@ def files():
 
 
 def mentions(text, versions):
-    return [version for version in versions if version in text and re.search(rf"(?<![\d.]){re.escape(version)}(?!\.?\d)", text)]
+    """The phrase "before VERSION" stays true after later releases, and the CNI specification has versions of its own."""
+    return [version for version in versions if version in text
+            and re.search(rf'(?<![\d.])(?<!before\s)(?<!"cniVersion": "){re.escape(version)}(?!\.?\d)', text)]
 
 
 def other_versions(text):
@@ -87,6 +89,7 @@ def test_no_file_has_another_version(files):
 
 @pytest.mark.parametrize("text, expected", [
     ("image: elector:9.8.7", {"9.8.7"}), ("election_agent_client-9.8.7-py3-none-any.whl", {"9.8.7"}), ("Install 0.1.0.", {"0.1.0"}),
+    ("Releases before 0.1.0", set()), ('"cniVersion": "0.1.0"', set()),
     (f"elector:{VERSION}", set()), ("elector 10.0.1.0", set()), ("[Upgrading from\n0.1.0](upgrade-0.1.md)", set())])
 def test_another_version_is_recognized(text, expected):
     assert other_versions(text) == expected
