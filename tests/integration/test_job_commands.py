@@ -12,7 +12,7 @@ from harness.events import Events
 from harness.pairs import LONG, eventually, postgres_for
 from harness.postgres import PgBouncer
 from harness.previous import RELEASE_0_3, released, released_file
-from harness.program import BUILD, Program, wait_for
+from harness.program import BUILD, NotYet, Program, wait_for
 from harness.redis_setup import all_count, servers  # noqa: F401
 from harness.rest_calls import campaign, leader_of, resign
 from harness.run import HELD
@@ -94,9 +94,14 @@ def printed(command, text, wait=wait_for):
 def test_commands_reach_a_replica_at_another_agent(site):
     for target in site.targets:
         check_commands(site, target, target[0].lstrip("-"))
-    # Equal text also shows that the API's message has exactly the fields of the view.
-    lists = {Electctl().run("jobs", "-o", "json", *target)[1] for target in site.targets}
-    assert len(lists) == 1 and json.loads(lists.pop())["jobs"][0] == site.show("host")
+
+    def common_list():
+        """Equal text also shows that the API's message has exactly the fields of the view."""
+        lists = {Electctl().run("jobs", "-o", "json", *target)[1] for target in site.targets}
+        return lists.pop() if len(lists) == 1 else NotYet(lists)
+
+    # Through a pooler, the other agent lists a change only after its next poll.
+    assert json.loads(wait_for(common_list, "equal lists"))["jobs"][0] == site.show("host")
 
 
 def check_commands(site, target, name):
