@@ -9,6 +9,7 @@
 #define TERM_MS          10000
 #define AGENT_WAIT_MS    5000
 #define CAMPAIGN_POLL_MS 200
+#define OWED_POLL_MS     25
 #define EVENT_POLL_MS    5
 #define OUTAGE_MAX_MS    120000
 #define RESIGN_ATTEMPTS  3
@@ -138,6 +139,12 @@ static void on_lagged(struct direct_observer *observer, struct str kind, struct 
     CONTAINER_OF(observer, struct jobs_session, observer)->has_event = true;
 }
 
+int64_t jobs_campaign_interval_ms(const struct job_record *record, struct wall now)
+{
+    bool is_owed = record->next.us != 0 && record->next.us <= now.us;
+    return is_owed && record->runner == JOB_RUNNER_SERVICE ? OWED_POLL_MS : CAMPAIGN_POLL_MS;
+}
+
 /* A store has no queue of campaigns. Polling alone would miss the short gap between two consecutive runs. */
 static void wait_for_event(struct jobs_session *job)
 {
@@ -145,7 +152,10 @@ static void wait_for_event(struct jobs_session *job)
         job->observer = (struct direct_observer){.on_event = on_event, .on_lagged = on_lagged};
         direct_observe(job->session.direct, &job->observer);
     }
-    struct mono until = mono_add_ms(clock_mono(&clock_system), CAMPAIGN_POLL_MS);
+    int64_t ms = job->session.direct != NULL && job->failing_since.us == MONO_NEVER.us
+                     ? jobs_campaign_interval_ms(&job->record, clock_wall(&clock_system))
+                     : CAMPAIGN_POLL_MS;
+    struct mono until = mono_add_ms(clock_mono(&clock_system), ms);
     while (!job->has_event && mono_before(clock_mono(&clock_system), until)) {
         jobs_session_sleep(job, EVENT_POLL_MS);
     }

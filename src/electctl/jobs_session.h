@@ -48,6 +48,12 @@ enum err jobs_session_write(struct jobs_session *job) EA_MUST_CHECK;
 /* Resigns, and keeps the previous response. */
 void jobs_session_release(struct jobs_session *job);
 
+/*
+ * The time between two campaigns on a store. It is short once the next run is owed, because a service then takes
+ * the lease again within 250 ms, and events arrive too late for that through a connection pooler.
+ */
+int64_t jobs_campaign_interval_ms(const struct job_record *record, struct wall now);
+
 /* Whether to continue after a request with this result. An outage is tolerated for a limited time. */
 bool jobs_session_tolerates(struct jobs_session *job, enum err err);
 void jobs_session_sleep(struct jobs_session *job, int64_t ms);

@@ -4,6 +4,7 @@
 #include <poll.h>
 
 #include "base/clock.h"
+#include "electctl/jobs_session.h"
 
 /* A record is JSON in a JSON string. */
 #define KEY(name)         "\\'" #name "\\':"
@@ -333,6 +334,23 @@ static void an_old_or_incomplete_record_has_a_state(void **state)
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
+static void campaigns_are_frequent_only_while_a_service_owes_a_run(void **state)
+{
+    static const struct {
+        struct job_record record;
+        int64_t ms;
+    } rows[] = {
+        {{.runner = JOB_RUNNER_SERVICE, .next = {10}}, 25},
+        {{.runner = JOB_RUNNER_SERVICE, .next = {11}}, 200},
+        {{.runner = JOB_RUNNER_SERVICE, .next = {10}, .paused_until = {11}}, 25}, /* not yet written */
+        {{.runner = JOB_RUNNER_SERVICE}, 200},
+        {{.runner = JOB_RUNNER_COMMAND, .next = {10}}, 200},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        assert_int_equal(jobs_campaign_interval_ms(&rows[i].record, (struct wall){10}), rows[i].ms);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -349,6 +367,7 @@ int main(void)
         cmocka_unit_test(pauses_are_renewed_after_a_long_wait_for_another_job),
         cmocka_unit_test(shortening_a_pause_is_reported),
         cmocka_unit_test(an_old_or_incomplete_record_has_a_state),
+        cmocka_unit_test(campaigns_are_frequent_only_while_a_service_owes_a_run),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
