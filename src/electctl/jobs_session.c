@@ -14,6 +14,9 @@
 #define OUTAGE_MAX_MS    120000
 #define RESIGN_ATTEMPTS  3
 
+/* Token rules can name this candidate. Replicas notice its change only in their periodic check. */
+#define FORGET_CANDIDATE "electctl/forget"
+
 /* --- messages --- */
 
 enum err jobs_session_fail(struct jobs_session *job, enum err err, const char *format, ...)
@@ -188,7 +191,8 @@ static enum err on_lost_campaign(struct jobs_session *job, bool waits)
     if (leader[0] == '\0') {
         (void)snprintf(reason, sizeof reason, "its lease is not available (%s)",
                        describe_block(response, block)[0] != '\0' ? block : "see electctl elect info");
-    } else if (str_starts(str_of(leader), STR(JOBS_CANDIDATE_PREFIX))) {
+    } else if (str_starts(str_of(leader), STR(JOBS_CANDIDATE_PREFIX)) ||
+               strcmp(leader, FORGET_CANDIDATE) == 0) {
         (void)snprintf(reason, sizeof reason, "another electctl command holds its lease");
     } else {
         (void)snprintf(reason, sizeof reason, "it is running on \"%s\"", leader);
@@ -211,6 +215,9 @@ static enum err campaign(struct jobs_session *job, bool waits, bool *has_waited)
     rng_seed_system(&rng);
     (void)snprintf(job->candidate, sizeof job->candidate, JOBS_CANDIDATE_PREFIX "%08x",
                    (unsigned)rng_next(&rng));
+    if (strcmp(job->verb, "forget") == 0) {
+        (void)snprintf(job->candidate, sizeof job->candidate, FORGET_CANDIDATE);
+    }
     /* The hosts of a failing command wait for the lease in turn, so go first. A command is never preempted. */
     bool goes_first = waits && job->record.runner == JOB_RUNNER_COMMAND;
     const struct election_request request = {.op = OP_CAMPAIGN,

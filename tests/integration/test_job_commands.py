@@ -141,6 +141,12 @@ def check_commands(site, target, name):
 
 
 @on_one_agent
+def test_forget_keeps_the_candidate_name_that_token_rules_can_specify(site):
+    site.write()
+    assert site.run("jobs", "forget", "job")[0] == YES and "electctl/forget" in site.run("elect", "info", "job")[1]
+
+
+@on_one_agent
 def test_output_explains_a_new_job_and_a_failure(site):
     site.write()
     assert "never run" in site.run("jobs")[1] and "never run" in site.run("jobs", "show", "job")[1] and site.show()["state"] == "ok"
