@@ -180,8 +180,11 @@ static void drain(struct direct *direct, const struct election_request *handover
             break;
         }
         if (!mono_before(loop_now(direct->loop), deadline)) {
-            if (err == EA_OK) {
-                fail(direct, EA_HELD, "handover timed out: the leader did not step down");
+            if (direct->response->result == EA_OK) { /* A lost campaign has that result too. */
+                fail(direct, EA_HELD,
+                     lease->token != 0
+                         ? "handover timed out: the leader did not step down"
+                         : "handover timed out: no leader can be elected; see electctl elect info");
             }
             break;
         }

@@ -19,13 +19,13 @@ struct script_server {
     struct buf requests;
 };
 
-static bool is_terminal;
+static struct script_server server;
 
 /* The linker sends electctl's calls of isatty() here. */
 int script_isatty(int fd) __asm__("__wrap_isatty");
 int script_isatty(int fd)
 {
-    return is_terminal && fd == STDERR_FILENO;
+    return server.row != NULL && server.row->is_terminal && fd == STDERR_FILENO;
 }
 
 /* If `is_prefix` is set, the text can continue after the match. */
@@ -94,27 +94,26 @@ static void send_response(int fd, struct str body)
     buf_fini(&out);
 }
 
-static struct str next_response(struct script_server *server, const char *request)
+struct str script_respond(const char *request)
 {
-    const char *step = server->row->steps[server->next_step];
+    const char *step = server.row->steps[server.next_step];
     const char *arrow = step != NULL ? strstr(step, " -> ") : NULL;
-    buf_format(&server->requests, "  %s\n", request);
+    buf_format(&server.requests, "  %s\n", request);
     if (arrow == NULL || !matches(str_from(step, (size_t)(arrow - step)), request, true)) {
-        server->has_mismatch = true;
+        server.has_mismatch = true;
         return STR("400 {'message':'unexpected request'}");
     }
-    server->next_step++;
+    server.next_step++;
     return str_of(arrow + 4);
 }
 
 static void *serve(void *arg)
 {
-    struct script_server *server = arg;
-    int streams[ARRAY_LENGTH(server->row->steps)];
+    int streams[ARRAY_LENGTH(server.row->steps)];
     size_t n_streams = 0;
     char request[TEXT_BYTES];
-    for (int fd; (fd = accept(server->listener, NULL, NULL)) >= 0;) {
-        struct str response = read_request(fd, request) ? next_response(server, request) : STR("garbage");
+    for (int fd; (fd = accept(server.listener, NULL, NULL)) >= 0;) {
+        struct str response = read_request(fd, request) ? script_respond(request) : STR("garbage");
         send_response(fd, response);
         if (str_starts(response, STR("stream"))) {
             streams[n_streams++] = fd;
@@ -182,10 +181,9 @@ static bool passes(const struct script_row *row, size_t index)
     char output[2 * TEXT_BYTES];
     int port;
     pthread_t thread;
-    struct script_server server = {.row = row, .listener = open_listener(&port)};
+    server = (struct script_server){.row = row, .listener = open_listener(&port)};
     assert_null(row->steps[ARRAY_LENGTH(row->steps) - 1]);
-    assert_int_equal(pthread_create(&thread, NULL, serve, &server), 0);
-    is_terminal = row->is_terminal;
+    assert_int_equal(pthread_create(&thread, NULL, serve, NULL), 0);
     int status = run_command(row->command, port, output);
     (void)shutdown(server.listener, SHUT_RDWR);
     pthread_join(thread, NULL);

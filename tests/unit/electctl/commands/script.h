@@ -14,6 +14,7 @@
 #include <cmocka.h>
 
 #include "base/mem.h"
+#include "base/str.h"
 
 struct script_row {
     const char
@@ -36,6 +37,9 @@ struct script_row {
 #define UNAVAILABLE "412 {'message':'no quorum'}"
 #define NOT_FOUND   "404 {'message':'not found'}"
 #define DENIED      "403 {'message':'denied'}"
+
+/* Takes the next step for a request that bypasses the server, and returns its response. */
+struct str script_respond(const char *request);
 
 /* Prints each row that fails, and then fails the test. */
 void script_check(const struct script_row *rows, size_t n);
