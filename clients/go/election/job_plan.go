@@ -10,6 +10,8 @@ const (
 	minPause, maxPause       = second, 5 * second
 	maxBackoffExponent       = 12 // over seven years
 	takeoverDelay            = 5 * second
+	maxDeferral              = minute
+	maxDeferralGap           = 10 * second
 	historyLength            = 30
 	serviceRunner            = "service"
 )
@@ -46,6 +48,9 @@ type plan struct {
 	finished millis // a scheduled time, in case the record is lost
 
 	requestedAt, disruptedAt, takeoverAt millis
+
+	deferredFor                     millis // the start of the attempt whose takeover is delayed
+	firstDeferredAt, lastDeferredAt millis
 }
 
 func newPlan(s *schedule, name string, attempts int, now millis) *plan {
@@ -102,8 +107,15 @@ func (p *plan) decideAsLeader(stored record, now millis) decision {
 	if p.takeoverAt == 0 || p.takeoverAt > now+takeoverDelay { // the clock may have been set back
 		p.takeoverAt = now + takeoverDelay
 	}
-	if now < p.takeoverAt {
-		return decision{action: actionWait, until: p.takeoverAt}
+
+	// Another job may stay unavailable, so its failures must not delay a takeover forever.
+	// While this process keeps winning the lease, the runner could have won it too.
+	if gap := now - p.lastDeferredAt; p.deferredFor != stored.attempt.startedAt || gap < 0 || gap > maxDeferralGap {
+		p.deferredFor, p.firstDeferredAt = stored.attempt.startedAt, now
+	}
+	p.lastDeferredAt = now
+	if until := min(p.takeoverAt, p.firstDeferredAt+maxDeferral); now < until {
+		return decision{action: actionWait, until: until}
 	}
 	return d
 }

@@ -14,6 +14,8 @@ const MIN_LATENESS = 5 * MINUTE
 const MAX_LATENESS = 12 * 60 * MINUTE
 const MAX_BACKOFF_EXPONENT = 12 // over seven years
 const TAKEOVER_DELAY = 5 * SECOND
+const MAX_DEFERRAL = MINUTE
+const MAX_DEFERRAL_GAP = 10 * SECOND
 const HISTORY_LENGTH = 30
 const RUNNER = 'service'
 const HOST_BYTES = 64
@@ -43,6 +45,9 @@ export class Plan {
   #requestedAt = 0
   #disruptedAt: number
   #takeoverAt = Infinity
+  #deferredFor = 0 // the start of the attempt whose takeover is delayed
+  #firstDeferredAt = 0
+  #lastDeferredAt = 0
 
   constructor(
     readonly schedule: Schedule,
@@ -89,7 +94,17 @@ export class Plan {
     if (decision.action !== 'run' || last?.result !== 'running') return decision
     if (this.#disruptedAt < last.startedAt) return decision
     this.#takeoverAt = Math.min(this.#takeoverAt, now + TAKEOVER_DELAY)
-    return now < this.#takeoverAt ? { action: 'wait', until: this.#takeoverAt } : decision
+
+    // Another job may stay unavailable, so its failures must not delay a takeover forever.
+    // While this process keeps winning the lease, the runner could have won it too.
+    const gap = now - this.#lastDeferredAt
+    if (this.#deferredFor !== last.startedAt || gap < 0 || gap > MAX_DEFERRAL_GAP) {
+      this.#deferredFor = last.startedAt
+      this.#firstDeferredAt = now
+    }
+    this.#lastDeferredAt = now
+    const until = Math.min(this.#takeoverAt, this.#firstDeferredAt + MAX_DEFERRAL)
+    return now < until ? { action: 'wait', until } : decision
   }
 
   /** Returns the stored record with the outcome, or undefined if the outcome is obsolete. */

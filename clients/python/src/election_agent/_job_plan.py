@@ -19,6 +19,7 @@ _MIN_LATENESS, _MAX_LATENESS = 5 * _MINUTE, 12 * 60 * _MINUTE
 _MIN_PAUSE, _MAX_PAUSE = _SECOND, 5 * _SECOND
 _MAX_BACKOFF_EXPONENT = 12  # over seven years
 _TAKEOVER_DELAY = 5 * _SECOND
+_MAX_DEFERRAL, _MAX_DEFERRAL_GAP = _MINUTE, 10 * _SECOND
 _HISTORY_LENGTH = 30
 _RUNNER = "service"
 _EXIT_STATUS = {"succeeded": 0, "failed": 1, "aborted": 75, "timeout": 124}
@@ -65,6 +66,8 @@ class Plan:
         self._requested_at = 0
         self._disrupted_at = added_at
         self._takeover_at: int | None = None
+        self._deferred_for = 0  # the start of the attempt whose takeover is delayed
+        self._first_deferred_at = self._last_deferred_at = 0
 
     def decide(self, stored: Record | None, now: int) -> Wait | Register | Run:
         self._added_at = min(self._added_at, now)  # the clock may have been set back
@@ -101,7 +104,15 @@ class Plan:
         if self._disrupted_at < last.started_at:
             return decision
         latest = now + _TAKEOVER_DELAY  # also a limit, because the clock may have been set back
-        self._takeover_at = until = min(self._takeover_at or latest, latest)
+        self._takeover_at = min(self._takeover_at or latest, latest)
+
+        # Another job may stay unavailable, so its failures must not delay a takeover forever.
+        # While this process keeps winning the lease, the runner could have won it too.
+        gap = now - self._last_deferred_at
+        if self._deferred_for != last.started_at or not 0 <= gap <= _MAX_DEFERRAL_GAP:
+            self._deferred_for, self._first_deferred_at = last.started_at, now
+        self._last_deferred_at = now
+        until = min(self._takeover_at, self._first_deferred_at + _MAX_DEFERRAL)
         return Wait(until) if now < until else decision
 
     def finish(

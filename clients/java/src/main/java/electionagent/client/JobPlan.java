@@ -22,6 +22,8 @@ final class JobPlan {
   private static final long NEVER = Long.MAX_VALUE;
   private static final int HOST_BYTES = 64;
   private static final long TAKEOVER_DELAY = 5 * SECOND;
+  private static final long MAX_DEFERRAL = MINUTE;
+  private static final long MAX_DEFERRAL_GAP = 10 * SECOND;
   private static final int HISTORY_LENGTH = 30;
   private static final String RUNNER = "service";
 
@@ -64,6 +66,9 @@ final class JobPlan {
   private long requested; // in the last record
   private long disruptedAt;
   private long takeoverAt = NEVER;
+  private long deferredFor; // the start of the attempt whose takeover is delayed
+  private long firstDeferredAt;
+  private long lastDeferredAt;
 
   JobPlan(JobSchedule schedule, String name, int attempts, long addedAt) {
     this.schedule = schedule;
@@ -114,7 +119,17 @@ final class JobPlan {
       return decision;
     }
     takeoverAt = Math.min(takeoverAt, now + TAKEOVER_DELAY); // the clock may have been set back
-    return now < takeoverAt ? new Wait(takeoverAt) : decision;
+
+    // Another job may stay unavailable, so its failures must not delay a takeover forever.
+    // While this process keeps winning the lease, the runner could have won it too.
+    long gap = now - lastDeferredAt;
+    if (deferredFor != last.startedAt() || gap < 0 || gap > MAX_DEFERRAL_GAP) {
+      deferredFor = last.startedAt();
+      firstDeferredAt = now;
+    }
+    lastDeferredAt = now;
+    long until = Math.min(takeoverAt, firstDeferredAt + MAX_DEFERRAL);
+    return now < until ? new Wait(until) : decision;
   }
 
   /** Returns the stored record with the outcome, unless the outcome is obsolete. */
