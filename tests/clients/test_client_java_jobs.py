@@ -17,6 +17,7 @@ def test_the_shutdown_hook_does_not_wait_for_a_run_that_has_called_exit(bare_rig
     replica.send("supervise")
     assert replica.ended() == 3 and last_attempt(bare_rig.agent) == ("running", 0, 1, "a")
     assert bare_rig.agent.json("GET", "/election/default/report")[0] == 404
+    assert "job cannot run" not in replica.output + str(replica.messages)
 
 
 @pytest.mark.parametrize("interrupter", ["watchdog", "close"])

@@ -138,6 +138,18 @@ def test_run_with_tls_and_a_token(bare_rig, start, pki, elections):
 
 @thorough
 @every_language
+def test_the_stream_keeps_its_token_if_the_file_has_been_removed(bare_rig, start, tmp_path):
+    (tmp_path / "bearer").write_text("s3cret")
+    replica = start("a", bare_rig.proxy.url, ["env", f"ELECTION_BEARER_FILE={tmp_path}/bearer"])
+    replica.add("report", Slot(3600).schedule).supervise()
+    wait_for(lambda: sent(bare_rig.proxy, "GET", "events"), "the stream")
+    (tmp_path / "bearer").unlink()
+    bare_rig.proxy.drop_connections()
+    wait_for(lambda: sent(bare_rig.proxy, "GET", "events") > 1, "a new stream")
+
+
+@thorough
+@every_language
 def test_a_request_is_noticed_after_the_stream_reconnects(bare_rig, start):
     agent, proxy, slot = bare_rig.agent, bare_rig.proxy, Slot(3600)
     replica = start("a", proxy.url).add("report", slot.schedule).add("other", slot.schedule).supervise()

@@ -118,16 +118,18 @@ final class JobCommands {
     silence = config.clocks.start();
     try {
       client.reloadBearer();
-      try (Exchange stream = client.listen(resources, endpoint, reader())) {
-        while (!Threads.await(stream.status, MAX_SILENCE_MILLIS - silence.elapsedMillis())) {
-          if (silence.elapsedMillis() >= MAX_SILENCE_MILLIS) {
-            throw new UnavailableException("no data for " + MAX_SILENCE_MILLIS + " ms");
-          }
+    } catch (ElectionException ignored) {
+      // The previous token may still be valid. Otherwise the checks report the file.
+    }
+    try (Exchange stream = client.listen(resources, endpoint, reader())) {
+      while (!Threads.await(stream.status, MAX_SILENCE_MILLIS - silence.elapsedMillis())) {
+        if (silence.elapsedMillis() >= MAX_SILENCE_MILLIS) {
+          throw new UnavailableException("no data for " + MAX_SILENCE_MILLIS + " ms");
         }
-        int status = stream.result(endpoint);
-        config.log(DEBUG, "event stream ended", "status", status);
-        return status;
       }
+      int status = stream.result(endpoint);
+      config.log(DEBUG, "event stream ended", "status", status);
+      return status;
     } catch (ElectionException e) {
       config.log(DEBUG, "event stream ended", "error", e.getMessage());
       return 0;

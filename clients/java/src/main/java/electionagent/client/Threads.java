@@ -1,6 +1,7 @@
 package electionagent.client;
 
 import java.util.Arrays;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
 import java.util.concurrent.TimeUnit;
@@ -56,7 +57,7 @@ final class Threads {
     try {
       future.get(timeoutMillis, TimeUnit.MILLISECONDS);
       return true;
-    } catch (ExecutionException | TimeoutException e) {
+    } catch (CancellationException | ExecutionException | TimeoutException e) {
       return future.isDone();
     }
   }
