@@ -84,6 +84,20 @@ def test_an_outage_of_the_shared_database_repeats_only_a_run_that_stops(bare_rig
 
 @thorough
 @every_language
+def test_a_run_that_continues_under_a_new_lease_is_not_reported_as_hung(bare_rig, start):
+    agent, slot = bare_rig.agent, owed(bare_rig.agent)
+    replica = start("a", term=SHORT_TERM).add("report", slot.schedule, "unaware").supervise()
+    replica.expect("started")
+    old = wait_for(lambda: lease(agent, "report"), "the lease")
+    revoke(agent, "report")
+    takes_back(agent, "report", old)
+    time.sleep(SHORT_TERM / 1000 + 0.5)
+    replica.send("open")
+    assert completions([replica]) == [slot.at] and "no other candidate can lead" not in replica.output
+
+
+@thorough
+@every_language
 def test_a_result_outlasts_an_outage_of_several_terms_unless_the_jobs_are_closed(bare_rig, start):
     agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent, "report", "closed")
     patient, closed = (start(name, proxy.url, term=SHORT_TERM) for name in "ab")

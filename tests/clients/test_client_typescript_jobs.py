@@ -132,6 +132,7 @@ def test_the_thread_takes_the_lease_back(bare_rig, start, exact):
     program.wait_for(lambda: token(agent) not in (None, first), "a new lease", 60)
     second = int(token(agent))
     program.wait_for(lambda: any(one.body.get("token") == second for one in list(proxy.requests)), "its renewal", 60)
+    proxy.faults["PATCH"].extend([unavailable] * 2)  # the main thread must keep a lease that it cannot confirm yet
     assert finish(program)["starts"] == 1 and last_attempt(agent) == ("succeeded", 0, 1, "a")
     assert [one.body["token"] for one in proxy.requests if one.method == "PUT"][-1] == second
 

@@ -148,21 +148,21 @@ export class Candidate {
  * Enforces the lease deadline, and logs the end of the leadership.
  *
  * @param quiet Omits the message about a planned end.
- * @param isHeld Whether other candidates are still kept from leading.
  */
 export async function reportEnd(
   { log, termMs }: Config,
   lease: Lease,
   done: AbortSignal,
-  { quiet = false, isHeld = () => lease.remaining() > 0 } = {},
+  { quiet = false } = {},
 ): Promise<void> {
   const reason = await lease.canceled()
   const planned = reason === 'closed' || reason === 'preempted'
   if (!planned || !quiet) log(planned ? 'info' : 'warn', 'stepping down', { reason })
   if (await sleep(termMs, done)) {
-    const consequence = isHeld()
-      ? 'no other candidate can lead until it returns'
-      : 'it may overlap with the next leader'
+    const consequence =
+      lease.remaining() > 0
+        ? 'no other candidate can lead until it returns'
+        : 'it may overlap with the next leader'
     log('error', `work did not stop within one term; ${consequence}`)
   }
 }

@@ -72,7 +72,9 @@ export class Run {
   /** Keeps other processes from starting the job until the function has returned. */
   async #holdUntil(returned: AbortSignal): Promise<void> {
     const { lease, job } = this
-    void reportEnd(job.config, lease, returned, { quiet: true, isHeld: () => job.session.isHeld() })
+    const harmless = new AbortController() // the function has returned, or has a new lease
+    onAbort(returned, () => harmless.abort())
+    void reportEnd(job.config, lease, harmless.signal, { quiet: true })
     // Nothing needs attention while the first lease is valid.
     await new Promise<void>((resolve) => {
       for (const signal of [returned, lease.signal]) onAbort(signal, () => resolve())
@@ -81,6 +83,7 @@ export class Run {
       const began = startStopwatch()
       try {
         const isHeld = job.session.isHeld() || (await job.session.reclaim())
+        if (isHeld && job.session.lease !== lease) harmless.abort()
         if (isHeld && lease.timedOut() && !timeoutStored) {
           // The watchdog may end the process before the function returns.
           const durationMs = Math.floor(this.#elapsed())

@@ -72,9 +72,12 @@ export class JobSession {
    * resigned only after a lost campaign, so that a failing resignation cannot delay the campaigns.
    */
   async reclaim(): Promise<boolean> {
+    const wasConfirmed = this.#held?.renewals !== undefined
     const old = await this.#stopRenewing()
-    if (old) this.#expired = this.#session.retire(old)
-    const token = this.#backup?.takeGrant?.()
+    // A busy event loop can delay every confirmation, while the thread keeps renewing that grant.
+    if (old && wasConfirmed) this.#expired = this.#session.retire(old)
+    const isPending = old && !wasConfirmed && (await old.canceled()) !== 'lost'
+    const token = this.#backup?.takeGrant?.() || (isPending ? old.fencingToken : 0)
     let lease = token ? this.#session.newLease(token) : await this.#session.campaignAgain()
     if (!lease && this.#expired) {
       const timeoutMs = this.config.resignTimeoutMs

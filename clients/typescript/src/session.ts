@@ -288,6 +288,7 @@ export class Session {
       await this.#renew(lease, stop)
       return lease.isValid() && !stop.aborted
     } catch (error) {
+      if (error instanceof NotLeaderError) lease.revoke('lost')
       if (!stop.aborted) this.#failed(error)
       return false
     }
