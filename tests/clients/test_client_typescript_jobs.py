@@ -9,7 +9,7 @@ import subprocess
 
 import pytest
 
-from fault_proxy import forward, unavailable
+from fault_proxy import forward, replace, unavailable
 from harness import sdk
 from harness.program import BUILD, Program
 from job_programs import last_attempt
@@ -73,6 +73,17 @@ def test_all_runs_outlast_a_term_with_tls_a_rotated_token_and_failing_endpoints(
         program.wait_for(lambda: "term" in program.log, "a term to pass", 60)
         relay.silent.clear()
         assert {**finish(program), "messages": []} == healthy(21)
+
+
+@pytest.mark.thorough
+def test_the_thread_keeps_its_token_while_the_file_is_empty(bare_rig, start, tmp_path):
+    proxy, headers = bare_rig.proxy, []
+    (tmp_path / "bearer").write_text("old\n")
+    program = start(proxy.url, bearerFile="bearer")
+    (tmp_path / "bearer").write_text("")
+    proxy.faults["PATCH"] += [replace(401, "{}"), lambda exchange: (headers.append(exchange.headers["Authorization"]), forward(exchange))]
+    program.wait_for(lambda: headers, "the renewal after the rejected one", 60)
+    assert headers == ["Bearer old"]
 
 
 @pytest.mark.thorough
