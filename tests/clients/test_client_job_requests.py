@@ -6,7 +6,7 @@ import pytest
 
 from fault_proxy import delay, forward, hang, held_until, replace
 from harness.agent import wait_for
-from job_programs import Slot, store_checkpoint
+from job_programs import store_checkpoint
 from job_scenario import every_language, has_result, inject, other_attempt, owed, sent, with_members
 
 pytestmark = every_language
@@ -26,7 +26,7 @@ def test_a_job_that_succeeds_elsewhere_while_it_waits_for_max_runs_does_not_camp
     inject(proxy, {"events": {"GET": [hang] * 100}, "report": {"GET": [succeed_elsewhere]}, "new": {"GET": held_until(has_read)},
                    "last": {"GET": held_until(may_end)}})
     replica = start("a", proxy.url, max_runs=1).add("first", slot.schedule, "gate").add("report", slot.schedule).add("last", slot.schedule)
-    replica.add("new", Slot(3600).schedule).supervise().expect("started")
+    replica.add("new", slot.schedule).supervise().expect("started")
     started.set()
     wait_for(lambda: sent(proxy, "DELETE", "new"), "a registration, which takes longer than it takes to queue a job")
     replica.send("open")
