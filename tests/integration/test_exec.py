@@ -311,6 +311,27 @@ def test_a_killed_agent_restarts_and_the_leader_keeps_its_lease(start, tmp_path,
     assert len(command.warnings()) == 3 and all("the election agent died; starting it again" in line for line in command.warnings())
 
 
+def test_a_failed_restart_is_retried(start, tmp_path):
+    command = start(f"--store=embedded:{tmp_path}/db")
+    [agent] = command.processes("election-agent")
+    (tmp_path / "db").rename(tmp_path / "saved")
+    (tmp_path / "db").touch()
+    os.kill(agent, signal.SIGKILL)
+    command.wait_for(lambda: "cannot start" in command.output, "the restart to fail")
+    (tmp_path / "db").unlink()
+    assert command.call("GET", "/elections")[0] == 200
+
+
+@pytest.mark.parametrize("limit, status", [(383, 200), (384, 503), (512, 200)])
+def test_descriptors_are_reserved_only_if_half_remain_for_connections(start, limit, status):
+    command = start("--store=memory", prefix=("prlimit", f"--nofile={limit}"))
+    port = int(command.env["ELECTION_ENDPOINTS"].rpartition(":")[2])
+    with contextlib.ExitStack() as stack:
+        for _ in range(200):
+            stack.enter_context(socket.create_connection(("127.0.0.1", port), timeout=15 * PATIENCE))
+        assert command.call("POST", "/election/job", LEASE)[0] == status
+
+
 def test_the_agent_serves_and_stops_without_its_supervisor(start):
     command = start("--store=memory")
     [supervisor] = command.processes("agent-monitor")

@@ -3,6 +3,7 @@ import os
 import re
 import shutil
 import signal
+import socket
 import subprocess
 
 import pytest
@@ -66,6 +67,12 @@ def test_the_monitor_only_reads_and_logs(agents, redis, clock):
     monitor.signal(signal.SIGHUP)
     clock.wait_for(lambda: {"reloaded", "leader changed"} <= {line["message"] for line in monitor.events()}, "the log")
     assert [message for message in warnings(monitor) if "only one Redis node" not in message] == []
+
+
+@pytest.mark.parametrize("name", [None, "shop"])
+def test_the_label_of_a_monitor_is_its_name_or_else_its_address(agents, redis, name):
+    monitor = agents("monitor", STORE=redis.url, NAME=name).as_monitor().start()
+    assert monitor.metric("election_agent_monitor", agent=name or f"{socket.gethostname()}:{monitor.http_port}") == 1
 
 
 def test_a_monitor_that_starts_first_creates_no_tables(agents, clock, request):

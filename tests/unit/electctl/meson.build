@@ -26,12 +26,18 @@ endforeach
 executable('cron_times', 'run/cron_times.c', dependencies: electctl_dep) # for test_schedule.py
 subdir('commands')
 
-# These tests replace a symbol that other code in the program defines or needs.
-foreach name, symbol : {'attempt': 'clock_system', 'health': 'kill', 'wait': 'clock_system'}
+# These tests replace symbols that other code in the program defines or needs.
+foreach name, symbols : {
+  'attempt': ['clock_system'],
+  'health': ['kill'],
+  'leadership': ['election_run', 'job_declare_finite_work'],
+  'supervisor': ['election_context_left_ms', 'election_hand_over'],
+  'wait': ['clock_system'],
+}
   exe = executable(
     'test_electctl_' + name,
     'run/test_' + name + '.c',
-    link_args: '-Wl,--wrap=' + symbol,
+    link_args: '-Wl,--wrap=' + ',--wrap='.join(symbols),
     dependencies: [electctl_dep, cmocka_dep],
   )
   test('unit-electctl-' + name, exe, suite: 'unit', protocol: 'exitcode')

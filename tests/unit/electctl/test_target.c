@@ -1,4 +1,4 @@
-/* The fallback from the default agent to the store variable. */
+/* The choice between an agent and a store. */
 #include <errno.h>
 #include <setjmp.h>
 #include <stdarg.h>
@@ -20,6 +20,31 @@ static bool is_port_closed(uint16_t port)
 {
     assert_int_equal(port, 8080);
     return mock_type(bool);
+}
+
+static struct invocation parse(char *const *command, char *const *option, char *const *env)
+{
+    struct error error;
+    struct invocation invocation = {
+        .command = command_find(command, &(int){0}),
+        .options = {option_new(options_none), option_new(options_global), option_new(options_store)}};
+    struct option_target *targets[] = {&invocation.options[OPTIONS_GLOBAL],
+                                       &invocation.options[OPTIONS_STORE]};
+    if (option[0] != NULL) {
+        assert_int_equal(option_read(targets, ARRAY_LENGTH(targets), option, &(int){0}, &error), EA_OK);
+    }
+    for (size_t k = 0; k < OPTIONS_COUNT; k++) {
+        assert_int_equal(option_complete(&invocation.options[k], env, &error), EA_OK);
+    }
+    invocation.global = invocation.options[OPTIONS_GLOBAL].values;
+    return invocation;
+}
+
+static void free_options(struct invocation *invocation)
+{
+    for (size_t k = 0; k < OPTIONS_COUNT; k++) {
+        option_free(&invocation->options[k]);
+    }
 }
 
 static void store_is_used_only_without_a_host_and_a_listener(void **state)
@@ -48,28 +73,13 @@ static void store_is_used_only_without_a_host_and_a_listener(void **state)
         {{W("elect"), W("info")}, {NULL}, {STORE}, UNCHECKED, true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
-        struct error error;
-        struct invocation invocation = {
-            .command = command_find(rows[i].command, &(int){0}),
-            .options = {option_new(options_none), option_new(options_global), option_new(options_store)}};
-        struct option_target *targets[] = {&invocation.options[OPTIONS_GLOBAL],
-                                           &invocation.options[OPTIONS_STORE]};
-        if (rows[i].option[0] != NULL) {
-            assert_int_equal(option_read(targets, ARRAY_LENGTH(targets), rows[i].option, &(int){0}, &error),
-                             EA_OK);
-        }
-        for (size_t k = 0; k < OPTIONS_COUNT; k++) {
-            assert_int_equal(option_complete(&invocation.options[k], rows[i].env, &error), EA_OK);
-        }
-        invocation.global = invocation.options[OPTIONS_GLOBAL].values;
+        struct invocation invocation = parse(rows[i].command, rows[i].option, rows[i].env);
         if (rows[i].port != UNCHECKED) {
             will_return(is_port_closed, rows[i].port == CLOSED);
         }
         target_fall_back(&invocation, is_port_closed);
         assert_int_equal(target_is_store(&invocation), rows[i].is_store);
-        for (size_t k = 0; k < OPTIONS_COUNT; k++) {
-            option_free(&invocation.options[k]);
-        }
+        free_options(&invocation);
     }
 }
 
@@ -86,11 +96,35 @@ static void port_is_closed_only_if_neither_address_can_have_a_listener(void **st
     }
 }
 
+static void only_run_prefers_the_store_variable_to_the_host_variable(void **state)
+{
+    char *const env[] = {STORE, W("ELECTCTL_HOST=agent"), NULL};
+    const struct {
+        char *command[2];
+        char *option[2];
+        bool is_store;
+    } rows[] = {
+        {{W("run")}, {NULL}, true},
+        {{W("run")}, {W("--host=agent")}, false},
+        {{W("jobs")}, {NULL}, false},
+        {{W("jobs")}, {W("--store=redis://db")}, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct error error;
+        struct election_config config;
+        struct invocation invocation = parse(rows[i].command, rows[i].option, env);
+        assert_int_equal(target_select(&config, &invocation, NULL, &error), EA_OK);
+        assert_int_equal(config.store != NULL, rows[i].is_store);
+        free_options(&invocation);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(store_is_used_only_without_a_host_and_a_listener),
         cmocka_unit_test(port_is_closed_only_if_neither_address_can_have_a_listener),
+        cmocka_unit_test(only_run_prefers_the_store_variable_to_the_host_variable),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

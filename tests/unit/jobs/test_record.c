@@ -1,4 +1,6 @@
 /* Parsing and formatting of a job's record. */
+#include <stdio.h>
+
 #include "base/random.h"
 #include "support.h"
 
@@ -92,12 +94,38 @@ static void long_record_loses_details_in_order(void **state)
     assert_int_equal(seen, 0x7f); /* every number of steps has occurred */
 }
 
+static void milliseconds_require_three_digits(void **state)
+{
+    static const struct {
+        const char *suffix;
+        int64_t us;
+    } rows[] = {
+        {".123Z", 1123000}, {".123", 1123000}, {".123456Z", 1123000}, {".12", 1000000}, {"Z", 1000000}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char text[JOB_RECORD_BYTES];
+        (void)snprintf(text, sizeof text, HEAD "\"next_at\":\"1970-01-01T00:00:01%s\"}}", rows[i].suffix);
+        assert_int_equal(parse(text).next.us, rows[i].us);
+    }
+}
+
+static void truncation_keeps_every_whole_character(void **state)
+{
+    static const char *const rows[][2] = {{"abcde", "abcd"}, {"abcé", "abc"}, {"ééé", "éé"}, {"€€", "€"}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char field[5];
+        job_text_set(field, sizeof field, rows[i][0]);
+        assert_string_equal(field, rows[i][1]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(every_member_is_written_back),
         cmocka_unit_test(invalid_members_are_ignored),
         cmocka_unit_test(long_record_loses_details_in_order),
+        cmocka_unit_test(milliseconds_require_three_digits),
+        cmocka_unit_test(truncation_keeps_every_whole_character),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

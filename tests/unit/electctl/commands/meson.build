@@ -5,7 +5,7 @@ foreach name, link_args : {
   'jobs': '-Wl,--wrap=clock_system,--wrap=poll',
   'queries': [],
   'shards': [],
-  'store': '-Wl,--wrap=clock_system,--wrap=drivers_open,--wrap=postgres_examine',
+  'store': '-Wl,--wrap=clock_system,--wrap=drivers_open,--wrap=postgres_examine,--wrap=postgres_has_other_store',
 }
   exe = executable(
     'test_commands_' + name,

@@ -75,7 +75,13 @@ static void sync_state(struct store *store, struct standby_state_request *reques
 static void status(struct store *store, struct store_status *out)
 {
     bool is_rejected = has(opened, "rejected");
-    *out = (struct store_status){is_rejected ? STORE_DOWN : STORE_UP, .permanent = is_rejected, .id = "1"};
+    bool is_down = has(opened, "down");
+    *out = (struct store_status){is_rejected || is_down ? STORE_DOWN : STORE_UP, .permanent = is_rejected,
+                                 .id = "1"};
+    if (has(opened, "empty")) {
+        memcpy(out->reason, "no tables", sizeof "no tables");
+    }
+    skipped_us += is_down ? INT64_C(3600000000) : 0;
 }
 
 static void metrics(struct store *store, const struct store_metrics *out)
@@ -85,7 +91,7 @@ static void metrics(struct store *store, const struct store_metrics *out)
 
 static void close_store(struct store *store) {}
 
-/* The linker substitutes the next three definitions. */
+/* The linker substitutes the next four definitions. */
 const struct clock skipping_clock __asm__("__wrap_clock_system") = {skipping_mono, real_wall};
 
 __typeof__(drivers_open) open_store __asm__("__wrap_drivers_open");
@@ -99,7 +105,7 @@ enum err open_store(struct store **out, const struct election_settings *settings
                                          .standby_state = sync_state,
                                          .peers.publish = publish};
     static struct store store = {&ops};
-    opened = script_respond("open");
+    opened = script_respond(options.read_only ? "open reader" : "open writer");
     *out = &store;
     return EA_OK;
 }
@@ -109,6 +115,12 @@ enum err find_nothing(const struct postgres_options *options, postgres_finding *
                       standby_state_row *on_standby_state, void *user, struct error *error)
 {
     return EA_OK;
+}
+
+__typeof__(postgres_has_other_store) has_other_store __asm__("__wrap_postgres_has_other_store");
+bool has_other_store(struct store *store)
+{
+    return has(opened, "other");
 }
 
 #define STORE           " --store redis://@"
@@ -214,6 +226,29 @@ static void doctor_compares_the_store_with_that_of_the_agent(void **state)
     script_check(rows, ARRAY_LENGTH(rows));
 }
 
+#define SET_OPTIONS      "elect options e --lock-delay 1s --store postgres://@/app"
+#define RESIGN           "elect resign e a --store postgres://@/app"
+#define READER(response) ("open reader -> " response)
+#define WRITER           "open writer -> rejected" /* ends the command */
+
+static void postgres_is_opened_for_writing_only_if_it_is_the_intended_store(void **state)
+{
+    static const struct script_row rows[] = {
+        {RESIGN, {READER(""), WRITER}, 2, "*store unavailable*"},
+        {RESIGN, {READER("empty")}, 1, "*no tables*"},
+        {RESIGN, {READER("rejected")}, 2, "*store unavailable*"},
+        {SET_OPTIONS, {READER("down")}, 3, "*store unavailable*"},
+        {SET_OPTIONS, {READER("rejected"), WRITER}, 2, "*store unavailable*"},
+        {SET_OPTIONS, {READER("empty"), WRITER}, 2, "*no tables*"},
+        {SET_OPTIONS, {READER("empty other")}, 1, "*no tables*"},
+        {SET_OPTIONS " --key-prefix a", {READER("empty other"), WRITER}, 2, "*no tables*"},
+        {SET_OPTIONS " --redis-prefix a", {READER("empty other"), WRITER}, 2, "*no tables*"},
+        {SET_OPTIONS " --key-prefix a --redis-prefix a", {READER(""), WRITER}, 2, "*store unavailable*"},
+        {SET_OPTIONS " --key-prefix a --redis-prefix b", {0}, 2, "*conflicts with --redis-prefix*"},
+    };
+    script_check(rows, ARRAY_LENGTH(rows));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -221,6 +256,7 @@ int main(void)
         cmocka_unit_test(a_drain_succeeds_only_if_the_successor_leads),
         cmocka_unit_test(the_newest_standby_state_counts),
         cmocka_unit_test(doctor_compares_the_store_with_that_of_the_agent),
+        cmocka_unit_test(postgres_is_opened_for_writing_only_if_it_is_the_intended_store),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -370,6 +370,49 @@ static void other_checkpoints_are_not_jobs(void **state)
     }
 }
 
+static void only_a_long_schedule_is_compared_as_a_prefix(void **state)
+{
+    static const struct {
+        size_t length;
+        char first;
+        bool mismatch;
+    } rows[] = {{40, '0', true}, {41, '0', false}, {41, '5', true}};
+    struct job_plan plan = scheduled("0 1,2,3,4,5,6,7,8,9,10,11,12,13,14,15,16,17 * * *", local(5, 1, 2, 0));
+    succeed(plan);
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct job_record r = record();
+        r.schedule[0] = rows[i].first;
+        r.schedule[rows[i].length] = '\0';
+        assert_int_equal(plan_decide(&plan, &r, false, plan.invoked).mismatch, rows[i].mismatch);
+    }
+}
+
+static void outdated_due_time_is_replaced_without_a_warning(void **state)
+{
+    static const struct {
+        const char *schedule;
+        int attempt_day;
+        bool forgotten;
+        bool missed;
+    } rows[] = {
+        {"0 2 * * *", 1, false, true},
+        {"0 2 * * *", 30, false, false},
+        {"0 2 * * *", 1, true, false},
+        {"0 3 * * *", 1, false, false},
+    };
+    struct job_plan plan = night(5);
+    succeed(night(1));
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct job_record r = record();
+        job_text_set(r.schedule, sizeof r.schedule, rows[i].schedule);
+        r.attempt.invoked = night(rows[i].attempt_day).invoked;
+        r.forgotten = rows[i].forgotten;
+        assert_int_equal(plan_decide(&plan, &r, false, plan.invoked).missed, rows[i].missed);
+        plan_start(&plan, &r, 1, "host", plan.invoked);
+        assert_int_equal(r.due.us, rows[i].missed ? record().due.us : wall(local(5, 5, 14, 0)).us);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -391,6 +434,8 @@ int main(void)
         cmocka_unit_test_setup(requested_run_is_no_disagreement, reset),
         cmocka_unit_test_setup(record_fits_and_parses_with_any_texts, reset),
         cmocka_unit_test_setup(other_checkpoints_are_not_jobs, reset),
+        cmocka_unit_test_setup(only_a_long_schedule_is_compared_as_a_prefix, reset),
+        cmocka_unit_test_setup(outdated_due_time_is_replaced_without_a_warning, reset),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
