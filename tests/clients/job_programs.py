@@ -137,10 +137,10 @@ class Replica(sdk.Adapter):
 
 
 class Slot:
-    """A schedule with one time, `at`, within a test. That time is `seconds` from now or slightly later, and the next follows in hours."""
+    """A schedule with one time, `at`, within a test. That time is `seconds` from now or slightly further, and the next follows in hours."""
 
     def __init__(self, seconds):
-        times = itertools.count(int(time.time()) + seconds)
+        times = itertools.count(int(time.time()) + seconds, 1 if seconds > 0 else -1)
         self.at, self.interval = next((at, n) for at in times for n in range(7200, 80000, 2) if at % n == 0)
         self.schedule = f"@every {self.interval}s"
 

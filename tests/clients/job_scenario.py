@@ -17,9 +17,7 @@ with_asyncio = pytest.mark.parametrize("language", [*LANGUAGES, "asyncio"])
 
 def owed(agent, *jobs, seconds=-1):
     """Registers jobs whose time comes in this many seconds, and returns their slot."""
-    slot = Slot(seconds if seconds > 0 else seconds - 5)
-    if seconds <= 0:  # a slot can be half a minute late, and requests that a test holds until the run would time out
-        wait_for(lambda: time.time() >= slot.at, "the scheduled time", 60)
+    slot = Slot(seconds)
     for job in jobs or ["report"]:
         store_checkpoint(agent, job, slot.record())
     return slot

@@ -185,7 +185,7 @@ def test_the_only_replica_makes_up_for_a_time_at_which_it_was_down(bare_rig, sta
 @every_language
 def test_clocks_that_are_ahead_or_behind_do_not_repeat_a_run(bare_rig, start):
     replicas = [start("ahead", skew=4000), start("behind", skew=-4000)]
-    slot = Slot(-2)
+    slot = Slot(1)
     for job in "report", "ahead", "behind":
         store_checkpoint(bare_rig.agent, job, slot.record())
     for replica in replicas:  # a job of its own shows when a replica has reached the time
