@@ -43,9 +43,10 @@ def silence(writers):
 def reported_outage(writers):
     logs = Logs(writers)
     yield logs
-    logs.wait_for_each("store is available")
     writers.all_work_runs(2 * STARTUP_S)
-    assert "store is unavailable" in logs.all() and "work failed" in logs.all()
+    wait_for(lambda: all(("store is unavailable" in text) == ("store is available" in text) for text in map(logs.of, writers.running)),
+             "every agent that logged the outage to log its end", STARTUP_S)
+    assert "work failed" in logs.all()
 
 
 def test_the_work_resumes_and_never_overlaps(tmp_path, language):
@@ -57,8 +58,9 @@ def test_the_work_resumes_and_never_overlaps(tmp_path, language):
         sdk.execute(*writers.prefix, BUILD / "electctl", "elect", "step-down", "scheduler", cwd=tmp_path)
         assert writers.all_work_runs()["scheduler"].replica is not before.replica
 
-        with reported_outage(writers):
+        with reported_outage(writers) as logs:
             database.crash()
+            logs.wait_for_each("database may have lost commits")  # an agent's first reconnection can already succeed
 
         with silence(writers):
             for old in writers.running:
@@ -71,6 +73,7 @@ def test_the_work_resumes_and_never_overlaps(tmp_path, language):
                 database.shut_down()
                 logs.wait_for_each("request to agent failed")
                 database.start()
+                logs.wait_for_each("store is available")
             assert "resignation failed" not in logs.all()  # the work would have waited for its own lease to expire
 
         with silence(writers):
