@@ -38,4 +38,18 @@
       </plugin>
     </plugins>
   </build>
+  <profiles>
+    <!-- A copy of this directory in another project lacks the shared test vectors. -->
+    <profile>
+      <id>without-test-vectors</id>
+      <activation>
+        <file>
+          <missing>${basedir}/../testdata/job_decisions.json</missing>
+        </file>
+      </activation>
+      <properties>
+        <maven.test.skip>true</maven.test.skip>
+      </properties>
+    </profile>
+  </profiles>
 </project>
