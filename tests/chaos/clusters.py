@@ -35,8 +35,12 @@ INTERRUPTED = threading.Event()  # makes every scenario stop its servers, some o
 def poll(condition, what):
     """wait_for() for conditions that start a process or open connections."""
     def check():
-        if result := condition():
-            return result
+        try:
+            if result := condition():
+                return result
+        except redis.RedisError as error:
+            if not str(error).startswith("LOADING"):  # a replica rejects commands while it resynchronizes
+                raise
         assert not INTERRUPTED.wait(0.25), "interrupted"
 
     return wait_for(check, what, PATIENCE_S)
