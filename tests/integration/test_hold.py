@@ -38,7 +38,9 @@ def test_the_second_shell_leads_when_the_first_is_interrupted(pair):  # noqa: F8
             wait_for(lambda: here.metric("election_agent_leader_changes_total", reason="resigned") == 1, "a resignation, not an expiry")
             assert int(second.told[-1]["token"]) > int(first.told[0]["token"])
             wait_for(lambda: here.metric("election_agent_streams", type="hold") == (here is there), "the first stream to end")
-    wait_for(lambda: here.json("GET", "/election/demo")[0] == 404, "the end of both")
+    # The second lease may remain. If a Redis node still had the first one during the grant, a client with that name may be leading
+    # through a third-party agent, so the store lets the lease expire.
+    wait_for(lambda: there.metric("election_agent_streams", type="hold") == 0, "the second stream to end")
 
 
 def test_a_broken_stream_is_waited_for_and_may_go_on_elsewhere(pair):  # noqa: F811
