@@ -3,6 +3,7 @@
 EA_TEST_VARIANT names the build under test (release, asan, tsan, coverage). EA_TEST_PART=quick leaves out the tests marked `thorough`, and
 EA_TEST_PART=rest runs those, and the quick tests that the ASan build leaves out. EA_TEST_HANGS_S overrides the time limit of a test.
 """
+import ctypes
 import faulthandler
 import gc
 import json
@@ -10,6 +11,7 @@ import os
 import pathlib
 import signal
 import subprocess
+import sys
 
 import pytest
 
@@ -86,6 +88,20 @@ def no_fork():
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(subprocess.Popen, "__init__", checked)
         yield
+
+
+@pytest.fixture(scope="session", autouse=True)
+def no_deadlock_detection():
+    """Turns off Abseil's deadlock detector, which is active in Debian's grpcio but not in PyPI's.
+
+    On Debian 13, its allocations can set errno between gRPC's connect() and the check of its result. The call then fails with
+    UNAVAILABLE and "Invalid argument". Later versions of gRPC save errno: https://github.com/grpc/grpc/pull/35064
+    """
+    if extension := sys.modules.get("grpc._cython.cygrpc"):
+        library = ctypes.CDLL(extension.__file__)
+        for namespace in "debian3", "debian7":  # Debian 12 and 13
+            if set_mode := getattr(library, f"_ZN4absl7{namespace}29SetMutexDeadlockDetectionModeENS0_15OnDeadlockCycleE", None):
+                set_mode(0)  # absl::OnDeadlockCycle::kIgnore
 
 
 def is_release_only(path):

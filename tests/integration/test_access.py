@@ -340,7 +340,7 @@ def test_rate_limits(site, protocol, limit):
         """A rejection by limits.caller_rate is delayed, so the calls run side by side."""
         calls = [(key, site.client(protocol, "root").start(name, **fields)) for key in keys for name, fields in [request(key)]]
         results = [(key, outcome(call)) for key, call in calls]
-        assert {result for _, result in results} <= {"served", f"limits.{limit}"}
+        assert {result for _, result in results} <= {"served", f"limits.{limit}"}, {call.message for _, call in calls}
         rejected.update(key for key, result in results if result != "served")
         return rejected
 
