@@ -1,5 +1,6 @@
 """`election-agent exec`: the command's environment, processes and signals, and the life of its private agent."""
 import contextlib
+import functools
 import json
 import os
 import pathlib
@@ -59,12 +60,17 @@ def run(*arguments, env=None, **options):
     return result
 
 
+@functools.cache
+def opener(context):
+    """In Python 3.13, each new opener loads all of the system's CA certificates. Leases would expire during a series of requests."""
+    return urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
+
+
 def request(url, method="GET", body=None, token=None, context=None):
     headers = {"Authorization": f"Bearer {token}"} if token else {}
     data = json.dumps(body).encode() if body else None
-    opener = urllib.request.build_opener(urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=context))
     try:
-        with opener.open(urllib.request.Request(url, data, headers, method=method), timeout=15 * PATIENCE) as reply:
+        with opener(context).open(urllib.request.Request(url, data, headers, method=method), timeout=15 * PATIENCE) as reply:
             return reply.status, reply.read().decode()
     except urllib.error.HTTPError as error:
         with error:
