@@ -8,8 +8,14 @@
 #define POLL_MIN_MS   25
 #define POLL_MAX_MS   500
 
-/* When a command waits for a lease that is held. */
-enum wait_policy { WAIT_NEVER, WAIT_IF_PAUSED, WAIT_ALWAYS };
+/* The change of one job, within a command that may change several. */
+struct job_step {
+    const char *name;
+    bool waits; /* for a lease that is held */
+    json_t
+        *busy; /* If not NULL, a job whose lease is held is appended to this array, which is not an error. */
+    struct wall paused_until; /* The end of the pause that this command has set, or 0. */
+};
 
 /* Prints "NAME TEXT". In JSON, prints the job's kind and name, and `members`, which it releases. */
 static void print_result(const struct jobs_session *job, const char *text, json_t *members)
@@ -51,35 +57,53 @@ static enum err check_change(struct jobs_session *job, enum job_change change)
     }
 }
 
-static enum err apply(struct jobs_session *job, const struct jobs_order *order, enum job_change *change)
+/* Whether another command has ended the pause before `own_end`. */
+static bool is_shortened(const struct job_record *record, struct wall own_end, struct wall now)
 {
-    *change = job_apply(&job->record, order->action, order->pause_us, clock_wall(&clock_system));
+    /* A success removes the time from the record, which stores milliseconds. */
+    struct wall end = record->paused_until.us != 0 ? record->paused_until : now;
+    return end.us / 1000 < own_end.us / 1000;
+}
+
+/* A renewal of the command's own pause must not undo what another operator has done since. */
+static enum err apply(struct jobs_session *job, const struct jobs_order *order, const struct job_step *step,
+                      enum job_change *change)
+{
+    struct wall now = clock_wall(&clock_system);
+    *change = JOB_CHANGE_NOT_NEEDED;
+    if (step->paused_until.us != 0) {
+        if (is_shortened(&job->record, step->paused_until, now)) {
+            return jobs_session_fail(
+                job, EA_CANCELLED,
+                "its pause was ended or shortened while this command waited for other jobs");
+        }
+        if (job->record.paused_until.us > now.us + order->pause_us) {
+            return EA_OK;
+        }
+        jobs_session_note(job, "renewing its pause, which %s while the command waited for other jobs",
+                          job_is_paused(&job->record, now) ? "has partly elapsed" : "has ended");
+    }
+    *change = job_apply(&job->record, order->action, order->pause_us, now);
     return check_change(job, *change);
 }
 
 /* Tries the change without the lease first, so that a mistyped name or a rejected action creates nothing. */
 static enum err change_record(struct jobs_session *job, const struct jobs_order *order,
-                              enum wait_policy policy, enum job_change *change)
+                              const struct job_step *step, enum job_change *change)
 {
     enum err err = jobs_session_read(job);
-    bool waits = policy == WAIT_ALWAYS;
-    if (err == EA_OK && policy == WAIT_IF_PAUSED) {
-        waits = job_is_paused(&job->record, clock_wall(&clock_system));
-        jobs_session_note(job, "renewing its pause, which %s while the command waited for other jobs",
-                          waits ? "has partly elapsed" : "has ended");
-    }
     if (err == EA_OK) {
-        err = apply(job, order, change);
+        err = apply(job, order, step, change);
     }
     if (err != EA_OK || *change != JOB_CHANGE_WRITE) {
         return err;
     }
-    err = jobs_session_acquire(job, waits);
+    err = jobs_session_acquire(job, step->waits);
     if (err != EA_OK) {
         return err;
     }
     struct wall previous_end = job->record.paused_until;
-    err = apply(job, order, change);
+    err = apply(job, order, step, change);
     if (*change == JOB_CHANGE_WRITE) {
         err = jobs_session_write(job);
     }
@@ -203,28 +227,27 @@ static enum outcome follow_run(struct jobs_session *job)
 
 /* --- the commands --- */
 
-/* If `busy` is not NULL, a job whose lease is held is appended to that array, which is not an error. */
-static enum outcome change_job(const struct jobs_order *order, const char *name, enum wait_policy policy,
-                               json_t *busy)
+static enum outcome change_job(const struct jobs_order *order, struct job_step *step)
 {
     struct jobs_session job;
     enum job_change change = JOB_CHANGE_NOT_NEEDED;
-    jobs_session_open(&job, order->invocation, name, DIRECT_CHANGE, order->deadline);
-    enum err err = change_record(&job, order, policy, &change);
-    if (err == EA_HELD && busy != NULL) {
-        (void)json_array_append_new(busy, json_string(name));
+    jobs_session_open(&job, order->invocation, step->name, DIRECT_CHANGE, order->deadline);
+    enum err err = change_record(&job, order, step, &change);
+    if (err == EA_HELD && step->busy != NULL) {
+        (void)json_array_append_new(step->busy, json_string(step->name));
         err = EA_OK;
     } else if (err == EA_OK && order->action == JOB_ACTION_RUN) {
         return follow_run(&job);
     } else if (err == EA_OK) {
         print_change(&job, order->action, change);
+        step->paused_until = job.record.paused_until;
     }
     return jobs_session_close(&job, err);
 }
 
 enum outcome jobs_change(const struct jobs_order *order, const char *name)
 {
-    return change_job(order, name, order->action == JOB_ACTION_FORGET ? WAIT_NEVER : WAIT_ALWAYS, NULL);
+    return change_job(order, &(struct job_step){.name = name, .waits = order->action != JOB_ACTION_FORGET});
 }
 
 static enum outcome list_names(const struct invocation *invocation, json_t *names)
@@ -253,15 +276,17 @@ static enum outcome list_names(const struct invocation *invocation, json_t *name
  * The first pauses elapse while the command waits for other jobs, so this renews each that has lost more than a
  * tenth of its duration. A job that is running again is an error, because waiting for it could repeat forever.
  */
-static enum outcome renew_pauses(const struct jobs_order *order, json_t *paused_at, enum outcome worst)
+static enum outcome renew_pauses(const struct jobs_order *order, json_t *ends, enum outcome worst)
 {
-    int64_t oldest_us = clock_mono(&clock_system).us - order->pause_us / 10;
+    int64_t earliest_us = clock_wall(&clock_system).us + order->pause_us - order->pause_us / 10;
     const char *name;
-    json_t *at_us;
-    json_object_foreach(paused_at, name, at_us)
+    json_t *end_us;
+    json_object_foreach(ends, name, end_us)
     {
-        if (json_integer_value(at_us) < oldest_us) {
-            enum outcome outcome = change_job(order, name, WAIT_IF_PAUSED, NULL);
+        struct job_step step = {.name = name, .paused_until = {json_integer_value(end_us)}};
+        if (step.paused_until.us < earliest_us) {
+            step.waits = clock_wall(&clock_system).us < step.paused_until.us;
+            enum outcome outcome = change_job(order, &step);
             worst = outcome > worst ? outcome : worst;
         }
     }
@@ -270,26 +295,25 @@ static enum outcome renew_pauses(const struct jobs_order *order, json_t *paused_
 
 enum outcome jobs_change_all(const struct jobs_order *order)
 {
-    json_t *changed_at = json_object();
+    json_t *ends = json_object();
     json_t *names = json_array();
     enum outcome worst = list_names(order->invocation, names);
     size_t n_listed = json_array_size(names);
     /* Running jobs move to the end of the list, so that no idle job starts while the command waits for them. */
     for (size_t i = 0; i < json_array_size(names); i++) {
-        const char *name = json_string_value(json_array_get(names, i));
-        enum outcome outcome = i < n_listed ? change_job(order, name, WAIT_NEVER, names)
-                                            : change_job(order, name, WAIT_ALWAYS, NULL);
-        if (outcome == OUTCOME_SUCCESS) {
-            (void)json_object_set_new(changed_at, name, json_integer(clock_mono(&clock_system).us));
-        } else {
-            (void)json_object_del(changed_at, name); /* It may have been added when it was busy. */
+        struct job_step step = {.name = json_string_value(json_array_get(names, i)),
+                                .waits = i >= n_listed,
+                                .busy = i < n_listed ? names : NULL};
+        enum outcome outcome = change_job(order, &step);
+        if (step.paused_until.us != 0) {
+            (void)json_object_set_new(ends, step.name, json_integer(step.paused_until.us));
         }
         worst = outcome > worst ? outcome : worst;
     }
     if (order->action == JOB_ACTION_PAUSE) {
-        worst = renew_pauses(order, changed_at, worst);
+        worst = renew_pauses(order, ends, worst);
     }
-    json_decref(changed_at);
+    json_decref(ends);
     json_decref(names);
     return worst;
 }

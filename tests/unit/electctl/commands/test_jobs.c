@@ -1,4 +1,4 @@
-/* electctl jobs. The wall clock stays at T(10), and the monotonic clock moves only while the command sleeps. */
+/* electctl jobs. The wall clock starts at T(10). The clocks move only while the command sleeps. */
 #include "script.h"
 
 #include <poll.h>
@@ -36,7 +36,9 @@
 #define IS_PAUSED "j is paused until " T(11) "\n"
 
 static int64_t slept_us = 1000000;
-static int64_t sleep_ms; /* The length of every sleep, which keeps the scripts short. */
+static int64_t sleep_ms;      /* The length of every sleep, which keeps the scripts short. */
+static int64_t wall_step_min; /* The first sleep adds this to the wall clock. */
+static int64_t wall_offset_us;
 
 static struct mono fake_mono(void *arg)
 {
@@ -45,7 +47,7 @@ static struct mono fake_mono(void *arg)
 
 static struct wall fake_wall(void *arg)
 {
-    return (struct wall){INT64_C(1728036000000000)};
+    return (struct wall){INT64_C(1728036000000000) + wall_offset_us};
 }
 
 /* The linker substitutes these for clock_system and poll(). */
@@ -55,6 +57,7 @@ int fake_poll(struct pollfd *fds, nfds_t n, int ms)
 {
     assert_int_equal(n, 0);
     slept_us += sleep_ms * 1000;
+    wall_offset_us = wall_step_min * 60000000;
     return 0;
 }
 
@@ -276,30 +279,64 @@ static void all_jobs_are_changed_with_the_running_ones_last(void **state)
     check_rows(rows, ARRAY_LENGTH(rows), 2500);
 }
 
-#define PAUSE_ALL  "jobs pause --all --for 1h"
-#define WAIT_FOR_A TWO_JOBS, RECORD(SERVICE), HELD, REQUEST, RECORD(SERVICE), HELD
+#define PAUSE_ALL   "jobs pause --all --for 1h"
+#define WAIT_FOR_A  TWO_JOBS, RECORD(SERVICE), HELD, REQUEST, RECORD(SERVICE), HELD
+#define PAUSE_BOTH  WAIT_FOR_A, CHANGE(SERVICE)
+#define UNTIL(hour) SERVICE "," TEXT(paused_until, T(hour))
+#define IS_RESUMED  "*cannot pause job 'b': its pause was ended or shortened*"
+
+static void check_rows_with_wait(const struct script_row *rows, size_t n, int64_t minutes)
+{
+    for (size_t i = 0; i < n; i++) {
+        wall_step_min = minutes;
+        check_rows(&rows[i], 1, 600000);
+        wall_step_min = wall_offset_us = 0;
+    }
+}
 
 static void pauses_are_renewed_after_a_long_wait_for_another_job(void **state)
 {
-    static const struct script_row rows[] = {
+    static const struct script_row recent[] = {{PAUSE_ALL, {PAUSE_BOTH}, 0, "b is paused*\na is paused*"}};
+    static const struct script_row partly_elapsed[] = {
         {PAUSE_ALL,
-         {WAIT_FOR_A, CHANGE(SERVICE), RECORD(SERVICE PAUSED), HELD, CHANGE(SERVICE PAUSED)},
+         {PAUSE_BOTH, RECORD(UNTIL(11)), HELD, CHANGE(UNTIL(11))},
          0,
          "b is paused*\na is paused*\nb is paused*b: renewing its pause, which has partly elapsed*"},
-        {PAUSE_ALL,
-         {WAIT_FOR_A, CHANGE(SERVICE), REQUEST},
-         0,
-         "*\nb is paused*b: renewing its pause, which has ended*"},
-        {PAUSE_ALL,
-         {WAIT_FOR_A, CHANGE(SERVICE), RECORD(SERVICE), HELD},
-         1,
-         "*has ended*cannot pause job 'b': it is running*"},
         {PAUSE_ALL " --wait 1m",
-         {WAIT_FOR_A, HELD, REQUEST},
+         {WAIT_FOR_A, HELD, RECORD(UNTIL(11)), CHANGE(UNTIL(11))},
          1,
          "b is paused*\nb is paused*cannot pause job 'a'*"},
     };
-    check_rows(rows, ARRAY_LENGTH(rows), 600000);
+    static const struct script_row ended[] = {
+        {PAUSE_ALL, {PAUSE_BOTH, REQUEST}, 0, "*\nb is paused*b: renewing its pause, which has ended*"},
+        {PAUSE_ALL,
+         {PAUSE_BOTH, RECORD(UNTIL(11)), HELD},
+         1,
+         "*has ended*cannot pause job 'b': it is running*"},
+    };
+    check_rows_with_wait(recent, ARRAY_LENGTH(recent), 5);
+    check_rows_with_wait(partly_elapsed, ARRAY_LENGTH(partly_elapsed), 7);
+    check_rows_with_wait(ended, ARRAY_LENGTH(ended), 61);
+}
+
+static void a_renewal_does_not_undo_a_later_command(void **state)
+{
+    static const struct script_row partly_elapsed[] = {
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(UNTIL(15))}, 0, "*\nb is paused until " T(15) "*"},
+        {PAUSE_ALL,
+         {PAUSE_BOTH, RECORD(UNTIL(11)), ELECTED, RECORD(UNTIL(15)), RESIGN OK},
+         0,
+         "*\nb is paused until " T(15) "*"},
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(UNTIL(10))}, 1, IS_RESUMED},
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(UNTIL(11)), ELECTED, RECORD(UNTIL(10)), RESIGN OK}, 1, IS_RESUMED},
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(SERVICE)}, 1, IS_RESUMED}, /* It has succeeded since. */
+    };
+    static const struct script_row ended[] = {
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(UNTIL(10))}, 1, IS_RESUMED},
+        {PAUSE_ALL, {PAUSE_BOTH, RECORD(UNTIL(12)), CHANGE(UNTIL(12))}, 0, "*\nb is paused until *T12:01:*"},
+    };
+    check_rows_with_wait(partly_elapsed, ARRAY_LENGTH(partly_elapsed), 7);
+    check_rows_with_wait(ended, ARRAY_LENGTH(ended), 61);
 }
 
 static void shortening_a_pause_is_reported(void **state)
@@ -365,6 +402,7 @@ int main(void)
         cmocka_unit_test(the_default_limits_apply_only_to_an_idle_job_or_an_outage),
         cmocka_unit_test(all_jobs_are_changed_with_the_running_ones_last),
         cmocka_unit_test(pauses_are_renewed_after_a_long_wait_for_another_job),
+        cmocka_unit_test(a_renewal_does_not_undo_a_later_command),
         cmocka_unit_test(shortening_a_pause_is_reported),
         cmocka_unit_test(an_old_or_incomplete_record_has_a_state),
         cmocka_unit_test(campaigns_are_frequent_only_while_a_service_owes_a_run),
