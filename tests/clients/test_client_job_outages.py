@@ -84,16 +84,19 @@ def test_an_outage_of_the_shared_database_repeats_only_a_run_that_stops(bare_rig
 
 @thorough
 @every_language
-def test_a_run_that_continues_under_a_new_lease_is_not_reported_as_hung(bare_rig, start):
-    agent, slot = bare_rig.agent, owed(bare_rig.agent)
-    replica = start("a", term=SHORT_TERM).add("report", slot.schedule, "unaware").supervise()
+def test_a_run_that_continues_through_an_outage_and_under_a_new_lease_is_not_reported_as_hung(bare_rig, start):
+    agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent)
+    replica = start("a", proxy.url, term=SHORT_TERM).add("report", slot.schedule, "unaware").supervise()
     replica.expect("started")
     old = wait_for(lambda: lease(agent, "report"), "the lease")
-    revoke(agent, "report")
+    proxy.default = unavailable
+    wait_for(lambda: not lease(agent, "report"), "the lease to expire")
+    time.sleep(SHORT_TERM / 1000 + 0.5)
+    proxy.default = forward
     takes_back(agent, "report", old)
     time.sleep(SHORT_TERM / 1000 + 0.5)
     replica.send("open")
-    assert completions([replica]) == [slot.at] and "no other candidate can lead" not in replica.output
+    assert completions([replica]) == [slot.at] and "did not stop" not in replica.output
 
 
 @thorough

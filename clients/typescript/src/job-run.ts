@@ -72,7 +72,8 @@ export class Run {
   /** Keeps other processes from starting the job until the function has returned. */
   async #holdUntil(returned: AbortSignal): Promise<void> {
     const { lease, job } = this
-    const harmless = new AbortController() // the function has returned, or has a new lease
+    // A function that outlasts its lease is not hung, because the lease is taken back for it.
+    const harmless = new AbortController()
     onAbort(returned, () => harmless.abort())
     void reportEnd(job.config, lease, harmless.signal, { quiet: true })
     // Nothing needs attention while the first lease is valid.
@@ -82,8 +83,9 @@ export class Run {
     for (let timeoutStored = false; !returned.aborted;) {
       const began = startStopwatch()
       try {
-        const isHeld = job.session.isHeld() || (await job.session.reclaim())
-        if (isHeld && job.session.lease !== lease) harmless.abort()
+        const wasHeld = job.session.isHeld()
+        if (!wasHeld) harmless.abort()
+        const isHeld = wasHeld || (await job.session.reclaim())
         if (isHeld && lease.timedOut() && !timeoutStored) {
           // The watchdog may end the process before the function returns.
           const durationMs = Math.floor(this.#elapsed())
