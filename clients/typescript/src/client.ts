@@ -1,5 +1,3 @@
-import timers from 'node:timers/promises'
-
 import { Endpoint } from './endpoint.js'
 import { forbiddenStreams, NotLeaderError, UnavailableError } from './errors.js'
 import { callLocal } from './local.js'
@@ -16,14 +14,6 @@ interface Request {
   body?: object
   timeoutMs: number
   signal?: AbortSignal
-}
-
-/**
- * A server may have closed an idle connection while the event loop was blocked. The loop needs one
- * iteration to read that, and another to remove the connection, after the rest of the current one.
- */
-async function noticeClosedConnections(): Promise<void> {
-  for (let iteration = 0; iteration < 3; iteration++) await timers.setImmediate()
 }
 
 /** Sends the requests of one election, and fails over between endpoints. */
@@ -78,7 +68,6 @@ export class Client {
     if (this.#config.local) {
       return callLocal(this.#config, request.method, { ...request.body }, request.signal)
     }
-    if (this.#config.mayBlock) await noticeClosedConnections()
     const first = this.index
     const ended = new AbortController()
     try {
@@ -147,6 +136,8 @@ export class Client {
 
   async #attempt(endpoint: Endpoint, request: Request, fresh: boolean, signal: AbortSignal) {
     const { method, body } = request
+    // A repeated exclusive campaign could lose to its own first attempt, and hide that grant.
+    const exclusive = body && 'exclusive' in body && body.exclusive
     const send = async () => {
       let text = ''
       const status = await endpoint.send({
@@ -154,6 +145,7 @@ export class Client {
         headers: this.#headers('application/json'),
         payload: body && JSON.stringify(body),
         fresh,
+        repeatIfClosed: this.#config.mayBlock && !exclusive,
         signal,
         onData(chunk) {
           text += chunk

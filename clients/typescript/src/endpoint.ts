@@ -20,6 +20,11 @@ export interface Exchange {
   payload?: string
   /** Avoids idle connections, which may have died with the one that just failed. */
   fresh: boolean
+  /**
+   * Repeats the request on a new connection if an idle one fails without a response. A blocked
+   * event loop cannot notice that the server has closed it.
+   */
+  repeatIfClosed?: boolean
   signal: AbortSignal
   /** Receives the body in chunks. It may throw to end the exchange. */
   onData: (chunk: string, status: number) => void
@@ -51,7 +56,8 @@ export class Endpoint {
   }
 
   /** Resolves to the HTTP status once the response has ended. */
-  async send({ method, suffix = '', headers, payload = '', ...exchange }: Exchange) {
+  async send(exchange: Exchange): Promise<number> {
+    const { method, suffix = '', headers, payload = '' } = exchange
     const { url, config } = this
     const secure = url.protocol === 'https:'
     const path = url.pathname.replace(/\/+$/, '') + config.path + suffix
@@ -68,15 +74,20 @@ export class Endpoint {
     const pool = this.#acquire()
     const agent = pool.take(exchange.fresh)
     let status = 0
+    let mayRepeat = exchange.repeatIfClosed
     let request: http.ClientRequest | undefined
     let unsubscribe
     try {
       request = (secure ? https : http).request(url, { lookup: this.#lookup, ...options, agent })
+      request.on('response', () => (mayRepeat = false))
       const response = receive(request.end(payload), exchange.onData)
       unsubscribe = onAbort(exchange.signal, () => request?.destroy(new Error('canceled')))
       status = await response
       return status
     } catch (cause) {
+      if (mayRepeat && request?.reusedSocket && !exchange.signal.aborted) {
+        return await this.send({ ...exchange, fresh: true })
+      }
       const message = `${url.origin}: ${messageOf(cause)}${config.hint}`
       const untrusted = request?.socket instanceof TLSSocket && request.socket.authorizationError
       const rejected = message.includes('SSL alert number')

@@ -46,7 +46,7 @@ function obeyCommands(lease) {
 
 async function blockDuringRequest(lease) {
   const read = lease.readCheckpoint()
-  for (let iteration = 0; iteration < 3; iteration++) await yieldOnce() // until the library has started the request
+  await yieldOnce() // until the library has started the request
   obeyCommands(lease)
   await read
 }

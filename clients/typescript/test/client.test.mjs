@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict'
+import { once } from 'node:events'
+import http from 'node:http'
+
+import { Client } from '../dist/client.js'
+import { resolveOptions } from '../dist/options.js'
+import { test } from './support.mjs'
+
+const respond = (response) => response.end('{"leader":"a"}')
+const disconnect = (response) => response.destroy()
+const truncate = (response) => response.write('{', () => response.socket.end())
+
+/** Returns a function that calls a server. The server removes one step for each request. */
+async function connect(t, steps, mayBlock = true) {
+  const server = http.createServer((_request, response) => steps.shift()(response))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  const endpoints = `http://127.0.0.1:${server.address().port}`
+  const client = new Client({ ...resolveOptions('report', { endpoints }), mayBlock }, 'lease')
+  t.after(() => {
+    client.close()
+    server.close().closeAllConnections()
+  })
+  return (request) => client.call({ method: 'GET', timeoutMs: 600_000, ...request })
+}
+
+// While another job works in slices, each iteration lasts for a whole slice.
+test("a job's request starts without waiting for the event loop", async ({ t }) => {
+  const call = await connect(t, [respond])
+  const request = t.mock.method(http, 'request')
+  const reply = call()
+  const started = request.mock.callCount()
+  await reply
+  assert.equal(started, 1)
+})
+
+const campaign = (exclusive) => ({ method: 'POST', body: { exclusive } })
+
+for (const [title, repeats, { reused = true, fault = disconnect, mayBlock, request }] of [
+  ["a job's read", true, {}],
+  ['a campaign under a unique name', true, { request: campaign(false) }],
+  ['an exclusive campaign', false, { request: campaign(true) }],
+  ["an election's read", false, { mayBlock: false }],
+  ['the first request', false, { reused: false }],
+  ['a request with a partial response', false, { fault: truncate }],
+]) {
+  test(`if its connection closes, ${title} ${repeats ? 'is repeated once' : 'fails'}`, async ({
+    t,
+  }) => {
+    const steps = [...(reused ? [respond] : []), fault, disconnect, disconnect]
+    const call = await connect(t, steps, mayBlock)
+    if (reused) await call()
+    await assert.rejects(call(request), { name: 'UnavailableError' })
+    assert.equal(steps.length, repeats ? 1 : 2)
+  })
+}
