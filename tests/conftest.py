@@ -140,8 +140,13 @@ def pytest_collection_modifyitems(config, items):
         pathlib.Path(file).write_text(json.dumps({"deferred": collected - len(items), "files": files}))
 
 
-def pytest_collection_finish():
-    gc.freeze()  # otherwise every full garbage collection traverses thousands of collected tests
+@pytest.hookimpl(hookwrapper=True)
+def pytest_collection():
+    """Keeps the garbage collector from traversing thousands of collected tests, during their collection and afterward."""
+    gc.disable()
+    yield
+    gc.freeze()
+    gc.enable()
 
 
 def pytest_assertrepr_compare(op, left, right):

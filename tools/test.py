@@ -7,7 +7,7 @@
     tools/test.py --frameworks       only tests/frameworks and `mvn test`, which no other run includes; `make test-frameworks` prepares them
     tools/test.py --only release     all tests of one build (release, asan, tsan), the suites in clients/ (libraries), or lint
     tools/test.py --only coverage    the quick tests in a build that counts branches; `make coverage` reports them
-    tools/test.py -k PATTERN         only tests whose name contains PATTERN
+    tools/test.py -k PATTERN         only those in tests/ whose name contains PATTERN
     tools/test.py --repeat 20 -k X   run the selected tests 20 times, to find a flaky one
 
 Each build is tested in passes: C and ordinary Python tests in parallel, then the tests marked `timed`, one per core, then those
@@ -247,6 +247,8 @@ def main() -> int:
     parser.add_argument("-k", dest="pattern")
     parser.add_argument("--repeat", type=int, default=1, metavar="N")
     options = parser.parse_args()
+    if options.pattern and "libraries" in (options.only or []):
+        parser.error("-k does not apply to --only libraries; select tests with the library's own test command")
     wanted = options.only or (["lint", "release", "asan", "tsan"] if options.all or options.rest else ["lint", "release"])
     if not options.only and not options.pattern:
         wanted.append("libraries")
@@ -263,12 +265,12 @@ def main() -> int:
     report(f"EA_TEST_SEED={os.environ.setdefault('EA_TEST_SEED', str(random.randrange(1, 1 << 24)))}")
     if names and not has_module("xdist"):
         total += count_skip(names[0], "parallel execution", "pytest-xdist is not installed, so the Python tests run one at a time")
-    background = concurrent.futures.ThreadPoolExecutor(1)
+    background, library_runner = (concurrent.futures.ThreadPoolExecutor(1) for _ in range(2))
     try:
         built = {name: background.submit(build, name, IDLE if name != names[0] else []) for name in names}
         linted = background.submit(run_pass, "lint", functools.partial(lint, quick)) if "lint" in wanted else None
-        for _ in range(options.repeat if "libraries" in wanted else 0):
-            total += run_pass("libraries", *library_tests.SUITES)
+        # These run during the build, or while pytest collects its tests.
+        libraries = [library_runner.submit(run_pass, "libraries", *library_tests.SUITES) for _ in range(options.repeat) if "libraries" in wanted]
         for name in names:
             if not built[name].result():
                 total.failed += 1
@@ -288,9 +290,11 @@ def main() -> int:
             total += run_pass("long simulations", functools.partial(run_c_tests, "release", options.pattern, {"long"}))
             files = [f"tests/release/{name}.py" for name in ("roots", "bundle", "example_image")]
             total += run_pass("release archive", functools.partial(run_pytest, "release", options.pattern, "archive", *files))
+        total = sum((future.result() for future in libraries), total)
         if linted:
             total += linted.result()
     finally:
+        library_runner.shutdown(cancel_futures=True)
         background.shutdown(cancel_futures=True)
     notes = [f"{total.deferred} tests were left to `make test-all`, which also runs chaos tests, sanitizers and static analysis"]
     return summarize(total, *(notes if quick and total.deferred else []), f"in {time.monotonic() - began:.0f} s")

@@ -13,7 +13,7 @@ from job_scenario import (completions, every_language, has_checked, has_result, 
                           with_asyncio, with_members)
 from scenario import SHORT_TERM, TERM
 
-pytestmark = pytest.mark.timed
+timed = pytest.mark.timed
 thorough = pytest.mark.thorough
 TAKEOVER_DELAY_S = 5
 
@@ -48,6 +48,7 @@ def test_only_a_function_that_cannot_know_of_a_lost_lease_succeeds(bare_rig, sta
 
 
 @thorough
+@timed
 @every_language
 @pytest.mark.parametrize("pooled", [False, True], ids=["twice", "pgbouncer"])
 def test_an_outage_of_the_shared_database_repeats_only_a_run_that_stops(bare_rig, start, pooled):
@@ -83,6 +84,7 @@ def test_an_outage_of_the_shared_database_repeats_only_a_run_that_stops(bare_rig
 
 
 @thorough
+@timed
 @every_language
 def test_a_run_that_continues_through_an_outage_and_under_a_new_lease_is_not_reported_as_hung(bare_rig, start):
     agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent)
@@ -100,6 +102,7 @@ def test_a_run_that_continues_through_an_outage_and_under_a_new_lease_is_not_rep
 
 
 @thorough
+@timed
 @every_language
 def test_a_result_outlasts_an_outage_of_several_terms_unless_the_jobs_are_closed(bare_rig, start):
     agent, proxy, slot = bare_rig.agent, bare_rig.proxy, owed(bare_rig.agent, "report", "closed")
@@ -119,6 +122,7 @@ def test_a_result_outlasts_an_outage_of_several_terms_unless_the_jobs_are_closed
 
 
 @thorough
+@timed
 @every_language
 def test_a_takeover_waits_only_if_the_runner_may_have_shared_an_outage(bare_rig, start):
     agent, proxy = bare_rig.agent, bare_rig.proxy
@@ -161,6 +165,7 @@ def test_a_takeover_waits_only_if_the_runner_may_have_shared_an_outage(bare_rig,
 
 
 @thorough
+@timed
 @every_language
 def test_a_takeover_also_waits_if_only_another_job_has_noticed_the_outage(bare_rig, start):
     """A job that waits for max_runs sends no request, and its turn comes just when the outage ends."""
