@@ -53,7 +53,7 @@ func (table decisionTable) text(value json.RawMessage) string {
 
 func TestJobDecisions(t *testing.T) {
 	table := loadDecisions()
-	for title, text := range table.Cases {
+	for title, text := range nonEmpty(t, table.Cases) {
 		c := decisionCase{Schedule: "0 2 * * *", Host: "a", Attempts: 7}
 		if err := json.Unmarshal(text, &c); err != nil {
 			t.Fatal(err)

@@ -3,6 +3,7 @@ package election
 import (
 	"encoding/json"
 	"os"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -20,6 +21,15 @@ func fromJSON[T any](text []byte) T {
 	return must(value, err)
 }
 
+// nonEmpty returns a slice or map of vectors. Decoding leaves it empty if its JSON key is missing.
+func nonEmpty[T any](t *testing.T, rows T) T {
+	t.Helper()
+	if reflect.ValueOf(rows).Len() == 0 {
+		t.Fatal("no test vectors found")
+	}
+	return rows
+}
+
 type scheduleTable struct {
 	Times, Stored, Invalid []struct {
 		Schedule, Zone, Text, Error string
@@ -28,7 +38,7 @@ type scheduleTable struct {
 }
 
 func TestScheduledTimes(t *testing.T) {
-	for _, row := range fromJSON[scheduleTable](vectors("schedules.json")).Times {
+	for _, row := range nonEmpty(t, fromJSON[scheduleTable](vectors("schedules.json")).Times) {
 		at := row.At.Unix()
 		s := must(parseSchedule(row.Schedule, row.Zone, at))
 		if latest, next := time.Unix(s.latest(at), 0), time.Unix(s.next(at), 0); !latest.Equal(row.Latest) || !next.Equal(row.Next) {
@@ -38,7 +48,7 @@ func TestScheduledTimes(t *testing.T) {
 }
 
 func TestTheStoredTextOfASchedule(t *testing.T) {
-	for _, row := range fromJSON[scheduleTable](vectors("schedules.json")).Stored {
+	for _, row := range nonEmpty(t, fromJSON[scheduleTable](vectors("schedules.json")).Stored) {
 		if s := must(parseSchedule(row.Schedule, row.Zone, time.Now().Unix())); s.text != row.Text {
 			t.Errorf("got %q, want %q", s.text, row.Text)
 		}
@@ -46,7 +56,7 @@ func TestTheStoredTextOfASchedule(t *testing.T) {
 }
 
 func TestAnInvalidScheduleIsRejectedWithItsCause(t *testing.T) {
-	for _, row := range fromJSON[scheduleTable](vectors("schedules.json")).Invalid {
+	for _, row := range nonEmpty(t, fromJSON[scheduleTable](vectors("schedules.json")).Invalid) {
 		if _, err := parseSchedule(row.Schedule, row.Zone, time.Now().Unix()); err == nil || !strings.Contains(err.Error(), row.Error) {
 			t.Errorf("%q: got %v, want %q", row.Schedule, err, row.Error)
 		}
@@ -54,7 +64,7 @@ func TestAnInvalidScheduleIsRejectedWithItsCause(t *testing.T) {
 }
 
 func TestShardKeys(t *testing.T) {
-	for key, digest := range fromJSON[struct{ Keys map[string]string }](vectors("shard_keys.json")).Keys {
+	for key, digest := range nonEmpty(t, fromJSON[struct{ Keys map[string]string }](vectors("shard_keys.json")).Keys) {
 		for _, count := range []int{1, 7, 255} {
 			if got, want := ShardOf(key, count), must(strconv.ParseInt(digest, 16, 64))%int64(count); int64(got) != want {
 				t.Errorf("ShardOf(%q, %d) = %d, want %d", key, count, got, want)
@@ -79,7 +89,7 @@ type failingWorkTable struct {
 
 func TestFailingWork(t *testing.T) {
 	table := fromJSON[failingWorkTable](vectors("failing_work.json"))
-	for title, c := range table.Cases {
+	for title, c := range nonEmpty(t, table.Cases) {
 		var now time.Duration
 		clock := func() (time.Duration, time.Duration) { return now, now }
 		work := newWorkFailures(&Options{Term: time.Duration(table.Term) * time.Millisecond, Clock: clock}, c.Sharded)

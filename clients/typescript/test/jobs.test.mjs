@@ -26,7 +26,7 @@ async function addDue(jobs, options, work, { name = 'report', record, ...rest } 
 async function runOnce(options, work, jobsOptions, jobOptions) {
   const jobs = new Jobs({ ...options, ...jobsOptions, afterRun: () => jobs.close() })
   await addDue(jobs, options, work, jobOptions)
-  await jobs.run()
+  await jobs.run({ signal: AbortSignal.timeout(60_000) }) // a failure must not hang the process
   return recordOf(options)
 }
 
@@ -87,8 +87,8 @@ test('runs share one AsyncLocalStorage until the last one ends', async ({ t, opt
   assert.equal(disable.mock.callCount(), 1)
 })
 
-test('a second close ends run although a job never settles', async ({ options, logged }) => {
-  const [jobs, shutdown] = [new Jobs({ ...options, termMs: 1000 }), new AbortController()]
+test('a second close ends run although a job never settles', async ({ options, logged, own }) => {
+  const [jobs, shutdown] = [own(new Jobs({ ...options, termMs: 1000 })), new AbortController()]
   let lease
   await addDue(jobs, options, (held) => new Promise(() => (lease = held)), { timeoutMs: 1e9 })
   const running = jobs.run({ signal: shutdown.signal })
@@ -100,9 +100,9 @@ test('a second close ends run although a job never settles', async ({ options, l
   assert.equal(logged('close timed out').length, 1)
 })
 
-test('afterRun can await close', async ({ options, lines }) => {
+test('afterRun can await close', async ({ options, lines, own }) => {
   const afterRun = () => jobs.close({ timeoutMs: 60_000 }).then(() => lines.push('closed'))
-  const jobs = new Jobs({ ...options, termMs: 600_000, afterRun })
+  const jobs = own(new Jobs({ ...options, termMs: 600_000, afterRun }))
   await addDue(jobs, options, ({ signal }) => (signal.onabort = () => lines.push('released')))
   await jobs.run()
   assert.deepEqual(lines, ['closed', 'released'])
