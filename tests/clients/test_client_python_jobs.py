@@ -199,7 +199,9 @@ def test_a_blocked_event_loop_keeps_the_lease_of_a_job_but_not_of_an_election(ba
                 await asyncio.sleep(600)
             async def report(lease, at):
                 led = await leases.get()
-                time.sleep(13)
+                while led.is_valid():
+                    time.sleep(0.1)
+                time.sleep(2)
                 print("valid:", lease.is_valid(), led.is_valid())
                 await asyncio.sleep(0.1)
             async with AsyncElection("job", term=6) as election:

@@ -1,4 +1,5 @@
 """electctl simulate: real agents pass, also while they are killed; and agents that elect two do not."""
+import contextlib
 import http.server
 import itertools
 import json
@@ -53,6 +54,10 @@ class Careless(http.server.BaseHTTPRequestHandler):
     """Speaks as an agent does, and elects whoever asks."""
     protocol_version = "HTTP/1.1"
     tokens: "itertools.count[int]"
+
+    def handle(self):
+        with contextlib.suppress(ConnectionError):  # simulated crashes reset their connections
+            super().handle()
 
     def answer(self):
         body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
