@@ -136,16 +136,18 @@ export class Client {
 
   async #attempt(endpoint: Endpoint, request: Request, fresh: boolean, signal: AbortSignal) {
     const { method, body } = request
-    // A repeated exclusive campaign could lose to its own first attempt, and hide that grant.
-    const exclusive = body && 'exclusive' in body && body.exclusive
+    const { mayBlock } = this.#config
+    // An exclusive campaign must not be repeated, because it could lose to its own first attempt
+    // and hide that grant. It avoids the idle connections instead.
+    const exclusive = Boolean(body && 'exclusive' in body && body.exclusive)
     const send = async () => {
       let text = ''
       const status = await endpoint.send({
         method,
         headers: this.#headers('application/json'),
         payload: body && JSON.stringify(body),
-        fresh,
-        repeatIfClosed: this.#config.mayBlock && !exclusive,
+        fresh: fresh || (mayBlock && exclusive),
+        repeatIfClosed: mayBlock,
         signal,
         onData(chunk) {
           text += chunk

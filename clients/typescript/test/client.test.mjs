@@ -6,7 +6,7 @@ import { Client } from '../dist/client.js'
 import { resolveOptions } from '../dist/options.js'
 import { test } from './support.mjs'
 
-const respond = (response) => response.end('{"leader":"a"}')
+const respond = (response) => response.end('{"elected":false,"leader":"a"}')
 const disconnect = (response) => response.destroy()
 const truncate = (response) => response.write('{', () => response.socket.end())
 
@@ -34,6 +34,24 @@ test("a job's request starts without waiting for the event loop", async ({ t }) 
 })
 
 const campaign = (exclusive) => ({ method: 'POST', body: { exclusive } })
+
+for (const [title, exclusive, mayBlock, connections] of [
+  ["a job's exclusive campaign opens a connection", true, true, 2],
+  ["a job's other campaigns reuse a connection", false, true, 1],
+  ["an election's exclusive campaign reuses a connection", true, false, 1],
+]) {
+  test(title, async ({ t }) => {
+    const sockets = new Set()
+    const step = (response) => {
+      sockets.add(response.socket)
+      respond(response)
+    }
+    const call = await connect(t, [step, step], mayBlock)
+    await call()
+    await call(campaign(exclusive))
+    assert.equal(sockets.size, connections)
+  })
+}
 
 for (const [title, repeats, { reused = true, fault = disconnect, mayBlock, request }] of [
   ["a job's read", true, {}],
