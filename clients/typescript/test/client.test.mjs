@@ -18,7 +18,8 @@ async function connect(t, steps, mayBlock = true) {
   const client = new Client({ ...resolveOptions('report', { endpoints }), mayBlock }, 'lease')
   t.after(() => {
     client.close()
-    server.close().closeAllConnections()
+    server.close()
+    server.closeAllConnections()
   })
   return (request) => client.call({ method: 'GET', timeoutMs: 600_000, ...request })
 }
