@@ -12,8 +12,8 @@
 struct job_step {
     const char *name;
     bool waits; /* for a lease that is held */
-    json_t
-        *busy; /* If not NULL, a job whose lease is held is appended to this array, which is not an error. */
+    /* If not NULL, a job whose lease is held is appended to this array, which is not an error. */
+    json_t *busy;
     struct wall paused_until; /* The end of the pause that this command has set, or 0. */
 };
 
