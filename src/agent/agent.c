@@ -527,6 +527,17 @@ static void trim_heap(struct loop *loop, struct loop_timer *timer)
     loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), TRIM_INTERVAL_MS));
 }
 
+static void check_overload(struct loop *loop, struct loop_timer *timer)
+{
+    struct agent *agent = CONTAINER_OF(timer, struct agent, overload_timer);
+    uint64_t totals[METRICS_OVERLOADS];
+    for (enum metrics_overload resource = 0; resource < METRICS_OVERLOADS; resource++) {
+        totals[resource] = api_overload_total(agent->api, resource);
+    }
+    overload_log_update(&agent->overload_log, totals, loop_now(loop));
+    loop_timer_start(loop, timer, mono_add_ms(loop_now(loop), OVERLOAD_LOG_INTERVAL_MS));
+}
+
 void agent_run(struct agent *agent)
 {
     struct store_status status;
@@ -537,6 +548,8 @@ void agent_run(struct agent *agent)
     }
     agent->trim.fire = trim_heap;
     trim_heap(agent->workers[0].loop, &agent->trim);
+    agent->overload_timer.fire = check_overload;
+    check_overload(agent->workers[0].loop, &agent->overload_timer);
     agent_watch_auth(agent);
     agent_start_watchdog(agent);
     agent_accept_when_ready(agent);
@@ -545,6 +558,7 @@ void agent_run(struct agent *agent)
     }
     loop_run(agent->workers[0].loop);
     loop_timer_stop(agent->workers[0].loop, &agent->trim);
+    loop_timer_stop(agent->workers[0].loop, &agent->overload_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->auth_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->watchdog_timer);
     loop_timer_stop(agent->workers[0].loop, &agent->ready_timer);

@@ -11,6 +11,7 @@
 #include <uv.h>
 
 #include "agent/agent.h"
+#include "agent/overload_log.h"
 #include "agent/store_log.h"
 #include "api/api.h"
 #include "auth/auth.h"
@@ -76,6 +77,8 @@ struct agent {
     uint64_t server_id; /* Random. Distinguishes agents whose embedded stores are copies of one directory. */
     struct store *store;
     struct store_log store_log;
+    struct overload_log overload_log;
+    struct loop_timer overload_timer;
     bool draining; /* Only worker 0 accesses this field. */
     bool is_monitor;
     struct kube *kube; /* NULL if Kubernetes is not enabled. */

@@ -14,7 +14,7 @@ version_h = vcs_tag(
 agent_deps = [api_dep, jobs_dep, auth_dep, store_dep, kube_dep, http_dep, net_dep, config_dep, metrics_dep, core_dep, base_dep]
 agent_lib = static_library(
   'agent',
-  [files('agent.c', 'exec.c', 'exit_watch.c', 'preset.c', 'supervisor.c', 'tokens_file.c', 'inventory.c', 'kube.c', 'probe.c', 'program.c', 'required.c', 'tls.c', 'signals.c', 'store_log.c', 'systemd.c', 'worker.c'), version_h],
+  [files('agent.c', 'exec.c', 'exit_watch.c', 'preset.c', 'supervisor.c', 'tokens_file.c', 'inventory.c', 'kube.c', 'overload_log.c', 'probe.c', 'program.c', 'required.c', 'tls.c', 'signals.c', 'store_log.c', 'systemd.c', 'worker.c'), version_h],
   include_directories: src_inc,
   dependencies: agent_deps,
 )

@@ -6,6 +6,8 @@
 #include "api/access/connection_limit.h"
 #include "api/access/quota.h"
 #include "api/call/closing.h"
+#include "api/call/known_leaders.h"
+#include "api/call/overload.h"
 #include "api/call/worker.h"
 #include "api/codec/json_decode.h"
 #include "api/methods.h"
@@ -56,6 +58,11 @@ bool api_store_ready(const struct api *api)
 {
     char reason[API_REASON_BYTES];
     return readiness_check_store(api, reason) == EA_OK;
+}
+
+uint64_t api_overload_total(const struct api *api, enum metrics_overload resource)
+{
+    return overload_total(api, resource);
 }
 
 bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection)
@@ -154,6 +161,7 @@ static void worker_init(struct api *api, unsigned index)
     if (worker->auth != NULL) {
         auth_retain(worker->auth);
     }
+    admission_init(&worker->admission);
     list_init(&worker->calls);
     list_init(&worker->waiting);
     list_init(&worker->holds);
@@ -180,6 +188,9 @@ struct api *api_new(const struct api_options *options)
     atomic_init(&api->draining, false);
     atomic_init(&api->rate, options->rate);
     api->quotas = quotas_new();
+    struct rng rng;
+    rng_seed_system(&rng);
+    api->known_leaders = known_leaders_new(rng_next(&rng));
     api->rest = rest_new(api_methods, api_pages, false, options->metrics_page);
     api->admin = rest_new(api_methods, api_pages, true, true);
     for (unsigned i = 0; i < options->n_workers; i++) {
@@ -232,7 +243,9 @@ void api_free(struct api *api)
     for (unsigned i = 0; i < api->options.n_workers; i++) {
         grpc_server_free(api->workers[i].grpc);
         auth_release(api->workers[i].auth);
+        admission_fini(&api->workers[i].admission);
     }
+    known_leaders_free(api->known_leaders);
     quotas_free(api->quotas);
     rest_free(api->rest);
     rest_free(api->admin);

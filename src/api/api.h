@@ -102,6 +102,9 @@ void api_set_limits(struct api *api, const struct api_limits *limits);
 bool api_accept_connection(struct api_worker *worker, uint64_t address_key, struct http_caller *connection);
 void api_release_connection(void *user, const struct http_caller *connection);
 
+/* Returns the requests and handshakes that have failed so far for lack of a resource. Thread-safe. */
+uint64_t api_overload_total(const struct api *api, enum metrics_overload resource);
+
 /* Sets limits.rate after a reload. 0 means no limit. Thread-safe. */
 void api_set_rate(struct api *api, uint64_t rate);
 

@@ -138,7 +138,7 @@ struct exchange {
     /* The connection's client. Valid only in on_head and on_request. */
     struct http_caller *conn_caller;
     /* The connection's stream, or NULL once the connection has dropped the exchange. */
-    const struct stream *stream;
+    struct stream *stream;
 
     /* --- set by the handler, in on_head or on_request --- */
     void *user;

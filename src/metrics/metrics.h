@@ -131,6 +131,9 @@ enum metrics_limit {
 
 extern const char *const metrics_limit_names[METRICS_LIMITS];
 
+/* The resources whose lack makes an overloaded agent fail requests or TLS handshakes. */
+enum metrics_overload { METRICS_OVERLOAD_STORE, METRICS_OVERLOAD_CPU, METRICS_OVERLOAD_TLS, METRICS_OVERLOADS };
+
 /* The state of an election in metric.required_elections. */
 struct metrics_required {
     struct str kind;
@@ -143,6 +146,7 @@ struct metrics_required {
 struct metrics_gauges {
     uint64_t connections[2][2];             /* Indexed by [is HTTP/2][uses TLS]. */
     uint64_t limited[METRICS_LIMITS];       /* Rejections by each limit. */
+    uint64_t overloaded[METRICS_OVERLOADS]; /* Failures for lack of each resource. */
     uint64_t numbers[METRICS_FAMILY_COUNT]; /* The values of the NUMBER rows in metrics.def. */
     /* Calls row() with each kind and its number of elections. */
     void (*elections)(void *arg, void (*row)(void *row_arg, struct str kind, uint64_t n), void *row_arg);

@@ -598,6 +598,16 @@ static void samples_limited(struct scrape *scrape)
     }
 }
 
+static void samples_overloaded(struct scrape *scrape)
+{
+    static const char *const names[METRICS_OVERLOADS] = {"store", "cpu", "tls"};
+    for (int resource = 0; scrape->gauges != NULL && resource < METRICS_OVERLOADS; resource++) {
+        begin_sample(scrape, METRICS_ID_overloaded, "");
+        add_label(scrape, "resource", str_of(names[resource]));
+        end_sample(scrape, scrape->gauges->overloaded[resource]);
+    }
+}
+
 static bool same_series(const struct worker_series *a, const struct worker_series *b)
 {
     return a->success == b->success && strcmp(a->operation, b->operation) == 0 &&

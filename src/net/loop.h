@@ -90,6 +90,12 @@ unsigned loop_index(const struct loop *loop);
 struct rng *loop_rng(struct loop *loop);
 uv_loop_t *loop_uv(struct loop *loop);
 
+/*
+ * Returns how many clients have given up while their TLS handshakes waited behind others. Any thread can call
+ * this.
+ */
+uint64_t loop_abandoned_handshakes(const struct loop *loop);
+
 /* --- timers --- */
 
 /*

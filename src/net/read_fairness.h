@@ -1,19 +1,27 @@
 /*
- * Keeps busy connections from delaying the other connections. A connection is busy if its client sends faster
- * than the agent reads.
+ * Decides which client connections a loop iteration reads, and how much. Input that is not read stays in the
+ * kernel, so an agent that is short of CPU time keeps its iterations short and its memory bounded.
  *
- * Each loop iteration reads from only one busy connection, chosen round-robin. The other connections
- * therefore wait for at most one large read. While the other connections have traffic, the read size for busy
- * connections is adjusted to keep iterations short.
+ * Connections fall into four classes by two properties:
  *
- * Each loop embeds one struct read_fairness, used only on its thread.
+ *   priority  The connection is new, or has recently carried a request for an existing lease.
+ *   busy      Its client sends faster than the agent reads.
+ *
+ * Each class has a budget per iteration, and a queue in which the connections wait that exceed it. Every class
+ * gets at least one read per iteration. A busy class gets only that read, and a small one while other
+ * connections have traffic, until its input has waited for LOOP_STALL_MS.
+ *
+ * Each loop embeds one struct read_fairness, and each socket one struct reader. Both are used only on the
+ * loop's thread. This module performs no I/O.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
+#include <stdint.h>
 
 #include "base/clock.h"
+#include "base/list.h"
 
 /*
  * The number of bytes to read from a client connection at once, enough for a few dozen requests. The read
@@ -21,30 +29,61 @@
  */
 #define READ_FAIRNESS_MAX_BYTES ((size_t)4 * 1024)
 
-struct read_fairness {
-    unsigned n_busy;        /* The number of readable busy connections so far in this iteration. */
-    unsigned n_busy_before; /* The number of readable busy connections in the previous iteration. */
-    /*
-     * The index of the busy connection to read in this iteration. Busy connections are numbered from 0 in the
-     * order in which libuv reports them as readable.
-     */
-    unsigned next;
-    bool has_read_busy;     /* A busy connection was read in this iteration. */
-    size_t busy_read_bytes; /* The current size limit for one read from a busy connection. */
-    struct mono iteration_start;
-    struct mono last_normal_read; /* When a connection that is not busy was last read. */
+/* In the order in which their queues are served. */
+enum read_class { READ_PRIORITY, READ_PRIORITY_BUSY, READ_ORDINARY, READ_ORDINARY_BUSY, READ_CLASSES };
+
+struct reader {
+    struct list link;          /* Link in read_fairness.queues while the connection waits. */
+    struct mono waiting_since; /* When the next input was known to have arrived, or MONO_NEVER. */
+    uint32_t backlog_bytes;    /* The unread input that had arrived by then, or 0 if that is unknown. */
+    uint16_t delay_ms;         /* How long the input of the last read had waited, at least. */
+    uint8_t busy_reads;        /* The connection is busy for this many more reads. */
+    uint8_t priority_reads;    /* The connection has priority for this many more reads. */
 };
 
-void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now);
+struct read_fairness {
+    struct list queues[READ_CLASSES];
+    size_t budget;          /* The cost of the reads that keeps an iteration within its target duration. */
+    size_t busy_read_bytes; /* The current size limit for one read from a busy connection. */
+    struct mono last_normal_read; /* When a connection that is not busy was last read. */
 
-/*
- * Adjusts the read size for busy connections, based on how long the iteration took. Call it at the end of an
- * iteration that read a busy connection.
- */
+    /* The remaining fields describe the current iteration. */
+    struct mono now;
+    bool was_stalled;      /* loop_was_stalled() */
+    unsigned classes_read; /* One bit for each enum read_class. */
+    size_t priority_bytes;
+    size_t priority_cost;
+    size_t ordinary_cost;
+};
+
+void read_fairness_init(struct read_fairness *fairness);
+void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono now, bool was_stalled);
+
+/* Adjusts the budget and the read size to the duration of an iteration. Call it if `classes_read` is not 0. */
 void read_fairness_end_iteration(struct read_fairness *fairness, struct mono now);
 
+/* Returns true if a connection that has input may be read now. If not, pass it to read_fairness_enqueue(). */
+bool read_fairness_may_read(const struct read_fairness *fairness, const struct reader *reader);
+void read_fairness_enqueue(struct read_fairness *fairness, struct reader *reader);
+
+/* Removes and returns the next waiting connection to read, or returns NULL if this iteration reads no more. */
+struct reader *read_fairness_dequeue(struct read_fairness *fairness);
+bool read_fairness_has_waiting(const struct read_fairness *fairness);
+
+/* Returns the maximum number of bytes for the connection's next read. */
+size_t read_fairness_limit(const struct read_fairness *fairness, const struct reader *reader);
+
 /*
- * Call this once for each busy connection that is readable. Returns true if the caller should read that
- * connection now. At most one call per iteration returns true.
+ * Accounts for a read of `n` bytes that was limited to `limit`. Returns true if more input may be waiting, and
+ * its amount is unknown. The caller then passes that amount to read_fairness_set_backlog().
  */
-bool read_fairness_may_read(struct read_fairness *fairness);
+bool read_fairness_count(struct read_fairness *fairness, struct reader *reader, size_t n, size_t limit);
+void read_fairness_set_backlog(const struct read_fairness *fairness, struct reader *reader, uint32_t bytes);
+
+void reader_init(struct reader *reader);
+void reader_prioritize(struct reader *reader);
+
+static inline bool reader_is_waiting(const struct reader *reader)
+{
+    return !list_is_empty(&reader->link);
+}

@@ -13,6 +13,7 @@
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdio.h>
+#include <sys/ioctl.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -32,12 +33,6 @@
 /* The maximum number of buffers in one write call. */
 #define CHUNKS_PER_WRITE 16U
 
-/*
- * The number of consecutive short reads after which a connection no longer counts as busy. A connection
- * becomes busy when a read fills the buffer, and its reads are then throttled (read_fairness.h).
- */
-#define BUSY_COOLDOWN_READS 8
-
 /* The maximum number of reads that collect the remaining input after a socket error. */
 #define READS_AFTER_ERROR_MAX 16
 
@@ -47,6 +42,7 @@ struct socket_stream {
     struct output out;
     struct loop_task task;   /* Writes output in LOOP_STAGE_STREAM, and closes the socket. */
     struct loop_timer timer; /* Limits the time spent in FLUSHING and LINGERING. */
+    struct reader reader;
     struct sm sm;
     int fd;
     uint8_t reason; /* The enum err to pass to on_closed. */
@@ -59,13 +55,8 @@ struct socket_stream {
     bool close_deferred; /* `task` was queued by defer_close(). */
     bool send_reset;     /* Close with RST instead of FIN. */
     bool poll_closed;    /* libuv's close callback has run. */
-    bool
-        throttles_reads; /* True for client connections, whose reads are throttled as read_fairness.h describes. */
-    /*
-     * The connection is busy while this is nonzero. A read that fills the buffer sets it to
-     * BUSY_COOLDOWN_READS. Every other read decrements it.
-     */
-    uint8_t busy_cooldown;
+    bool is_fair;        /* True for client connections, which are read as read_fairness.h describes. */
+    bool has_more;       /* The last read filled its buffer. */
 };
 
 static struct socket_stream *socket_of(const struct stream *stream)
@@ -137,6 +128,7 @@ static void enter_dead(struct socket_stream *sock, enum err reason, bool reset)
         sock->send_reset = reset;
         output_clear(&sock->out, sock->stream.loop);
         loop_timer_stop(sock->stream.loop, &sock->timer);
+        list_remove(&sock->reader.link);
         defer_close(sock);
     }
 }
@@ -158,16 +150,23 @@ static void close_socket(struct socket_stream *sock)
 
 static void on_poll(uv_poll_t *handle, int status, int events);
 
+static bool wants_input(const struct socket_stream *sock)
+{
+    bool reads = state(sock) == STREAM_OPEN
+                     ? !sock->paused
+                     : state(sock) == STREAM_FLUSHING || state(sock) == STREAM_LINGERING;
+
+    return reads && !sock->peer_ended;
+}
+
 /*
  * Updates the events that libuv polls for. Skips the update if nothing changed, because each one costs two
  * system calls.
  */
 static void update_poll(struct socket_stream *sock)
 {
-    bool reads = state(sock) == STREAM_OPEN
-                     ? !sock->paused
-                     : state(sock) == STREAM_FLUSHING || state(sock) == STREAM_LINGERING;
-    int events = (reads && !sock->peer_ended ? UV_READABLE : 0) | (sock->blocked ? UV_WRITABLE : 0);
+    bool reads = wants_input(sock) && !reader_is_waiting(&sock->reader);
+    int events = (reads ? UV_READABLE : 0) | (sock->blocked ? UV_WRITABLE : 0);
 
     if (state(sock) == STREAM_DEAD || events == sock->events) {
         return;
@@ -351,43 +350,28 @@ static void handle_eof(struct socket_stream *sock)
     }
 }
 
-/* Returns the maximum number of bytes for the next read. */
-static size_t read_limit(const struct socket_stream *sock)
+static void count_read(struct socket_stream *sock, size_t n, size_t limit)
 {
     struct read_fairness *fairness = loop_read_fairness(sock->stream.loop);
+    int unread = 0;
 
-    if (!sock->throttles_reads) {
-        return LOOP_READ_BYTES;
+    if (read_fairness_count(fairness, &sock->reader, n, limit) && ioctl(sock->fd, FIONREAD, &unread) == 0) {
+        read_fairness_set_backlog(fairness, &sock->reader, (uint32_t)unread);
     }
-    /*
-     * Throttle a busy connection even if loop_was_stalled() is true. Full-size reads from all busy
-     * connections would take long enough to stall the loop again.
-     */
-    if (sock->busy_cooldown > 0) {
-        return fairness->busy_read_bytes;
-    }
-    if (loop_was_stalled(sock->stream.loop)) {
-        /*
-         * While the loop was not polling, a client may have sent a request and then its cancellation. Use a
-         * large read to receive both together, so that the agent knows that the request is already canceled.
-         */
-        return LOOP_READ_BYTES;
-    }
-    fairness->last_normal_read = loop_now(sock->stream.loop);
-    return READ_FAIRNESS_MAX_BYTES;
 }
 
 /* Calls recv() once. Returns false if no data was read. */
 static bool read_some(struct socket_stream *sock)
 {
-    uint8_t *buffer = loop_read_buffer(sock->stream.loop);
-    size_t limit = read_limit(sock);
+    struct loop *loop = sock->stream.loop;
+    uint8_t *buffer = loop_read_buffer(loop);
+    size_t limit =
+        sock->is_fair ? read_fairness_limit(loop_read_fairness(loop), &sock->reader) : LOOP_READ_BYTES;
     ssize_t n = recv(sock->fd, buffer, limit, 0);
 
-    if (n == (ssize_t)limit) {
-        sock->busy_cooldown = BUSY_COOLDOWN_READS;
-    } else if (sock->busy_cooldown > 0) {
-        sock->busy_cooldown--;
+    sock->has_more = n == (ssize_t)limit;
+    if (sock->is_fair) {
+        count_read(sock, n > 0 ? (size_t)n : 0, limit);
     }
     if (n > 0) {
         if (state(sock) == STREAM_OPEN) {
@@ -429,14 +413,33 @@ static void on_socket_error(struct socket_stream *sock)
     }
 }
 
-/*
- * Returns true if the socket should be read in this iteration. Busy connections take turns (read_fairness.h).
- * Skipping a read loses no input, because libuv reports the socket as readable again in the next iteration.
- */
-static bool may_read_now(const struct socket_stream *sock)
+/* Reads the sockets that have waited, as far as this iteration's budget allows. */
+static void read_waiting(struct loop *loop, struct loop_task *task)
 {
-    return !sock->throttles_reads || sock->busy_cooldown == 0 ||
-           read_fairness_may_read(loop_read_fairness(sock->stream.loop));
+    struct read_fairness *fairness = loop_read_fairness(loop);
+    struct reader *reader;
+
+    while ((reader = read_fairness_dequeue(fairness)) != NULL) {
+        struct socket_stream *sock = CONTAINER_OF(reader, struct socket_stream, reader);
+
+        if (wants_input(sock) && read_some(sock) && wants_input(sock) && reader->backlog_bytes > 0) {
+            read_fairness_enqueue(fairness, reader);
+        }
+        update_poll(sock);
+    }
+    if (read_fairness_has_waiting(fairness)) {
+        loop_at_start(loop, task);
+    }
+}
+
+static void wait_to_read(struct socket_stream *sock)
+{
+    struct loop *loop = sock->stream.loop;
+    struct loop_task *task = loop_read_task(loop);
+
+    read_fairness_enqueue(loop_read_fairness(loop), &sock->reader);
+    task->run = read_waiting;
+    loop_at_start(loop, task);
 }
 
 static void on_poll(uv_poll_t *handle, int status, int events)
@@ -458,15 +461,17 @@ static void on_poll(uv_poll_t *handle, int status, int events)
         loop_at_end(sock->stream.loop, LOOP_STAGE_STREAM, &sock->task);
     }
     if (events & UV_READABLE) {
-        if (sock->peer_ended || (state(sock) == STREAM_OPEN && sock->paused)) {
+        if (!wants_input(sock) || reader_is_waiting(&sock->reader)) {
             /*
-             * The stream is paused or its input has ended, so stop polling for input. socket_pause() does not
-             * stop polling, because most pauses end before any input arrives. Those pauses then cost no
-             * system calls.
+             * Stop polling for input only now. Most pauses end before any input arrives, and most waits end
+             * in the same iteration, so that they cost no system calls.
              */
             update_poll(sock);
-        } else if (may_read_now(sock)) {
+        } else if (!sock->is_fair ||
+                   read_fairness_may_read(loop_read_fairness(sock->stream.loop), &sock->reader)) {
             (void)read_some(sock);
+        } else {
+            wait_to_read(sock);
         }
     }
 }
@@ -486,7 +491,11 @@ static void socket_start(struct stream *stream)
 
 static void socket_pause(struct stream *stream)
 {
-    socket_of(stream)->paused = true;
+    struct socket_stream *sock = socket_of(stream);
+
+    sock->paused = true;
+    /* The time for which input waits during a pause is not a sign of overload. */
+    read_fairness_set_backlog(loop_read_fairness(stream->loop), &sock->reader, 0);
 }
 
 static void socket_resume(struct stream *stream)
@@ -528,7 +537,7 @@ static void socket_abort(struct stream *stream)
 
 void socket_stream_enable_fairness(struct stream *stream)
 {
-    socket_of(stream)->throttles_reads = true;
+    socket_of(stream)->is_fair = true;
 }
 
 void socket_stream_discard(struct stream *stream)
@@ -552,7 +561,17 @@ static bool socket_has_ended(const struct stream *stream)
 
 static bool socket_has_more(const struct stream *stream)
 {
-    return socket_of(stream)->busy_cooldown == BUSY_COOLDOWN_READS;
+    return socket_of(stream)->has_more;
+}
+
+static int64_t socket_input_delay_ms(const struct stream *stream)
+{
+    return socket_of(stream)->reader.delay_ms;
+}
+
+static void socket_prioritize(struct stream *stream)
+{
+    reader_prioritize(&socket_of(stream)->reader);
 }
 
 static size_t socket_peer(const struct stream *stream, char *out, size_t cap)
@@ -592,6 +611,8 @@ static const struct stream_ops socket_ops = {
     .abort = socket_abort,
     .has_ended = socket_has_ended,
     .has_more = socket_has_more,
+    .input_delay_ms = socket_input_delay_ms,
+    .prioritize = socket_prioritize,
     .set_ack_timeout = socket_set_ack_timeout,
     .peer = socket_peer,
     .alpn = NULL,
@@ -599,7 +620,7 @@ static const struct stream_ops socket_ops = {
     .tls = false,
 };
 
-_Static_assert(sizeof(struct socket_stream) <= 320, "an idle connection costs little");
+_Static_assert(sizeof(struct socket_stream) <= 352, "an idle connection costs little");
 
 enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struct error *error)
 {
@@ -616,6 +637,7 @@ enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struc
         return error_set_errno(error, EA_IO, -rc, "cannot poll connection");
     }
     sock->poll.data = sock;
+    reader_init(&sock->reader);
     sock->task.run = run_task;
     sock->timer.fire = on_close_timeout;
     sm_init(&sock->sm, stream_states, STREAM_STATES, STREAM_NEW);

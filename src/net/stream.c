@@ -87,6 +87,23 @@ bool stream_has_more(const struct stream *stream)
     return stream->ops->has_more != NULL && stream->ops->has_more(stream);
 }
 
+int64_t stream_input_delay_ms(const struct stream *stream)
+{
+    return stream->ops->input_delay_ms != NULL ? stream->ops->input_delay_ms(stream) : 0;
+}
+
+bool stream_input_is_stale(const struct stream *stream)
+{
+    return loop_was_stalled(stream->loop) || stream_input_delay_ms(stream) >= LOOP_STALL_MS;
+}
+
+void stream_prioritize(struct stream *stream)
+{
+    if (stream->ops->prioritize != NULL) {
+        stream->ops->prioritize(stream);
+    }
+}
+
 void stream_set_ack_timeout(struct stream *stream, int64_t ms)
 {
     if (stream->ops->set_ack_timeout != NULL) {

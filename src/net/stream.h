@@ -114,6 +114,15 @@ bool stream_has_ended(const struct stream *stream);
 /* Returns true if the last read filled its buffer, which means that more input is probably waiting. */
 bool stream_has_more(const struct stream *stream);
 
+/* Returns how long the input of the last read had waited for the loop to have time for it, at least. */
+int64_t stream_input_delay_ms(const struct stream *stream);
+
+/* Returns true if the input of the last read may be so old that its client has given up. */
+bool stream_input_is_stale(const struct stream *stream);
+
+/* Lets the next few reads go ahead of those of other connections (read_fairness.h). */
+void stream_prioritize(struct stream *stream);
+
 /* Closes the stream if the peer does not acknowledge sent data within `ms` (TCP_USER_TIMEOUT). */
 void stream_set_ack_timeout(struct stream *stream, int64_t ms);
 

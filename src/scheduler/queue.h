@@ -24,6 +24,7 @@ struct scheduler_worker {
     struct mono since;     /* When this worker's first waiter arrived. */
     unsigned in_flight;    /* Store operations that this worker's waiters have in flight. */
     struct list throttled; /* Waiters that wait for `in_flight` to fall below its limit. */
+    unsigned n_throttled;
     struct loop_task resume_task;
     struct loop_timer health_timer; /* Checks the store's status while there are waiters. */
     unsigned down_checks;           /* Consecutive health checks that found the store down. */

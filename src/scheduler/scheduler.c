@@ -332,6 +332,11 @@ struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned 
     return &scheduler->workers[index];
 }
 
+unsigned scheduler_backlog(const struct scheduler_worker *worker)
+{
+    return worker->n_throttled;
+}
+
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index)
 {
     struct scheduler_worker *worker = &scheduler->workers[index];

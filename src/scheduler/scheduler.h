@@ -30,6 +30,8 @@ struct scheduler_options {
 struct scheduler *scheduler_new(const struct scheduler_options *options);
 void scheduler_free(struct scheduler *scheduler);
 struct scheduler_worker *scheduler_worker(struct scheduler *scheduler, unsigned index);
+/* Returns how many of the worker's waiters wait to send a request to the store. Call it on that worker. */
+unsigned scheduler_backlog(const struct scheduler_worker *worker);
 /* Returns whether that worker's loop must run again before scheduler_free(). */
 bool scheduler_is_busy(struct scheduler *scheduler, unsigned index);
 

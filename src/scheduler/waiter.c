@@ -54,10 +54,16 @@ static const struct sm_state states[WAITER_STATES] = {
 
 /* --- Ending a wait --- */
 
+static void unthrottle(struct waiter *waiter)
+{
+    waiter->worker->n_throttled -= !list_is_empty(&waiter->work->throttled);
+    list_remove(&waiter->work->throttled);
+}
+
 static void end_wait(struct waiter *waiter, void (*callback)(struct waiter *waiter))
 {
     loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
-    list_remove(&waiter->work->throttled);
+    unthrottle(waiter);
     queue_leave(waiter);
     queue_remove_abandoned(waiter);
     peers_retract(waiter, waiter_is(waiter, WAITER_SETTLING) && !waiter->is_leaving);
@@ -107,17 +113,27 @@ static void release_slot(const struct waiter *waiter)
     }
 }
 
+static bool must_throttle(const struct waiter *waiter)
+{
+    return waiter->worker->in_flight >= IN_FLIGHT_MAX && !waiter->is_urgent;
+}
+
+static void throttle(struct waiter *waiter)
+{
+    loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
+    list_insert(&waiter->worker->throttled, &waiter->work->throttled);
+    waiter->worker->n_throttled++;
+}
+
 /*
  * Submits the waiter's next store operation: take an offered lease, campaign if allowed, or else read the
  * leader.
  */
 static void submit_next(struct waiter *waiter)
 {
-    struct scheduler_worker *worker = waiter->worker;
-    list_remove(&waiter->work->throttled);
-    if (worker->in_flight >= IN_FLIGHT_MAX) {
-        loop_timer_stop(waiter->worker->loop, &waiter->work->timer);
-        list_insert(&worker->throttled, &waiter->work->throttled);
+    unthrottle(waiter);
+    if (must_throttle(waiter)) {
+        throttle(waiter);
         return;
     }
     struct queue_action action = queue_next_action(waiter, is_active(waiter));
@@ -360,6 +376,21 @@ static void on_result(struct election_request *request)
 
 /* --- Per-worker tasks --- */
 
+/* A waiter that was woken may be the next leader, so it goes ahead of the other throttled waiters. */
+static void wake(struct waiter *waiter)
+{
+    struct list *link = &waiter->work->throttled;
+    if (list_is_empty(link) && !must_throttle(waiter)) {
+        submit_next(waiter);
+        return;
+    }
+    if (list_is_empty(link)) {
+        throttle(waiter);
+    }
+    list_remove(link);
+    list_insert(waiter->worker->throttled.next, link);
+}
+
 /*
  * Runs the pending wake-ups of this worker's waiters. A `notify` callback can free its waiter, so each pass
  * of the loop delivers only one notice and then reads the list again.
@@ -379,8 +410,8 @@ static void deliver_wakeups(struct loop *loop, struct loop_message *message)
         uv_mutex_unlock(&worker->scheduler->lock);
         if (notices != 0) {
             waiter->callbacks->notify(waiter, (enum waiter_notice)__builtin_ctz(notices));
-        } else if (waiter_is(waiter, WAITER_QUEUED) && list_is_empty(&waiter->work->throttled)) {
-            submit_next(waiter);
+        } else if (waiter_is(waiter, WAITER_QUEUED)) {
+            wake(waiter);
         }
         uv_mutex_lock(&worker->scheduler->lock);
     }

@@ -3,6 +3,7 @@
 #include "api/access/authorize.h"
 #include "api/access/election_limit.h"
 #include "api/access/quota.h"
+#include "api/access/shed.h"
 #include "api/codec/pb.h"
 #include "base/mem.h"
 
@@ -173,6 +174,7 @@ static bool acquire_stream_quota(struct api_call *call)
 
 static void on_complete(struct api_call *call, enum err err)
 {
+    shed_release(call);
     if (call->holds_stream_quota) {
         call->holds_stream_quota = false;
         quota_release_stream(call->worker->api->quotas, call->caller_key);
@@ -188,7 +190,7 @@ void admit_run(struct api_call *call)
         return;
     }
     call->on_complete = on_complete;
-    if (authorize_call(call) && acquire_stream_quota(call) && election_limit_admit(call)) {
+    if (authorize_call(call) && shed_admit(call, is_long_lived(call)) && acquire_stream_quota(call) && election_limit_admit(call)) {
         call->method->handle(call);
     }
 }

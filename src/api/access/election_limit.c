@@ -1,5 +1,6 @@
 #include "api/access/election_limit.h"
 
+#include "api/call/overload.h"
 #include "api/codec/pb.h"
 #include "api/codec/protobuf.h"
 #include "core/names.h"
@@ -80,6 +81,8 @@ static void on_lookup_done(struct election_request *request)
     call->on_end = NULL;
     if (call->gone || lookup->is_canceled) {
         call_fail(call, EA_CANCELLED, STR(""));
+    } else if (request->err == EA_UNAVAILABLE && overload_is_cause(request->reason)) {
+        call_fail(call, EA_UNAVAILABLE, request->reason);
     } else if (request->err != EA_NOT_FOUND || scheduler_is_waiting(api->scheduler, request) ||
                election_limit_take(api, loop_now(call->worker->loop))) {
         call->method->handle(call);
@@ -121,6 +124,6 @@ bool election_limit_admit(struct api_call *call)
     call->state = lookup;
     call->on_message = on_message;
     call->on_end = on_end;
-    store_submit(worker->store, worker->index, &lookup->request);
+    admission_submit(worker, ADMISSION_UNARY, call, &lookup->request);
     return false;
 }

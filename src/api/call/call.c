@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "api/call/overload.h"
 #include "base/mem.h"
 
 struct api_call *call_new(struct api_worker *worker, const struct api_method *method, struct exchange *ex)
@@ -40,7 +41,7 @@ void call_client_gone(struct api_call *call)
 }
 
 /* Records the metrics of a response, or of the first message of a stream. */
-static void count_response(const struct api_call *call, enum err err)
+static void count_response(const struct api_call *call, enum err err, struct str message)
 {
     struct metrics_worker *metrics = call->worker->metrics;
     int64_t took_us = mono_sub(loop_now(call->ex->loop), call->arrived) - call->waited_us;
@@ -50,7 +51,7 @@ static void count_response(const struct api_call *call, enum err err)
      */
     bool is_store_failure = err == EA_UNAVAILABLE && call->method->action != METRICS_GET_PODS;
     metrics_request_end(metrics, call->method->action, !is_store_failure, took_us);
-    if (is_store_failure) {
+    if (is_store_failure && !overload_is_cause(message)) {
         metrics_unavailable(metrics);
     }
 }
@@ -60,7 +61,7 @@ size_t call_send_event(struct api_call *call, struct str packed, struct str even
     if (!call->is_streaming) {
         call->is_streaming = true;
         call->ex->long_lived = true;
-        count_response(call, EA_OK);
+        count_response(call, EA_OK, STR(""));
         metrics_stream(call->worker->metrics, call->method->action, 1);
     }
     return call->protocol->send_event(call, packed, event);
@@ -82,12 +83,12 @@ void call_forget_request(struct api_call *call, const struct waiter_candidacy *c
     free_first_message(call);
 }
 
-static void call_count_end(struct api_call *call, enum err err)
+static void call_count_end(struct api_call *call, enum err err, struct str message)
 {
     if (call->is_streaming) {
         metrics_stream(call->worker->metrics, call->method->action, -1);
     } else {
-        count_response(call, err);
+        count_response(call, err, message);
     }
     if (call->on_complete != NULL) {
         call->on_complete(call, err);
@@ -100,7 +101,7 @@ static void call_end(struct api_call *call, enum err err, const ProtobufCMessage
                      struct str message)
 {
     assert(call->protocol != NULL);
-    call_count_end(call, err);
+    call_count_end(call, err, message);
     struct exchange *ex = call->ex;
     call->protocol->send(call, err, response, message);
     free_first_message(call);
@@ -125,7 +126,7 @@ static void on_encoded(uv_work_t *work, int status)
     struct exchange *ex = async->call->ex;
     assert(status == 0); /* Only canceled work has a nonzero status, and this work is never canceled. */
     loop_enter(ex->loop);
-    call_count_end(async->call, EA_OK);
+    call_count_end(async->call, EA_OK, STR(""));
     async->call->protocol->send_encoded(async->call, async->encoded);
     exchange_release(ex);
     async->done(async);

@@ -14,6 +14,7 @@
 #include "api/call/worker.h"
 #include "base/error.h"
 #include "core/names.h"
+#include "net/stream.h"
 
 struct api_call;
 struct waiter_candidacy;
@@ -85,6 +86,8 @@ struct api_call {
     bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
     /* --- Set by the access layer --- */
+    bool is_urgent;        /* The call is for an existing lease, and goes ahead of others. */
+    bool counts_as_urgent; /* The call is included in worker->n_urgent_calls. */
     const char *audit_identity; /* The administrator's identity if the call is audited, otherwise NULL. */
     void (*on_complete)(struct api_call *call, enum err err); /* Runs just before the call ends. */
 
@@ -114,6 +117,14 @@ struct api_call *call_new(struct api_worker *worker, const struct api_method *me
 
 /* The transport calls this when the client has disconnected or canceled. */
 void call_client_gone(struct api_call *call);
+
+/* Lets the connection's next requests go ahead of other input, because it carries those of a leader. */
+static inline void call_prioritize_connection(const struct api_call *call)
+{
+    if (call->ex->stream != NULL) {
+        stream_prioritize(call->ex->stream);
+    }
+}
 
 /*
  * Frees the request of a long-lived call to save memory. Only `candidacy` is kept, to authorize the call

@@ -6,6 +6,7 @@
 
 #include <stdatomic.h>
 
+#include "api/call/admission.h"
 #include "api/call/options.h"
 #include "auth/auth.h"
 #include "base/list.h"
@@ -14,6 +15,7 @@
 
 struct control;
 struct groups;
+struct known_leaders;
 struct observe;
 struct rest;
 struct quotas;
@@ -29,6 +31,8 @@ struct api_worker {
     struct auth *auth; /* Authorization rules, or NULL to allow everything. */
     bool bind;         /* auth.bind_candidate: each caller may use only its own candidate name. */
     atomic_uint_fast64_t denied;
+    struct admission admission;
+    unsigned n_urgent_calls;
     struct list calls;   /* All calls that are not complete yet. */
     struct list watches; /* Open Health.Watch streams. */
     struct list pods;    /* GetPods calls that wait for the Kubernetes API server. */
@@ -58,6 +62,7 @@ struct api {
     struct scheduler *scheduler;
     struct groups *groups;
     struct control *control;
+    struct known_leaders *known_leaders;
     atomic_bool draining;
     atomic_int state; /* An enum readiness_state. */
     struct log_limit denials;
@@ -74,5 +79,6 @@ struct api {
     atomic_uint_fast32_t caller_connections;
     struct election_limit election_limit;
     atomic_uint_fast64_t limited[METRICS_LIMITS]; /* Rejections, counted per limit. */
+    atomic_uint_fast64_t overloaded[METRICS_OVERLOADS]; /* See overload_total(). */
     struct api_worker workers[];
 };

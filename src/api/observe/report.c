@@ -1,5 +1,6 @@
 #include "api/observe/report.h"
 
+#include "api/call/overload.h"
 #include "api/call/readiness.h"
 #include "api/observe/change_log.h"
 #include "base/log.h"
@@ -71,8 +72,8 @@ static void log_store_error(struct api *api, const struct election_request *requ
 
 /*
  * Records in the metrics whether the election has a leader and, if not, the reason. A missing leader is not
- * recorded while the store is down or the agent is in standby. Those two conditions affect all elections and
- * have their own alerts.
+ * recorded while the store is down, or the agent is overloaded or in standby. Those conditions affect all
+ * elections and have their own alerts.
  */
 void report_attempt(void *user, const struct election_request *request, struct mono now)
 {
@@ -89,7 +90,7 @@ void report_attempt(void *user, const struct election_request *request, struct m
     } else if (request->err == EA_FULL) {
         reason = "store_full";
     } else if (request->err == EA_UNAVAILABLE) {
-        if (!store_is_up(api->options.store)) {
+        if (overload_is_cause(request->reason) || !store_is_up(api->options.store)) {
             return;
         }
         reason = "store_error";

@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "api/observe/internal.h"
+#include "api/call/overload.h"
 #include "base/mem.h"
 #include "core/names.h"
 
@@ -267,7 +268,7 @@ static void read_failed(struct topic_read *read)
     lock(read->worker->observe);
     if (topic->state == TOPIC_READING) {
         struct error error;
-        (void)error_set(&error, request->err, "store unavailable: %.*s", STR_ARG(reason));
+        (void)error_set(&error, request->err, "%s%.*s", overload_is_cause(reason) ? "" : "store unavailable: ", STR_ARG(reason));
         fail(read->worker->observe, topic, &error);
     }
     finish_read(read);
@@ -280,7 +281,7 @@ static void submit(struct topic_read *read)
     request->start = loop_now(worker->loop);
     request->deadline = mono_add_ms(request->start, worker->api->options.operation_timeout_ms);
     request->reason = STR("");
-    store_submit(worker->store, worker->index, request);
+    admission_submit(worker, ADMISSION_LONG_LIVED, NULL, request);
 }
 
 static void submit_next(struct loop *loop, struct loop_task *task)

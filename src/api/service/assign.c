@@ -142,7 +142,11 @@ static void submit(struct assign_call *state, enum election_op op,
         state->request.priority = PRIORITY_DEFAULT;
         state->request.metadata = arena_format(call->arena, "%" PRId32, state->in->shards);
     }
-    store_submit(worker->store, worker->index, &state->request);
+    if (op == OP_CAMPAIGN) {
+        admission_submit(worker, ADMISSION_LONG_LIVED, call, &state->request);
+    } else {
+        store_submit(worker->store, worker->index, &state->request);
+    }
 }
 
 static void on_resigned(struct election_request *request)

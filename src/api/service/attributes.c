@@ -85,7 +85,7 @@ static void submit(struct election_request *request)
         (by_leader && check_checkpoint(request, &error) != EA_OK)) {
         call_fail(call, error.code, str_of(error.text));
     } else if (!by_leader || !control_reject_if_inactive(call)) {
-        store_submit(call->worker->store, call->worker->index, request);
+        admission_submit(call->worker, ADMISSION_UNARY, call, request);
     }
 }
 

@@ -10,6 +10,8 @@
 #include <inttypes.h>
 
 #include "api/call/closing.h"
+#include "api/call/known_leaders.h"
+#include "api/call/overload.h"
 #include "api/codec/pb.h"
 #include "api/observe/report.h"
 #include "api/service/control.h"
@@ -101,8 +103,8 @@ struct str election_store_error(const struct api_call *call, const struct electi
     if (request->reason.n == 0) {
         return request->err == EA_FULL ? STR("the store is full") : str_of(err_text(request->err));
     }
-    return arena_format(call->arena, "%s%.*s", request->err == EA_UNAVAILABLE ? "store unavailable: " : "",
-                        STR_ARG(request->reason));
+    bool is_outage = request->err == EA_UNAVAILABLE && !overload_is_cause(request->reason);
+    return arena_format(call->arena, "%s%.*s", is_outage ? "store unavailable: " : "", STR_ARG(request->reason));
 }
 
 static void fail(struct election_call *state)
@@ -258,7 +260,7 @@ static void submit(struct election_call *state, struct mono start)
     state->request.start = start;
     state->request.deadline =
         mono_min(state->call->deadline, mono_add_ms(start, worker->api->options.operation_timeout_ms));
-    store_submit(worker->store, worker->index, &state->request);
+    admission_submit(worker, ADMISSION_UNARY, state->call, &state->request);
 }
 
 static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
@@ -427,6 +429,26 @@ static bool find_successor(struct election_call *state)
     return true;
 }
 
+/* Remembers whether the request's candidate leads, so that its next campaign counts as a renewal or not. */
+static void update_known_leaders(const struct election_call *state)
+{
+    const struct election_request *request = &state->request;
+    struct api_worker *worker = state->call->worker;
+    struct known_leaders *leaders = worker->api->known_leaders;
+    bool leads = request->err == EA_OK && (is_grant(request) || request->op == OP_RENEW);
+    bool has_ended = state->call->is_urgent && request->err != EA_UNAVAILABLE && request->op != OP_HANDOVER;
+    if (!leads && !has_ended) {
+        return;
+    }
+    uint64_t key = known_leaders_key(leaders, request->kind, request->election, request->candidate);
+    if (leads) {
+        known_leaders_add(leaders, key, request->op == OP_RENEW || request->renewed,
+                          mono_add_ms(request->start, request->term_ms), loop_now(worker->loop));
+    } else {
+        known_leaders_remove(leaders, key);
+    }
+}
+
 static void on_result(struct election_request *request)
 {
     struct election_call *state = request->user;
@@ -435,6 +457,7 @@ static void on_result(struct election_request *request)
         return;
     }
     election_update_closing(state);
+    update_known_leaders(state);
     if (request->op != OP_RENEW) {
         report_result(state->call, request);
     }

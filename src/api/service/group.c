@@ -214,7 +214,7 @@ static void read_page(struct group *group, struct str after, size_t rows)
         .done = on_page,
         .user = group,
     };
-    store_submit(worker->store, worker->index, &group->request);
+    admission_submit(worker, ADMISSION_LONG_LIVED, NULL, &group->request);
 }
 
 static void on_page(struct election_request *request)

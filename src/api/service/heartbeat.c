@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "api/call/overload.h"
 #include "api/codec/pb.h"
 #include "api/service/handlers.h"
 #include "base/mem.h"
@@ -25,6 +26,9 @@ struct heartbeat_row {
  */
 struct heartbeat_call {
     struct api_call *call; /* NULL once the response is sent. */
+    struct api_worker *worker;
+    struct election_heartbeat request; /* Its strings belong to the call. */
+    struct admission_ticket ticket;
     struct loop_timer timer;
     struct heartbeat_row *live;
     size_t n;
@@ -89,7 +93,23 @@ static void on_done(void *user)
 {
     struct heartbeat_call *heartbeat = user;
     respond(heartbeat);
+    admission_leave(heartbeat->worker, &heartbeat->ticket);
     mem_free(heartbeat->live);
+    mem_free(heartbeat);
+}
+
+static void on_admitted(struct admission_ticket *ticket)
+{
+    struct heartbeat_call *heartbeat = CONTAINER_OF(ticket, struct heartbeat_call, ticket);
+    struct api_worker *worker = heartbeat->worker;
+    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(loop_now(worker->loop), RESPONSE_TIMEOUT_MS));
+    store_heartbeat(worker->store, worker->index, &heartbeat->request);
+}
+
+static void on_rejected(struct admission_ticket *ticket)
+{
+    struct heartbeat_call *heartbeat = CONTAINER_OF(ticket, struct heartbeat_call, ticket);
+    call_fail(heartbeat->call, EA_UNAVAILABLE, STR(OVERLOAD_STORE_TEXT));
     mem_free(heartbeat);
 }
 
@@ -124,10 +144,16 @@ void heartbeat_election(struct api_call *call)
     }
     struct api_worker *worker = call->worker;
     struct heartbeat_call *heartbeat = mem_zalloc(sizeof *heartbeat);
-    struct mono now = loop_now(worker->loop);
-    heartbeat->call = call;
-    heartbeat->timer.fire = on_timer;
     request.user = heartbeat;
-    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(now, RESPONSE_TIMEOUT_MS));
-    store_heartbeat(worker->store, worker->index, &request);
+    heartbeat->call = call;
+    heartbeat->worker = worker;
+    heartbeat->request = request;
+    heartbeat->timer.fire = on_timer;
+    heartbeat->ticket = (struct admission_ticket){
+        .expires = mono_add_ms(loop_now(worker->loop), worker->api->options.operation_timeout_ms / 2),
+        .cost = 1,
+        .start = on_admitted,
+        .reject = on_rejected,
+    };
+    admission_enter(worker, ADMISSION_LONG_LIVED, &heartbeat->ticket);
 }

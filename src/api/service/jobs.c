@@ -94,7 +94,7 @@ static void read_page(struct job_listing *listing)
     request->start = loop_now(worker->loop);
     request->deadline = mono_min(listing->call->deadline,
                                  mono_add_ms(request->start, worker->api->options.operation_timeout_ms));
-    store_submit(worker->store, worker->index, request);
+    admission_submit(worker, ADMISSION_UNARY, listing->call, request);
 }
 
 static void take_page(struct loop *loop, struct loop_task *task)

@@ -1,5 +1,6 @@
 /* The HTTP endpoints that are not API methods: probes, metrics, openapi.yaml and the status page. */
 #include "api/access/authorize.h"
+#include "api/call/overload.h"
 #include "api/call/readiness.h"
 #include "api/embedded.h"
 #include "api/service/handlers.h"
@@ -59,6 +60,9 @@ void pages_metrics(struct exchange *ex, struct api_worker *worker)
     }
     for (int limit = 0; limit < METRICS_LIMITS; limit++) {
         gauges.limited[limit] += atomic_load_explicit(&worker->api->limited[limit], memory_order_relaxed);
+    }
+    for (enum metrics_overload resource = 0; resource < METRICS_OVERLOADS; resource++) {
+        gauges.overloaded[resource] = overload_total(worker->api, resource);
     }
     bool openmetrics = contains(ex->header[HTTP_ACCEPT], STR("application/openmetrics-text"));
     struct buf text = BUF_EMPTY;

@@ -104,7 +104,7 @@ static void submit(struct election_call *state, enum election_op op,
     state->request.done = done;
     state->request.start = loop_now(worker->loop);
     state->request.deadline = mono_add_ms(state->request.start, worker->api->options.operation_timeout_ms);
-    store_submit(worker->store, worker->index, &state->request);
+    admission_submit(worker, ADMISSION_LONG_LIVED, state->call, &state->request);
 }
 
 /* The call has left the queue, so the scheduler no longer resigns a lease that it wins for a departed client. */
@@ -303,6 +303,7 @@ static void enqueue(struct election_call *state)
     waiting->waiter.request = &state->request;
     waiting->waiter.work = &waiting->work;
     waiting->waiter.is_exclusive = is_handover || state->exclusive;
+    waiting->waiter.is_urgent = call->is_urgent;
     waiting->waiter.campaign_id = state->campaign_id;
     call->ex->long_lived = true;
     list_insert(&worker->waiting, &waiting->worker_link);

@@ -190,7 +190,7 @@ static void input_ended(struct h1_conn *h1)
 bool h1_start_probe(struct h1_conn *h1)
 {
     struct h1_exchange *hx = h1->hx;
-    if (http_method_is_safe(hx->ex.method) || !loop_was_stalled(h1_loop(h1)) ||
+    if (http_method_is_safe(hx->ex.method) || !stream_input_is_stale(h1->conn.stream) ||
         !stream_has_ended(h1->conn.stream)) {
         return false;
     }

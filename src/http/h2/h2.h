@@ -126,7 +126,7 @@ struct h2_conn {
     uint8_t drain;               /* An enum h2_drain. */
     bool has_settings;           /* The client's first SETTINGS frame has arrived. */
     /*
-     * True if a state-changing request arrived while loop_was_stalled() was true. The client may have timed
+     * True if a state-changing request arrived while stream_input_is_stale() was true. The client may have timed
      * out and disconnected before the request was read.
      */
     bool maybe_abandoned;

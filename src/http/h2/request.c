@@ -222,7 +222,7 @@ static void on_head_complete(struct h2_conn *conn, struct h2_stream *stream)
      * this request in the input. So after a pause, a state-changing request is queued until the rest of the
      * input has been read.
      */
-    bool stale = !http_method_is_safe(ex->method) && loop_was_stalled(ex->loop);
+    bool stale = !http_method_is_safe(ex->method) && stream_input_is_stale(conn->http.stream);
     conn->maybe_abandoned = conn->maybe_abandoned || stale;
     if (stale || conn->waiting != NULL || h2_conn_congested(conn)) {
         stream->input = H2_IN_WAIT;

@@ -1,0 +1,88 @@
+#include "api/access/shed.h"
+
+#include "api/call/known_leaders.h"
+#include "api/call/overload.h"
+#include "api/codec/pb.h"
+#include "scheduler/scheduler.h"
+
+/*
+ * A request that has waited this long to be read is rejected. That costs less than serving it, and lets the
+ * agent catch up with the requests whose clients are still waiting.
+ */
+#define INPUT_DELAY_MAX_MS 1000
+
+static bool is_campaign_of_leader(const struct api_call *call)
+{
+    const PB(CampaignRequest) *in = (const void *)call->request;
+    const struct known_leaders *leaders = call->worker->api->known_leaders;
+    uint64_t key = known_leaders_key(leaders, call_kind(in->kind), str_of(in->election), str_of(in->candidate));
+    /* An exclusive campaign never renews a lease. */
+    return !in->exclusive && known_leaders_has(leaders, key, call->arrived);
+}
+
+static bool is_for_existing_lease(const struct api_call *call)
+{
+    switch (call->method->id) {
+    case METHOD_EXTEND:
+    case METHOD_RESIGN:
+    case METHOD_HANDOVER:
+    case METHOD_SET_CHECKPOINT:
+        return true;
+    case METHOD_CAMPAIGN:
+        return is_campaign_of_leader(call);
+    case METHOD_HOLD:
+        return ((const PB(HoldRequest) *)(const void *)call->request)->token != 0;
+    case METHOD_ASSIGN:
+        return ((const PB(AssignRequest) *)(const void *)call->request)->token != 0;
+    default:
+        return false;
+    }
+}
+
+static bool reject(struct api_call *call, enum metrics_overload resource)
+{
+    overload_count(call->worker->api, resource);
+    call_fail(call, EA_UNAVAILABLE,
+              resource == METRICS_OVERLOAD_CPU ? STR(OVERLOAD_CPU_TEXT) : STR(OVERLOAD_STORE_TEXT));
+    return false;
+}
+
+static bool admit_urgent(struct api_call *call, bool is_long_lived)
+{
+    struct api_worker *worker = call->worker;
+    call_prioritize_connection(call);
+    if (is_long_lived && call->method->id != METHOD_CAMPAIGN) {
+        return true; /* limits.all_streams applies instead. */
+    }
+    if (worker->n_urgent_calls >= overload_limit(worker->api, OVERLOAD_URGENT_MAX)) {
+        return reject(call, METRICS_OVERLOAD_STORE);
+    }
+    worker->n_urgent_calls++;
+    call->counts_as_urgent = true;
+    return true;
+}
+
+bool shed_admit(struct api_call *call, bool is_long_lived)
+{
+    const struct api_worker *worker = call->worker;
+    if (call->method->action == METRICS_NO_ACTION) {
+        return true;
+    }
+    call->is_urgent = is_for_existing_lease(call);
+    if (call->is_urgent) {
+        return admit_urgent(call, is_long_lived);
+    }
+    if (call->ex->stream != NULL && stream_input_delay_ms(call->ex->stream) >= INPUT_DELAY_MAX_MS) {
+        return reject(call, METRICS_OVERLOAD_CPU);
+    }
+    if (is_long_lived && scheduler_backlog(scheduler_worker(worker->api->scheduler, worker->index)) >=
+                             overload_limit(worker->api, OVERLOAD_QUEUED_MAX)) {
+        return reject(call, METRICS_OVERLOAD_STORE);
+    }
+    return true;
+}
+
+void shed_release(struct api_call *call)
+{
+    call->worker->n_urgent_calls -= call->counts_as_urgent;
+}

@@ -1,0 +1,14 @@
+/*
+ * Decides whether a call is urgent, and rejects it if the agent is overloaded (ARCHITECTURE.md, "Overload").
+ * Call these functions on the call's worker thread.
+ */
+#pragma once
+
+#include "api/call/call.h"
+
+/*
+ * Sets call->is_urgent for a decoded call. Returns false if it has rejected the call. Otherwise call
+ * shed_release() when the call ends.
+ */
+bool shed_admit(struct api_call *call, bool is_long_lived);
+void shed_release(struct api_call *call);

@@ -1,0 +1,42 @@
+/*
+ * Limits the work that is in flight at the store, like TCP's congestion window. It shrinks while requests
+ * queue up in the store, and grows while they do not, so that a distant store keeps its throughput.
+ *
+ * The caller owns the struct, and uses it on one thread. This module performs no I/O.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "base/clock.h"
+
+#define WINDOW_MIN     32
+#define WINDOW_INITIAL 128
+#define WINDOW_MAX     2048
+
+struct window {
+    unsigned size;
+    unsigned in_flight;
+    int64_t base_us; /* The store's latency while this window adds no load worth mentioning. */
+};
+
+struct window_slot {
+    struct mono since;
+    unsigned cost;
+    bool measures_base;
+};
+
+void window_init(struct window *window);
+
+static inline bool window_is_open(const struct window *window)
+{
+    return window->in_flight < window->size;
+}
+
+struct window_slot window_acquire(struct window *window, unsigned cost, struct mono now);
+
+/* Frees a slot, and adjusts the size to its latency. `is_limiting` is true if requests wait for the window. */
+void window_release(struct window *window, const struct window_slot *slot, bool is_limiting, struct mono now);
+
+/* Frees a slot whose request was not sent. */
+void window_cancel(struct window *window, const struct window_slot *slot);
