@@ -213,6 +213,13 @@ groups:
         annotations:
           summary: "Leases of kind {{ $labels.kind }} expire frequently"
           action: "Find the elections on the status page, and check whether their leaders crash or renew too late. See docs/operations/troubleshooting.md#the-leader-changes-too-often"
+      - alert: ElectionAgentOverloaded
+        expr: sum by (instance, resource) (rate(election_agent_overloaded_total[2m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} is overloaded ({{ $labels.resource }}), so campaigns and reads fail"
+          action: "Add capacity, or find the clients that cause the load. See docs/operations/troubleshooting.md#the-agent-is-overloaded"
       - alert: ElectionAgentRefuses
         expr: sum by (instance, limit) (rate(election_agent_limited_total[3m])) > 1
         for: 5m

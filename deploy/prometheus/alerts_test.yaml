@@ -30,6 +30,24 @@ tests:
               summary: "The store is unavailable to a, so campaigns and renewals fail"
               action: "Read the cause from /readyz and restore access to the store. See docs/operations/troubleshooting.md#requests-fail-with-412"
 
+  - name: overload fires an alert if it lasts, but not for the handshakes after a restart
+    interval: 1m
+    input_series:
+      - series: 'election_agent_overloaded_total{job="election-agent",instance="a",resource="store"}'
+        values: "0+600x10 6000x10"
+      - series: 'election_agent_overloaded_total{job="election-agent",instance="b",resource="tls"}'
+        values: "0 0 900 1000x17"
+    alert_rule_test:
+      - {eval_time: 5m, alertname: ElectionAgentOverloaded, exp_alerts: []}
+      - eval_time: 8m
+        alertname: ElectionAgentOverloaded
+        exp_alerts:
+          - exp_labels: {severity: warning, instance: a, resource: store}
+            exp_annotations:
+              summary: "a is overloaded (store), so campaigns and reads fail"
+              action: "Add capacity, or find the clients that cause the load. See docs/operations/troubleshooting.md#the-agent-is-overloaded"
+      - {eval_time: 14m, alertname: ElectionAgentOverloaded, exp_alerts: []}
+
   - name: leaders of one kind flap; those of the other resign as they should
     interval: 1m
     input_series:

@@ -6,6 +6,7 @@
 #include "agent_client/response.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "core/placeholders.h"
 
 /*
  * How long an event stream may be silent before it is considered broken. The agent sends a keepalive every 15
@@ -68,6 +69,11 @@ static bool is_permanent(enum err err)
     return err == EA_INVALID || err == EA_UNAUTHENTICATED || err == EA_DENIED;
 }
 
+static bool is_overload(const struct agent_response *response)
+{
+    return response->code == EA_UNAVAILABLE && str_starts(str_of(response->message), STR(OVERLOAD_PREFIX));
+}
+
 bool agent_client_is_rejected(const struct agent_client *client)
 {
     return is_permanent(client->failure);
@@ -82,7 +88,9 @@ static void reopen_watch_after(struct agent_watch *watch, int64_t after_us)
     if (watch->disconnected != NULL) {
         watch->disconnected(watch);
     }
-    loop_timer_start(loop, &watch->reopen_timer, mono_add_us(loop_refresh(loop), after_us));
+    /* The jitter keeps the clients of one agent from returning together. */
+    loop_timer_start(loop, &watch->reopen_timer,
+                     mono_add_us(loop_refresh(loop), rng_backoff(loop_rng(loop), after_us, after_us, 0)));
 }
 
 static void deliver_event(struct agent_watch *watch, const struct agent_response *response)
@@ -128,8 +136,11 @@ static void on_watch_closed(struct http_request *http)
     if (http->err == EA_OK) { /* The agent responded with an error status, so try another agent. */
         http_client_avoid(watch->client->http_client, http);
     }
-    /* A client error such as 403 is unlikely to clear quickly, so wait longer before retrying. */
+    /* Overload or a client error such as 403 is unlikely to clear quickly, so wait longer before retrying. */
     bool rejected = http->err == EA_OK && http->status < 500 && http->status != err_http(EA_UNAVAILABLE);
+    struct agent_response response;
+    rejected = rejected ||
+               (http->err == EA_OK && agent_response_parse(&response, http->body) && is_overload(&response));
     reopen_watch_after(watch, rejected ? REJECTED_DELAY_US : REOPEN_DELAY_US);
 }
 
@@ -268,7 +279,9 @@ static bool retry_or_report(struct agent_call *call, enum err err, const char *m
         http_client_avoid(client->http_client, http);
     }
     struct agent_watch *watch = client->watch;
-    if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server) {
+    /* An overloaded agent still sends events, and a new stream would add to its load. */
+    if (watch != NULL && watch->http.transfer != NULL && watch->http.server == http->server &&
+        !call->is_overloaded) {
         /* The event stream is connected to the agent that just failed, so reopen it at the next agent. */
         reopen_watch_after(watch, REOPEN_DELAY_US);
     }
@@ -295,6 +308,7 @@ static void on_response(struct http_request *http)
     bool decided = err == EA_OK || err == EA_NOT_FOUND || err == EA_HELD;
     call->outcome_unknown =
         http->err != EA_OK ? http->sent : !decided && (http->status >= 500 || http->status == 200);
+    call->is_overloaded = is_overload(&response);
     if (!decided && retry_or_report(call, err, response.message)) {
         return;
     }
@@ -326,6 +340,7 @@ void agent_client_send(struct agent_client *client, struct agent_call *call)
     call->client = client;
     call->tries = 0;
     call->outcome_unknown = false;
+    call->is_overloaded = false;
     send_request(call);
 }
 

@@ -78,6 +78,7 @@ struct agent_call {
     void *user;
 
     bool outcome_unknown;  /* The agent may have executed the request even though the call failed. */
+    bool is_overloaded;    /* The agent has rejected the request because of overload, without executing it. */
     const char *successor; /* The successor named by a renewal response, or empty. Valid during `done`. */
 
     /* --- private --- */

@@ -63,6 +63,11 @@ bool agent_store_is_outcome_unknown(struct store *store)
     return agent_store_of(store)->call.outcome_unknown;
 }
 
+bool agent_store_is_overloaded(struct store *store)
+{
+    return agent_store_of(store)->call.is_overloaded;
+}
+
 void agent_store_cancel(struct store *store)
 {
     struct agent_call *call = &agent_store_of(store)->call;

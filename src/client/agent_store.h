@@ -42,6 +42,9 @@ const char *agent_store_successor(struct store *store);
 /* Returns true if the last lease request has failed, but an agent may have received it. */
 bool agent_store_is_outcome_unknown(struct store *store);
 
+/* Returns true if the agent has rejected the last lease request because of overload. */
+bool agent_store_is_overloaded(struct store *store);
+
 /* Cancels the pending lease request, which completes with EA_CANCELLED. */
 void agent_store_cancel(struct store *store);
 

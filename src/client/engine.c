@@ -234,6 +234,7 @@ static void on_response(struct election_request *request)
                                          .adopted = request->op == OP_CAMPAIGN && request->renewed,
                                          .options = request->lease.options};
     response.may_be_open = e->settings.uses_agent && agent_store_is_outcome_unknown(e->store);
+    response.is_overloaded = e->settings.uses_agent && agent_store_is_overloaded(e->store);
     if (e->settings.uses_agent && request->err == EA_OK) {
         response.until = request->lease.expires;
         response.successor = agent_store_successor(e->store);

@@ -19,6 +19,7 @@
 #include "base/postgres_url.h"
 #include "base/secret.h"
 #include "config/check.h"
+#include "config/cpu_quota.h"
 #include "config/dotenv.h"
 #include "config/file.h"
 #include "config/flags.h"
@@ -455,7 +456,10 @@ static unsigned default_threads(const struct config_io *io)
     unsigned n = io->processors;
     cpu_set_t set;
     if (n == 0 && sched_getaffinity(0, sizeof set, &set) == 0) {
+        /* Threads beyond the quota cost CPU time, because each one forms its own smaller batches. */
+        unsigned quota = cpu_quota_read("");
         n = (unsigned)CPU_COUNT(&set);
+        n = quota != 0 && quota < n ? quota : n;
     }
     if (n == 0) {
         n = 1;

@@ -3,6 +3,7 @@ config_lib = static_library(
   'config',
   files(
     'check.c',
+    'cpu_quota.c',
     'dotenv.c',
     'file.c',
     'flags.c',

@@ -1,4 +1,4 @@
-/* Values that stand for "none" in the protocol. Agents and clients of all releases share them. */
+/* Special values of the protocol, most of which stand for "none". Agents and clients of all releases share them. */
 #pragma once
 
 #include "base/hlc.h"
@@ -16,3 +16,6 @@
  * exited. No candidate has this name.
  */
 #define SUCCESSOR_EXITING "election-agent/exiting"
+
+/* The start of the error message with which an overloaded agent rejects a request that it has not executed. */
+#define OVERLOAD_PREFIX "overloaded: "

@@ -132,7 +132,12 @@ enum metrics_limit {
 extern const char *const metrics_limit_names[METRICS_LIMITS];
 
 /* The resources whose lack makes an overloaded agent fail requests or TLS handshakes. */
-enum metrics_overload { METRICS_OVERLOAD_STORE, METRICS_OVERLOAD_CPU, METRICS_OVERLOAD_TLS, METRICS_OVERLOADS };
+enum metrics_overload {
+    METRICS_OVERLOAD_STORE,
+    METRICS_OVERLOAD_CPU,
+    METRICS_OVERLOAD_TLS,
+    METRICS_OVERLOADS
+};
 
 /* The state of an election in metric.required_elections. */
 struct metrics_required {

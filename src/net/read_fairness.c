@@ -112,7 +112,8 @@ void read_fairness_end_iteration(struct read_fairness *fairness, struct mono now
 
 /* --- Choosing the connections to read --- */
 
-static bool has_budget(const struct read_fairness *fairness, enum read_class read_class, const struct reader *reader)
+static bool has_budget(const struct read_fairness *fairness, enum read_class read_class,
+                       const struct reader *reader)
 {
     if ((fairness->classes_read & 1U << read_class) == 0) {
         return true;

@@ -148,8 +148,8 @@ struct waiter {
      * if the target won through its own campaign.
      */
     bool is_handover;
-    bool is_urgent; /* The call is for an existing lease, so it does not wait behind throttled waiters. */
-    int32_t drain_ms;     /* For a handover, how long the leader may take to stop. */
+    bool is_urgent;   /* The call is for an existing lease, so it does not wait behind throttled waiters. */
+    int32_t drain_ms; /* For a handover, how long the leader may take to stop. */
     uint64_t campaign_id; /* The ID by which the client can withdraw the campaign, or 0. */
 
     struct scheduler_worker *worker;

@@ -68,7 +68,10 @@ class Exchange(http.server.BaseHTTPRequestHandler):
         return bool(poller.poll(0))
 
     def dispatch(self):
-        self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        length = int(self.headers.get("Content-Length", 0))
+        self.body = self.rfile.read(length)
+        if len(self.body) < length:  # the client has canceled the request after its headers
+            raise ConnectionAbortedError
         queue = self.server.faults[self.command]
         fault = queue.pop(0) if queue else self.server.default
         self.server.requests.append(Request(self.command, self.path, json.loads(self.body or "{}"), time.monotonic(), self.is_abandoned()))

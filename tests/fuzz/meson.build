@@ -8,6 +8,7 @@ fuzz_targets = [
   ['path', [http_dep]],
   ['agent_answer', [agent_client_dep]],
   ['config', [config_dep]],
+  ['cpu_quota', [config_dep]],
   ['cron', [electctl_dep]],
   ['electctl', [electctl_dep], ['http_client_open', 'http_client_close', 'http_client_avoid', 'http_cancel', 'http_send']],
   ['job_record', [electctl_dep]],

@@ -51,6 +51,14 @@ type storeOutage struct{ error }
 
 func (e storeOutage) Unwrap() error { return e.error }
 
+// An overload marks the response of an overloaded agent, which has not executed the request. Its
+// connection is kept, because a new one would cost that agent more than the request.
+type overload struct{ error }
+
+func (e overload) Unwrap() error { return e.error }
+
+func isOverload(err error) bool { return errors.As(err, new(overload)) }
+
 type endpoint struct {
 	url    string // of the election
 	key    poolKey
@@ -134,6 +142,10 @@ func (c *client) roundLength() int {
 // It drops the idle connections, because a new one may reach a healthier agent.
 func (c *client) skip(index int64) {
 	c.pool.discard(c.endpoints[index].key)
+	c.advance(index)
+}
+
+func (c *client) advance(index int64) {
 	c.current.CompareAndSwap(index, (index+1)%int64(len(c.endpoints)))
 }
 
@@ -159,7 +171,7 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 		pending++
 		go func() {
 			r, err := c.attempt(ctx, transport, c.endpoints[index], method, body)
-			c.pool.put(c.endpoints[index].key, transport, err == nil || errors.Is(err, ErrLost))
+			c.pool.put(c.endpoints[index].key, transport, err == nil || errors.Is(err, ErrLost) || isOverload(err))
 			select {
 			case results <- result{index, r, err}:
 			case <-ctx.Done():
@@ -193,7 +205,11 @@ func (c *client) call(parent context.Context, method string, body fields, timeou
 	if parent.Err() != nil {
 		return reply{}, parent.Err()
 	}
-	c.skip(first)
+	if isOverload(failure.err) {
+		c.advance(first)
+	} else {
+		c.skip(first)
+	}
 	if failure.err == nil {
 		failure.err = fmt.Errorf("%w: %s: no response within %v: %w", ErrUnavailable, c.endpoints[first].url, timeout, ctx.Err())
 	}
@@ -319,6 +335,8 @@ func decode(method, target string, status int, data []byte) (reply, error) {
 		return r, nil
 	case r.Code == "HELD" || r.Code == "NOT_FOUND":
 		kind = ErrLost
+	case r.Code == "UNAVAILABLE" && strings.HasPrefix(r.Message, "overloaded: "):
+		kind = overload{storeOutage{ErrUnavailable}}
 	case r.Code == "UNAVAILABLE" || r.Code == "DEADLINE":
 		kind = storeOutage{ErrUnavailable}
 	case r.Code == "INVALID" || r.Code == "TOO_LARGE" || r.Code == "UNKNOWN_METHOD":

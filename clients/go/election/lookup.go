@@ -79,8 +79,11 @@ func (e *Election) watch(ctx context.Context, changes chan<- *Leader) {
 			if ctx.Err() == nil {
 				failures.failed(err)
 			}
-			stream.close()
-			sleep(ctx.Done(), min(minLookupInterval<<min(failures.count, 16), interval))
+			if !isOverload(err) {
+				stream.close()
+			}
+			limit := min(minLookupInterval<<min(failures.count, 16), interval)
+			sleep(ctx.Done(), jitter(limit/2, limit))
 			continue
 		}
 		failures.succeeded()

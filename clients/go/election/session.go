@@ -87,7 +87,7 @@ func (s *session) campaign(ctx context.Context, retryRejections bool) (int64, er
 func (s *session) campaignOnce(ctx context.Context) (int64, error) {
 	s.beginCampaign()
 	token, err := s.tryCampaign(ctx, maxWaitMargin)
-	if err != nil && !isRejection(err) {
+	if err != nil && !isRejection(err) && !isOverload(err) {
 		s.withdraw() // it may have won
 	}
 	return token, err

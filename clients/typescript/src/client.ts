@@ -1,8 +1,8 @@
 import { Endpoint } from './endpoint.js'
-import { forbiddenStreams, NotLeaderError, UnavailableError } from './errors.js'
+import { forbiddenStreams, NotLeaderError, overloads, UnavailableError } from './errors.js'
 import { callLocal } from './local.js'
 import type { Config } from './options.js'
-import { decode, type Reply } from './reply.js'
+import { decode, type Reply, reportsOverload } from './reply.js'
 import { onAbort, setSteppedTimeout } from './timing.js'
 
 const MAX_RESPONSE_LENGTH = 64 * 1024
@@ -56,6 +56,10 @@ export class Client {
   skip(index: number): void {
     this.#suspect = true
     this.#endpoints[index].closeIdle()
+    this.#advance(index)
+  }
+
+  #advance(index: number): void {
     if (this.index === index) this.index = (index + 1) % this.#endpoints.length
   }
 
@@ -77,7 +81,12 @@ export class Client {
       if (result instanceof NotLeaderError) throw result
       return result
     } catch (error) {
-      if (!(error instanceof NotLeaderError) && !request.signal?.aborted) this.skip(first)
+      if (overloads.has(error as Error)) {
+        this.#suspect = false
+        this.#advance(first)
+      } else if (!(error instanceof NotLeaderError) && !request.signal?.aborted) {
+        this.skip(first)
+      }
       throw error
     } finally {
       ended.abort()
@@ -148,6 +157,7 @@ export class Client {
         payload: body && JSON.stringify(body),
         fresh: fresh || (mayBlock && exclusive),
         repeatIfClosed: mayBlock,
+        keepsConnection: (status) => reportsOverload(status, text),
         signal,
         onData(chunk) {
           text += chunk

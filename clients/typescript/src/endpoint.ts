@@ -25,6 +25,8 @@ export interface Exchange {
    * event loop cannot notice that the server has closed it.
    */
   repeatIfClosed?: boolean
+  /** Whether to keep the connection after a response with an error status. */
+  keepsConnection?: (status: number) => boolean
   signal: AbortSignal
   /** Receives the body in chunks. It may throw to end the exchange. */
   onData: (chunk: string, status: number) => void
@@ -95,7 +97,7 @@ export class Endpoint {
       throw new (untrusted || rejected ? AuthError : UnavailableError)(message, { cause })
     } finally {
       unsubscribe?.()
-      pool.put(agent, HEALTHY_STATUSES.includes(status))
+      pool.put(agent, HEALTHY_STATUSES.includes(status) || !!exchange.keepsConnection?.(status))
       pool.release()
     }
   }

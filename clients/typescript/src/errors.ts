@@ -25,6 +25,9 @@ export class UnavailableError extends ElectionError {
 /** The errors with which an agent responded that it cannot use its store. */
 export const storeOutages = new WeakSet<Error>()
 
+/** The errors with which an overloaded agent rejected a request without executing it. */
+export const overloads = new WeakSet<Error>()
+
 /** The errors of event streams that the client's role does not permit. */
 export const forbiddenStreams = new WeakSet<Error>()
 

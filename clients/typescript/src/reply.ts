@@ -1,4 +1,11 @@
-import { AuthError, ConfigError, NotLeaderError, storeOutages, UnavailableError } from './errors.js'
+import {
+  AuthError,
+  ConfigError,
+  NotLeaderError,
+  overloads,
+  storeOutages,
+  UnavailableError,
+} from './errors.js'
 
 export const OPTIONS = ['fail_back_delay', 'min_tenure', 'lock_delay'] as const
 
@@ -49,6 +56,11 @@ export function toReply(fields: Record<string, unknown>): Reply {
   }
 }
 
+/** The connection is then kept, because a new one would cost the agent more than the request. */
+export function reportsOverload(status: number, text: string): boolean {
+  return status === 412 && stringsOf(parseObject(text) ?? {})('message').startsWith('overloaded: ')
+}
+
 /** Returns the reply, or throws the error that corresponds to the response. */
 export function decode(
   origin: string,
@@ -79,5 +91,6 @@ export function decode(
   if (status === 401 || status === 403) throw new AuthError(message)
   const outage = new UnavailableError(message)
   if (['UNAVAILABLE', 'DEADLINE'].includes(code)) storeOutages.add(outage)
+  if (reportsOverload(status, text)) overloads.add(outage)
   throw outage
 }

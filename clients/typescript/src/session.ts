@@ -2,7 +2,7 @@ import { randomBytes, randomInt } from 'node:crypto'
 
 import { checkpointOf } from './checkpoint.js'
 import type { Client } from './client.js'
-import { isRejection, NotLeaderError, UnavailableError } from './errors.js'
+import { isRejection, NotLeaderError, overloads, UnavailableError } from './errors.js'
 import { Lease } from './lease.js'
 import type { Monitor } from './monitor.js'
 import type { Config } from './options.js'
@@ -85,7 +85,8 @@ export class Session {
     try {
       return await this.#tryCampaign(MAX_MARGIN_MS, this.stop)
     } catch (error) {
-      if (error instanceof UnavailableError) await this.#withdraw() // it may have won
+      const mayHaveWon = error instanceof UnavailableError && !overloads.has(error)
+      if (mayHaveWon) await this.#withdraw()
       throw error
     }
   }

@@ -190,7 +190,8 @@ void admit_run(struct api_call *call)
         return;
     }
     call->on_complete = on_complete;
-    if (authorize_call(call) && shed_admit(call, is_long_lived(call)) && acquire_stream_quota(call) && election_limit_admit(call)) {
+    if (authorize_call(call) && shed_admit(call, is_long_lived(call)) && acquire_stream_quota(call) &&
+        election_limit_admit(call)) {
         call->method->handle(call);
     }
 }

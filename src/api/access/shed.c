@@ -15,7 +15,8 @@ static bool is_campaign_of_leader(const struct api_call *call)
 {
     const PB(CampaignRequest) *in = (const void *)call->request;
     const struct known_leaders *leaders = call->worker->api->known_leaders;
-    uint64_t key = known_leaders_key(leaders, call_kind(in->kind), str_of(in->election), str_of(in->candidate));
+    uint64_t key =
+        known_leaders_key(leaders, call_kind(in->kind), str_of(in->election), str_of(in->candidate));
     /* An exclusive campaign never renews a lease. */
     return !in->exclusive && known_leaders_has(leaders, key, call->arrived);
 }

@@ -192,6 +192,7 @@ void admission_init(struct admission *admission)
 
 void admission_fini(struct admission *admission)
 {
-    assert(admission->n_queued == 0); /* Closing the store completes every request, which empties the queues. */
+    assert(admission->n_queued ==
+           0); /* Closing the store completes every request, which empties the queues. */
     slab_fini(&admission->requests);
 }

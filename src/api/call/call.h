@@ -86,8 +86,8 @@ struct api_call {
     bool has_first_message; /* The first message of a bidirectional stream has arrived. */
 
     /* --- Set by the access layer --- */
-    bool is_urgent;        /* The call is for an existing lease, and goes ahead of others. */
-    bool counts_as_urgent; /* The call is included in worker->n_urgent_calls. */
+    bool is_urgent;             /* The call is for an existing lease, and goes ahead of others. */
+    bool counts_as_urgent;      /* The call is included in worker->n_urgent_calls. */
     const char *audit_identity; /* The administrator's identity if the call is audited, otherwise NULL. */
     void (*on_complete)(struct api_call *call, enum err err); /* Runs just before the call ends. */
 

@@ -2,9 +2,8 @@
 #pragma once
 
 #include "api/call/worker.h"
+#include "core/placeholders.h"
 
-/* Clients recognize overload by this start of the message. */
-#define OVERLOAD_PREFIX     "overloaded: "
 #define OVERLOAD_STORE_TEXT OVERLOAD_PREFIX "too many requests are waiting for the store; retry with backoff"
 #define OVERLOAD_CPU_TEXT   OVERLOAD_PREFIX "the agent is short of CPU time; retry with backoff"
 

@@ -4,8 +4,8 @@
  */
 #include <assert.h>
 
-#include "api/observe/internal.h"
 #include "api/call/overload.h"
+#include "api/observe/internal.h"
 #include "base/mem.h"
 #include "core/names.h"
 
@@ -268,7 +268,8 @@ static void read_failed(struct topic_read *read)
     lock(read->worker->observe);
     if (topic->state == TOPIC_READING) {
         struct error error;
-        (void)error_set(&error, request->err, "%s%.*s", overload_is_cause(reason) ? "" : "store unavailable: ", STR_ARG(reason));
+        (void)error_set(&error, request->err, "%s%.*s",
+                        overload_is_cause(reason) ? "" : "store unavailable: ", STR_ARG(reason));
         fail(read->worker->observe, topic, &error);
     }
     finish_read(read);

@@ -104,7 +104,8 @@ struct str election_store_error(const struct api_call *call, const struct electi
         return request->err == EA_FULL ? STR("the store is full") : str_of(err_text(request->err));
     }
     bool is_outage = request->err == EA_UNAVAILABLE && !overload_is_cause(request->reason);
-    return arena_format(call->arena, "%s%.*s", is_outage ? "store unavailable: " : "", STR_ARG(request->reason));
+    return arena_format(call->arena, "%s%.*s", is_outage ? "store unavailable: " : "",
+                        STR_ARG(request->reason));
 }
 
 static void fail(struct election_call *state)

@@ -102,7 +102,8 @@ static void on_admitted(struct admission_ticket *ticket)
 {
     struct heartbeat_call *heartbeat = CONTAINER_OF(ticket, struct heartbeat_call, ticket);
     struct api_worker *worker = heartbeat->worker;
-    loop_timer_start(worker->loop, &heartbeat->timer, mono_add_ms(loop_now(worker->loop), RESPONSE_TIMEOUT_MS));
+    loop_timer_start(worker->loop, &heartbeat->timer,
+                     mono_add_ms(loop_now(worker->loop), RESPONSE_TIMEOUT_MS));
     store_heartbeat(worker->store, worker->index, &heartbeat->request);
 }
 

@@ -123,8 +123,9 @@ struct failover_response {
      * is earlier than the deadline that the node computes from the term.
      */
     struct mono until;
-    bool may_be_open; /* the campaign has failed, but an agent may still grant it */
-    bool adopted;     /* the campaign renewed an existing lease with this node's name */
+    bool may_be_open;   /* the campaign has failed, but an agent may still grant it */
+    bool is_overloaded; /* the agent has rejected the request because of overload */
+    bool adopted;       /* the campaign renewed an existing lease with this node's name */
     /*
      * A waiting candidate with a better priority, as reported by an agent in response to a renewal. May be
      * NULL or empty.
@@ -198,8 +199,10 @@ struct failover {
     struct rng rng;
 
     struct mono tick_at;
-    struct mono pause_until; /* the node does not campaign before this time */
-    unsigned deferred_ticks; /* campaigns skipped so that a node with a better priority can win */
+    unsigned overloads;        /* consecutive requests that an overloaded agent has rejected */
+    struct mono backoff_until; /* after those, the node neither reads nor campaigns before this time */
+    struct mono pause_until;   /* the node does not campaign before this time */
+    unsigned deferred_ticks;   /* campaigns skipped so that a node with a better priority can win */
     bool is_heartbeat_due;
 
     enum failover_op pending_op; /* the request in flight, or FAILOVER_NONE */

@@ -124,6 +124,9 @@ static enum failover_op choose_op(struct failover *f, struct mono now)
             failover_set_state(f, ELECTION_STANDING);
             return FAILOVER_CLAIM;
         }
+        if (mono_before(now, f->backoff_until)) {
+            return FAILOVER_NONE;
+        }
         if (!f->is_safe_to_campaign || !should_campaign(f, now)) {
             return FAILOVER_READ;
         }
@@ -386,6 +389,11 @@ void failover_on_response(struct failover *f, const struct failover_response *re
     enum failover_op op = f->pending_op;
     assert(op != FAILOVER_NONE);
     f->pending_op = FAILOVER_NONE;
+    f->overloads = response->is_overloaded ? f->overloads + 1 : 0;
+    if (response->is_overloaded) {
+        f->backoff_until =
+            mono_add_ms(now, rng_backoff(&f->rng, f->settings.tick_ms, f->settings.ttl_ms / 2, f->overloads));
+    }
     if ((op == FAILOVER_CAMPAIGN && response->outcome != FAILOVER_UNKNOWN) ||
         election_options_are_set(&response->options)) {
         f->options = response->options;

@@ -86,6 +86,7 @@ store_redis_lib = static_library(
     'worker/failure_report.c',
     'worker/group.c',
     'worker/health.c',
+    'worker/pacing.c',
     'worker/redirect.c',
     'worker/scan.c',
     'worker/server.c',

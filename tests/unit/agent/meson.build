@@ -6,6 +6,7 @@ agent_test_lib = static_library(
 foreach name, link_args : {
   'exit_watch': [],
   'inventory': [],
+  'overload_log': [],
   'preset': [],
   'required': [],
   'systemd': '-Wl,--wrap=notify_send,--wrap=api_store_ready,--wrap=worker_start_accepting',

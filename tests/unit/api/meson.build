@@ -1,6 +1,8 @@
 # One test program per source file.
 foreach path : [
   'access/test_quota',
+  'call/test_known_leaders',
+  'call/test_window',
   'codec/test_json_decode',
   'codec/test_json_encode',
   'codec/test_json_writer',
@@ -34,6 +36,7 @@ api_support_dep = declare_dependency(
   dependencies: [api_dep, model_dep, memstream_dep, cmocka_dep],
 )
 foreach path : [
+  'call/test_admission',
   'call/test_call',
   'hold/test_hold',
   'observe/test_observe',

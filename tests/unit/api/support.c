@@ -128,6 +128,7 @@ static struct fake_exchange *exchange_make(struct fixture *fx, enum http_method 
     ex->server = fx->server;
     ex->conn_caller = fx->conn_caller;
     ex->names = fx->names;
+    ex->stream = fx->stream;
     ex->loop = fx->loop;
     ex->method = method;
     ex->version = 2;

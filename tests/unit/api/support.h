@@ -13,7 +13,7 @@
 #include "http/server.h"
 #include "store/driver.h"
 
-#define PENDING_MAX 16
+#define PENDING_MAX 20000
 
 /* A store that keeps its requests until the test answers them. */
 struct fake_store {
@@ -49,6 +49,7 @@ struct fixture {
     struct fake_exchange *exchanges;
     struct str names;                /* in the client certificate of the next exchanges */
     struct http_caller *conn_caller; /* whose connection the next ones have; NULL: nobody counts it */
+    struct stream *stream;           /* of the next exchanges, or NULL */
 };
 
 /* cmocka's set-up and tear-down: *state is a struct fixture with min_term 1000, max_term 3600000. The

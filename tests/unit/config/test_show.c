@@ -254,7 +254,7 @@ static void check_default(const char *key, const char *words)
 static void defaults_are_told_with_what_they_depend_on(void **state)
 {
     check_default("grpc.port", "443; 50051 in development");
-    check_default("threads", "number of CPUs, at most 8");
+    check_default("threads", "number of CPUs or CPU quota, at most 8");
     check_default("name", "election-agent");
     check_default("config_file", "");
 }

@@ -17,10 +17,12 @@ foreach path : [
   'test_loop',
   'test_memstream',
   'test_output',
+  'test_read_classes',
   'test_read_fairness',
   'test_socket',
   'test_stream',
   'tls/test_context',
+  'tls/test_handshake',
   'tls/test_tls',
 ]
   name = path.replace('test_', '').replace('/', '_')

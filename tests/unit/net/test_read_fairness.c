@@ -206,7 +206,7 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
     clock_fake_advance_us(&f->fake, 200000);
     (void)loop_step(f->loop);
     assert_true(loop_was_stalled(f->loop));
-    assert_in_range(received(f) - before, 1, READ_FAIRNESS_MAX_BYTES);
+    assert_in_range(received(f) - before, 1, FEW * READ_FAIRNESS_MAX_BYTES);
     STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
     for (size_t i = 0; i < FEW; i++) {
         (void)close(peers[i]);
@@ -243,11 +243,11 @@ static void timers_that_take_long_fire_little_by_little(void **state)
 static void take_turns(struct read_fairness *fairness, struct mono *now, int64_t us, bool other)
 {
     for (unsigned i = 0; i < 200; i++) {
-        read_fairness_begin_iteration(fairness, *now);
+        read_fairness_begin_iteration(fairness, *now, false);
         if (other) {
             fairness->last_normal_read = *now;
         }
-        assert_true(read_fairness_may_read(fairness));
+        fairness->classes_read = 1U << READ_ORDINARY_BUSY;
         *now = mono_add_us(*now, us * (int64_t)fairness->busy_read_bytes / 1024);
         read_fairness_end_iteration(fairness, *now);
     }

@@ -15,7 +15,14 @@ from typing import Any
 
 from . import _connections, _http, _local
 from ._config import Config
-from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, UnavailableError
+from ._errors import (
+    AuthError,
+    ConfigError,
+    ElectionError,
+    NotLeaderError,
+    UnavailableError,
+    is_overload,
+)
 from ._http import Address, Operation, Wait
 from ._timing import Flag, Stopwatch
 
@@ -63,9 +70,10 @@ class Client:
         other.index = self.index
         return other
 
-    def skip(self, index: int) -> None:
+    def skip(self, index: int, keep_connections: bool = False) -> None:
         """Move on to the endpoint after the given one."""
-        self._pool.discard(self._key(index))
+        if not keep_connections:
+            self._pool.discard(self._key(index))
         self.index = (index + 1) % len(self._config.endpoints)
 
     def call(
@@ -111,7 +119,7 @@ class Client:
                         del attempts[attempt]
                 elapsed = began.elapsed()
                 if not attempts or elapsed >= timeout:
-                    self.skip(first)
+                    self.skip(first, keep_connections=bool(errors) and is_overload(errors[0]))
                     break
                 if elapsed >= due:
                     index = (first + started) % count
@@ -183,7 +191,9 @@ class Client:
             raise
         # After any other status, a new connection may reach a healthier agent.
         healthy = (HTTPStatus.OK, HTTPStatus.NOT_FOUND, HTTPStatus.CONFLICT)
-        if response.reusable and response.status in healthy:
+        if response.reusable and (
+            response.status in healthy or _reports_overload(response.status, response.body)
+        ):
             self._pool.put(self._key(index), sock)
         else:
             sock.close()
@@ -236,6 +246,14 @@ def _is_tls_rejection(error: Exception) -> bool:
     return is_alert or isinstance(error, ssl.SSLCertVerificationError)
 
 
+def _reports_overload(status: int, data: bytes) -> bool:
+    """The connection is then kept, because a new one would cost the agent more than the request."""
+    with suppress(ValueError, TypeError, RecursionError):
+        fields = dict(json.loads(data)) if status == HTTPStatus.PRECONDITION_FAILED else {}
+        return str(fields.get("message")).startswith("overloaded: ")
+    return False
+
+
 def _decode(origin: str, method: str, status: int, data: bytes, hint: str) -> Reply:
     try:
         fields = dict(json.loads(data))
@@ -259,6 +277,7 @@ def _decode(origin: str, method: str, status: int, data: bytes, hint: str) -> Re
         raise AuthError(message)
     outage = UnavailableError(message)
     outage._of_store = code in ("UNAVAILABLE", "DEADLINE")
+    outage._of_overload = _reports_overload(status, data)
     raise outage
 
 

@@ -14,6 +14,11 @@ class UnavailableError(ElectionError):
     """The agent or its store is unavailable. A retry may succeed."""
 
     _of_store = False  # an agent responded that it cannot use its store
+    _of_overload = False  # an overloaded agent rejected the request without executing it
+
+
+def is_overload(error: BaseException) -> bool:
+    return isinstance(error, UnavailableError) and error._of_overload
 
 
 class LeaseLostError(ElectionError):

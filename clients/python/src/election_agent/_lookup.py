@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 import weakref
 from collections.abc import Generator
 from dataclasses import dataclass
@@ -10,7 +11,14 @@ from . import _http
 from ._client import Client
 from ._config import Config
 from ._connections import Pool
-from ._errors import AuthError, ConfigError, ElectionError, NotLeaderError, UnavailableError
+from ._errors import (
+    AuthError,
+    ConfigError,
+    ElectionError,
+    NotLeaderError,
+    UnavailableError,
+    is_overload,
+)
 from ._log import FailureLog
 from ._timing import Flag, Stopwatch
 
@@ -51,7 +59,9 @@ class Lookups:
         for rejection in errors:
             if isinstance(rejection, (AuthError, ConfigError)):
                 raise rejection
-        raise UnavailableError("; ".join(sorted(set(map(str, errors)))))
+        failure = UnavailableError("; ".join(sorted(set(map(str, errors)))))
+        failure._of_overload = any(map(is_overload, errors))
+        raise failure
 
     def watch(self, stop: Flag) -> Generator[Leader | None, None, None]:
         """Events only trigger lookups, because those of a handover carry no metadata.
@@ -70,8 +80,10 @@ class Lookups:
                 except ElectionError as error:
                     if not stop.is_set:
                         failures.failed(error)
-                    events.close()
-                    stop.wait(min(_MIN_LOOKUP_INTERVAL * 2 ** min(failures.count, 16), interval))
+                    if not is_overload(error):
+                        events.close()
+                    limit = min(_MIN_LOOKUP_INTERVAL * 2 ** min(failures.count, 16), interval)
+                    stop.wait(random.uniform(limit / 2, limit))
                     continue
                 failures.succeeded()
                 if not announced and _token(current) != _token(previous):

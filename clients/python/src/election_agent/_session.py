@@ -99,8 +99,9 @@ class Session:
         self._begin_campaign()
         try:
             return self._try_campaign(_MAX_WAIT_MARGIN, stop)
-        except UnavailableError:
-            self._withdraw()  # it may have won
+        except UnavailableError as error:
+            if not error._of_overload:
+                self._withdraw()  # it may have won
             raise
 
     def _begin_campaign(self) -> None:

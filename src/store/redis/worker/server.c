@@ -95,6 +95,10 @@ static void report_operation(const struct pipeline_entry *entry, enum quorum_ver
 {
     const struct redis_worker *worker = entry->server->worker;
     const struct store_options *options = &worker->store->options;
+    pacing_note_reply(&entry->server->pacing, entry->sent, loop_now(worker->loop));
+    if (entry->server->queue.head != NULL) { /* the server may have caught up */
+        loop_at_end(worker->loop, LOOP_STAGE_STORE, &entry->server->flush);
+    }
     if (options->on_operation != NULL) {
         unsigned index = entry->server->node * worker->store->deployment.shards + entry->server->position;
         options->on_operation(options->user, worker->index, worker->store->health[index].name,
@@ -540,6 +544,22 @@ static bool should_wait_for_batch(const struct redis_server *server, struct loop
            mono_before(loop_now(loop), mono_add_us(server->first_queued_at, BATCH_WAIT_US));
 }
 
+static void send_queue_when_due(struct redis_server *server)
+{
+    struct loop *loop = server->worker->loop;
+    const struct redis_call *call = server->conn.calls.head;
+    while (call != NULL && call->lost != on_call_lost) {
+        call = call->next;
+    }
+    struct mono oldest = call != NULL ? CONTAINER_OF(call, struct pipeline_entry, call)->sent : MONO_NEVER;
+    struct mono due = pacing_send_time(&server->pacing, server->first_queued_at, oldest, loop_now(loop));
+    if (mono_before(loop_now(loop), due)) {
+        loop_timer_start(loop, &server->retry, due);
+    } else {
+        send_queue(server);
+    }
+}
+
 static void flush(struct loop *loop, struct loop_task *task)
 {
     struct redis_server *server = CONTAINER_OF(task, struct redis_server, flush);
@@ -555,7 +575,7 @@ static void flush(struct loop *loop, struct loop_task *task)
         drop_queued(server, false);
         loop_timer_start(loop, &server->retry, mono_add_ms(loop_now(loop), RETRY_MS));
     } else if (server->queue.head != NULL) {
-        send_queue(server);
+        send_queue_when_due(server);
     }
     conn_flush(&server->conn);
 }
@@ -634,6 +654,7 @@ static void on_up(struct redis_conn *conn)
 {
     struct redis_server *server = conn->options.user;
     wire_partial_reset(&server->partial);
+    server->pacing = (struct redis_pacing){0};
     /*
      * Test writes before the quorum sends anything, so that a server that rejects them is never counted as
      * usable.

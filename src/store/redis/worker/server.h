@@ -4,6 +4,7 @@
  */
 #pragma once
 
+#include "store/redis/worker/pacing.h"
 #include "store/redis/worker/state.h"
 
 struct redis_member;
@@ -62,8 +63,9 @@ struct redis_server {
 
     struct redis_queue queue;    /* commands that are not encoded yet */
     struct mono first_queued_at; /* when the oldest command in `queue` was added */
+    struct redis_pacing pacing;
     struct loop_task flush;
-    struct loop_timer retry; /* schedules another flush while too much output is waiting to be sent */
+    struct loop_timer retry; /* schedules another flush while the queue is held back */
     struct slab calls;
     struct wire_partial partial; /* the replies received so far for a command that has several */
     char last_error[REDIS_MESSAGE_BYTES];

@@ -836,6 +836,27 @@ static void withdrawal_that_closing_cancels_is_sent_again(void **state)
     assert_int_equal(s.question.campaign_id, id);
 }
 
+static void requests_back_off_while_the_agent_is_overloaded(void **state)
+{
+    static const int64_t min_pauses_ms[] = {500, 750, 750, 750};
+    struct scene s;
+    begin(&s, ELECTION_RACE, 1);
+    until_question(&s);
+    for (size_t i = 0; i < 4; i++) {
+        struct mono rejected = s.now;
+        failover_on_response(
+            &s.f,
+            &(struct failover_response){.outcome = FAILOVER_UNKNOWN, .leader = "", .is_overloaded = true},
+            s.now, (struct wall){s.now.us});
+        until_question(&s);
+        assert_in_range(mono_sub(s.now, rejected), min_pauses_ms[i] * MS, (1500 + 600) * MS);
+    }
+    struct mono failed = s.now;
+    answer(&s, FAILOVER_UNKNOWN, "", 0);
+    until_question(&s);
+    assert_in_range(mono_sub(s.now, failed), 0, 600 * MS);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -878,6 +899,7 @@ int main(void)
         cmocka_unit_test(closing_gives_an_election_back_that_comes_meanwhile),
         cmocka_unit_test(closing_does_not_wait_for_ever_and_then_does_not_resign),
         cmocka_unit_test(withdrawal_that_closing_cancels_is_sent_again),
+        cmocka_unit_test(requests_back_off_while_the_agent_is_overloaded),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -13,6 +13,7 @@ foreach source : [
   'schema/test_wire.c',
   'topology/test_run_ids.c',
   'worker/test_group.c',
+  'worker/test_pacing.c',
 ]
   name = 'redis_' + source.split('test_')[1].split('.')[0]
   test(

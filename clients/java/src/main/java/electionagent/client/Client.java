@@ -51,7 +51,9 @@ final class Client {
     try (call) {
       return call.run(first, suspicion);
     } catch (ElectionException e) {
-      if (!(e instanceof NotLeaderException)) {
+      if (UnavailableException.isOverload(e)) {
+        skip(first, Suspicion.NONE); // a new connection would cost the agent more than the request
+      } else if (!(e instanceof NotLeaderException)) {
         skip(first, call.timedOut() ? Suspicion.SILENCE : Suspicion.FAILURE);
       }
       throw e;

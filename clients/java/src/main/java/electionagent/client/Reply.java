@@ -24,7 +24,9 @@ record Reply(Map<String, Object> fields) {
       case "INVALID", "TOO_LARGE" -> new ConfigException(message);
       case "UNKNOWN_METHOD" ->
           new ConfigException(message + "; upgrade the agent if it is older than this library");
-      case "UNAVAILABLE", "DEADLINE" -> new UnavailableException(message, true);
+      case "UNAVAILABLE", "DEADLINE" ->
+          new UnavailableException(
+              message, true, reply.string("message").startsWith("overloaded: "));
       default -> new UnavailableException(message);
     };
   }

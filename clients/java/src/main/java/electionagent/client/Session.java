@@ -76,7 +76,9 @@ final class Session {
     try {
       return campaignWithin(MAX_MARGIN_MILLIS);
     } catch (InterruptedException | UnavailableException e) {
-      withdraw(); // it may have won
+      if (!UnavailableException.isOverload(e)) {
+        withdraw(); // it may have won
+      }
       throw e;
     }
   }

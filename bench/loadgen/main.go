@@ -1,0 +1,42 @@
+// Command loadgen produces the load of bench/overload.py for a server on loopback.
+//
+//	loadgen leaders [flags]  runs candidates, and prints "LEADING LOST" twice a second
+//	loadgen flood [flags]    sends campaigns, and prints the successes per second at the end
+package main
+
+import (
+	"flag"
+	"log"
+	"os"
+	"time"
+)
+
+const term = 15 * time.Second
+
+var (
+	address     = flag.String("address", "", "host and port of the server")
+	elections   = flag.Int("elections", 125, "number of elections that have a leader")
+	duration    = flag.Duration("duration", 20*time.Second, "time after which the program exits")
+	client      = flag.String("client", "library", "leaders: library, hold or etcd")
+	caFile      = flag.String("ca", "", "leaders: CA certificate, which enables TLS")
+	certFile    = flag.String("cert", "", "leaders: client certificate")
+	keyFile     = flag.String("key", "", "leaders: key of the client certificate")
+	request     = flag.String("request", "lost", "flood: lost, new, http or etcd")
+	connections = flag.Int("connections", 200, "flood: number of connections")
+	rate        = flag.Float64("rate", 0, "flood: requests per second, or 0 for one in flight per connection")
+)
+
+func check(err error) {
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func main() {
+	commands := map[string]func(){"leaders": runLeaders, "flood": runFlood}
+	if len(os.Args) < 2 || commands[os.Args[1]] == nil {
+		log.Fatal("usage: loadgen leaders|flood [flags]")
+	}
+	check(flag.CommandLine.Parse(os.Args[2:]))
+	commands[os.Args[1]]()
+}

@@ -1,0 +1,20 @@
+"""A client does not add to the load of an overloaded agent."""
+from fault_proxy import forward, replace
+from harness.program import wait_for
+
+overloaded = replace(412, '{"code":"UNAVAILABLE","message":"overloaded: the agent is short of CPU time; retry with backoff"}')
+REJECTIONS = 3
+
+
+def test_a_candidate_backs_off_and_keeps_its_connection(rig):
+    ports = []
+
+    def recording(fault):
+        return lambda exchange: (ports.append(exchange.client_address[1]), fault(exchange))
+
+    rig.proxy.faults["POST"] = [recording(fault) for fault in [overloaded] * REJECTIONS + [forward]]
+    leader = rig.leader()
+    assert len(ports) == REJECTIONS + 1 and len(set(ports)) == 1
+    times = [request.at for request in rig.proxy.sent("POST")]
+    assert all(later - earlier >= 0.09 for earlier, later in zip(times, times[1:]))
+    wait_for(lambda: "overloaded" in leader.output, "the log line")

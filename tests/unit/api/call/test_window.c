@@ -1,0 +1,72 @@
+/* How the window at the store follows the latency of requests. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "api/call/window.h"
+#include "base/mem.h"
+
+static const struct mono start = {1000000};
+
+static void the_size_follows_the_latency(void **state)
+{
+    static const struct {
+        unsigned size;
+        unsigned in_flight;
+        unsigned cost;
+        int base_ms;
+        int latency_ms;
+        bool is_limiting;
+        unsigned expected;
+    } rows[] = {
+        {200, 199, 1, 0, 100, true, 201},
+        {200, 199, 1, 0, 101, true, 199},
+        {200, 199, 9, 0, 100, true, 209},
+        {200, 199, 9, 0, 101, true, 191},
+        {200, 199, 1, 150, 400, true, 201}, /* a distant store */
+        {200, 199, 1, 150, 401, true, 199},
+        {200, 100, 1, 0, 1, false, 200},
+        {200, 10, 1, 0, 1, false, 199},
+        {200, 100, 1, 0, 101, false, 199},
+        {WINDOW_INITIAL, 0, 1, 0, 1, false, WINDOW_INITIAL},
+        {WINDOW_MIN, 0, 1, 0, 1, false, WINDOW_MIN + 1},
+        {WINDOW_MIN + 3, 40, 9, 0, 101, true, WINDOW_MIN},
+        {WINDOW_MAX - 3, 2000, 9, 0, 1, true, WINDOW_MAX},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct window window = {rows[i].size, rows[i].in_flight, (int64_t)rows[i].base_ms * 1000};
+        struct window_slot slot = window_acquire(&window, rows[i].cost, start);
+        window_release(&window, &slot, rows[i].is_limiting, mono_add_ms(start, rows[i].latency_ms));
+        if (window.size != rows[i].expected || window.in_flight != rows[i].in_flight) {
+            fail_msg("row %zu: size %u, in flight %u", i, window.size, window.in_flight);
+        }
+    }
+}
+
+static void only_a_lightly_loaded_window_measures_the_base_latency(void **state)
+{
+    static const struct {
+        unsigned in_flight;
+        int latency_ms;
+        int expected_ms;
+    } rows[] = {
+        {0, 900, 200}, {0, 20, 20}, {WINDOW_MIN - 1, 20, 20}, {WINDOW_MIN, 20, 100}, {WINDOW_MIN, 900, 100}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct window window = {WINDOW_INITIAL, rows[i].in_flight, 100000};
+        struct window_slot slot = window_acquire(&window, 1, start);
+        window_release(&window, &slot, false, mono_add_ms(start, rows[i].latency_ms));
+        assert_int_equal(window.base_us / 1000, rows[i].expected_ms);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(the_size_follows_the_latency),
+        cmocka_unit_test(only_a_lightly_loaded_window_measures_the_base_latency),
+    };
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
