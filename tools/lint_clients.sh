@@ -35,8 +35,9 @@ lint_typescript() {
 }
 
 lint_go() {
-    check . silent gofmt -d clients/go examples tests/clients
+    check . silent gofmt -d clients/go examples tests/clients bench
     check clients/go golangci-lint run --allow-parallel-runners
+    GOWORK=off check bench/loadgen golangci-lint run --allow-parallel-runners --config ../../clients/go/.golangci.yml
     # The test programs belong to no module. Named as files, they find the library through go.work.
     local directory
     for directory in $(test_files '*.go' | xargs dirname | sort -u); do

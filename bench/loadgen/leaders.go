@@ -90,9 +90,14 @@ func withEtcd(name string) {
 		if err != nil {
 			continue
 		}
-		if concurrency.NewElection(session, name).Campaign(session.Ctx(), "a") == nil {
+		ctx, cancel := context.WithCancel(context.Background())
+		go func() {
+			<-session.Done()
+			cancel()
+		}()
+		if concurrency.NewElection(session, name).Campaign(ctx, "a") == nil {
 			// The flood loses its transactions on this key.
-			_, _ = c.Put(session.Ctx(), name+"-lock", "a", etcd.WithLease(session.Lease()))
+			_, _ = c.Put(ctx, name+"-lock", "a", etcd.WithLease(session.Lease()))
 			lead(session.Done())
 		}
 		_ = session.Close()
@@ -100,7 +105,7 @@ func withEtcd(name string) {
 }
 
 func withHold(name string) {
-	conn, err := grpc.NewClient(*address, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	conn, err := grpc.Dial(*address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(err)
 	for ; ; time.Sleep(time.Second) {
 		hold(conn, name)

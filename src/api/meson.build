@@ -94,7 +94,6 @@ api_lib = static_library(
     'call/known_leaders.c',
     'call/postpone.c',
     'call/readiness.c',
-    'call/window.c',
     'codec/json_decode.c',
     'codec/json_encode.c',
     'codec/json_writer.c',

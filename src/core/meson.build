@@ -15,6 +15,7 @@ core_lib = static_library(
     'shards/name.c',
     'shards/plan.c',
     'shards/vacancy.c',
+    'window.c',
   ),
   include_directories: src_inc,
   dependencies: [base_dep],

@@ -5,12 +5,11 @@
 
 /* The number of consecutive short reads after which a connection is no longer busy. */
 #define BUSY_READS 8
-/*
- * The number of reads for which a connection has priority. A new one may be that of a leader that has
- * reconnected, and needs a few reads for the handshakes and its first request.
- */
-#define PRIORITY_READS     8
-#define NEW_PRIORITY_READS 5
+/* The number of reads for which a request for an existing lease gives its connection priority. */
+#define PRIORITY_READS 8
+/* Enough for the handshakes of TLS and HTTP/2, and for the first request. */
+#define NEW_READS      6
+#define NEW_READ_BYTES ((size_t)2 * 1024)
 
 /*
  * The target duration of a loop iteration that reads a busy connection. If the iteration exceeds the target,
@@ -35,20 +34,23 @@
 #define BUDGET_MAX       ((size_t)128 * 1024)
 #define READ_COST        ((size_t)256)
 
-/* Enough for the renewals of several thousand leaders, so that it bounds only the memory of a burst. */
-#define PRIORITY_MAX_BYTES ((size_t)1024 * 1024)
+/* Enough for the renewals of thousands of leaders, so that it bounds only the memory of a burst. */
+#define PRIORITY_MAX_BYTES ((size_t)256 * 1024)
 
 /* --- One connection --- */
 
 void reader_init(struct reader *reader)
 {
-    *reader = (struct reader){.waiting_since = MONO_NEVER, .priority_reads = NEW_PRIORITY_READS};
+    *reader = (struct reader){.waiting_since = MONO_NEVER, .new_reads = NEW_READS};
     list_init(&reader->link);
 }
 
-void reader_prioritize(struct reader *reader)
+void reader_note_request(struct reader *reader, bool has_priority)
 {
-    reader->priority_reads = PRIORITY_READS;
+    reader->new_reads = 0;
+    if (has_priority) {
+        reader->priority_reads = PRIORITY_READS;
+    }
 }
 
 static enum read_class class_of(const struct reader *reader)
@@ -56,7 +58,10 @@ static enum read_class class_of(const struct reader *reader)
     if (reader->priority_reads > 0) {
         return reader->busy_reads > 0 ? READ_PRIORITY_BUSY : READ_PRIORITY;
     }
-    return reader->busy_reads > 0 ? READ_ORDINARY_BUSY : READ_ORDINARY;
+    if (reader->busy_reads > 0) {
+        return READ_ORDINARY_BUSY;
+    }
+    return reader->new_reads > 0 ? READ_NEW : READ_ORDINARY;
 }
 
 static int64_t waited_ms(const struct read_fairness *fairness, const struct reader *reader)
@@ -86,6 +91,7 @@ void read_fairness_begin_iteration(struct read_fairness *fairness, struct mono n
     fairness->classes_read = 0;
     fairness->priority_bytes = 0;
     fairness->priority_cost = 0;
+    fairness->new_cost = 0;
     fairness->ordinary_cost = 0;
 }
 
@@ -123,6 +129,9 @@ static bool has_budget(const struct read_fairness *fairness, enum read_class rea
     }
     if (read_class == READ_PRIORITY_BUSY) {
         return is_behind(fairness, reader) && fairness->priority_cost < fairness->budget;
+    }
+    if (read_class == READ_NEW) {
+        return fairness->new_cost < fairness->budget;
     }
     /* Leaders that renew in a tight loop leave a third of the agent's time to the other clients. */
     return (read_class == READ_ORDINARY || is_behind(fairness, reader)) &&
@@ -171,6 +180,18 @@ bool read_fairness_has_waiting(const struct read_fairness *fairness)
     return false;
 }
 
+bool read_fairness_is_behind(const struct read_fairness *fairness)
+{
+    for (unsigned i = 0; i < READ_CLASSES; i++) {
+        const struct list *queue = &fairness->queues[i];
+
+        if (!list_is_empty(queue) && is_behind(fairness, CONTAINER_OF(queue->next, struct reader, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* --- Reading --- */
 
 size_t read_fairness_limit(const struct read_fairness *fairness, const struct reader *reader)
@@ -178,6 +199,10 @@ size_t read_fairness_limit(const struct read_fairness *fairness, const struct re
     /* Full-size reads from all busy connections would take long enough to stall the loop again. */
     if (reader->busy_reads > 0) {
         return is_behind(fairness, reader) ? READ_FAIRNESS_MAX_BYTES : fairness->busy_read_bytes;
+    }
+    /* Under overload, find out cheaply whether it is a leader's. One that sends more than this is not. */
+    if (class_of(reader) == READ_NEW && read_fairness_is_behind(fairness)) {
+        return NEW_READ_BYTES;
     }
     /*
      * While its input waited, a client may have sent a request and then its cancellation. Use a large read to
@@ -195,6 +220,9 @@ bool read_fairness_count(struct read_fairness *fairness, struct reader *reader, 
         reader->priority_reads--;
         fairness->priority_bytes += n;
         fairness->priority_cost += n + READ_COST;
+    } else if (class_of(reader) == READ_NEW) {
+        reader->new_reads--;
+        fairness->new_cost += n + READ_COST;
     } else {
         fairness->ordinary_cost += n + READ_COST;
     }

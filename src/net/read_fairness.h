@@ -2,10 +2,12 @@
  * Decides which client connections a loop iteration reads, and how much. Input that is not read stays in the
  * kernel, so an agent that is short of CPU time keeps its iterations short and its memory bounded.
  *
- * Connections fall into four classes by two properties:
+ * A connection belongs to one of five classes:
  *
- *   priority  The connection is new, or has recently carried a request for an existing lease.
- *   busy      Its client sends faster than the agent reads.
+ *   priority  It has recently carried a request for an existing lease.
+ *   new       It has carried no request yet, and may be that of a leader that has reconnected.
+ *   ordinary  Any other.
+ *   busy      Its client sends faster than the agent reads. There is a priority and an ordinary busy class.
  *
  * Each class has a budget per iteration, and a queue in which the connections wait that exceed it. Every class
  * gets at least one read per iteration. A busy class gets only that read, and a small one while other
@@ -30,7 +32,14 @@
 #define READ_FAIRNESS_MAX_BYTES ((size_t)4 * 1024)
 
 /* In the order in which their queues are served. */
-enum read_class { READ_PRIORITY, READ_PRIORITY_BUSY, READ_ORDINARY, READ_ORDINARY_BUSY, READ_CLASSES };
+enum read_class {
+    READ_PRIORITY,
+    READ_PRIORITY_BUSY,
+    READ_NEW,
+    READ_ORDINARY,
+    READ_ORDINARY_BUSY,
+    READ_CLASSES
+};
 
 struct reader {
     struct list link;          /* Link in read_fairness.queues while the connection waits. */
@@ -38,6 +47,7 @@ struct reader {
     uint32_t backlog_bytes;    /* The unread input that had arrived by then, or 0 if that is unknown. */
     uint16_t delay_ms;         /* How long the input of the last read had waited, at least. */
     uint8_t busy_reads;        /* The connection is busy for this many more reads. */
+    uint8_t new_reads;         /* The connection is new for this many more reads. */
     uint8_t priority_reads;    /* The connection has priority for this many more reads. */
 };
 
@@ -53,6 +63,7 @@ struct read_fairness {
     unsigned classes_read; /* One bit for each enum read_class. */
     size_t priority_bytes;
     size_t priority_cost;
+    size_t new_cost;
     size_t ordinary_cost;
 };
 
@@ -70,6 +81,9 @@ void read_fairness_enqueue(struct read_fairness *fairness, struct reader *reader
 struct reader *read_fairness_dequeue(struct read_fairness *fairness);
 bool read_fairness_has_waiting(const struct read_fairness *fairness);
 
+/* Returns true if the input of a waiting connection is at least LOOP_STALL_MS old. */
+bool read_fairness_is_behind(const struct read_fairness *fairness);
+
 /* Returns the maximum number of bytes for the connection's next read. */
 size_t read_fairness_limit(const struct read_fairness *fairness, const struct reader *reader);
 
@@ -81,7 +95,7 @@ bool read_fairness_count(struct read_fairness *fairness, struct reader *reader, 
 void read_fairness_set_backlog(const struct read_fairness *fairness, struct reader *reader, uint32_t bytes);
 
 void reader_init(struct reader *reader);
-void reader_prioritize(struct reader *reader);
+void reader_note_request(struct reader *reader, bool has_priority);
 
 static inline bool reader_is_waiting(const struct reader *reader)
 {

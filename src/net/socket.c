@@ -569,9 +569,9 @@ static int64_t socket_input_delay_ms(const struct stream *stream)
     return socket_of(stream)->reader.delay_ms;
 }
 
-static void socket_prioritize(struct stream *stream)
+static void socket_note_request(struct stream *stream, bool has_priority)
 {
-    reader_prioritize(&socket_of(stream)->reader);
+    reader_note_request(&socket_of(stream)->reader, has_priority);
 }
 
 static size_t socket_peer(const struct stream *stream, char *out, size_t cap)
@@ -612,7 +612,7 @@ static const struct stream_ops socket_ops = {
     .has_ended = socket_has_ended,
     .has_more = socket_has_more,
     .input_delay_ms = socket_input_delay_ms,
-    .prioritize = socket_prioritize,
+    .note_request = socket_note_request,
     .set_ack_timeout = socket_set_ack_timeout,
     .peer = socket_peer,
     .alpn = NULL,

@@ -97,10 +97,10 @@ bool stream_input_is_stale(const struct stream *stream)
     return loop_was_stalled(stream->loop) || stream_input_delay_ms(stream) >= LOOP_STALL_MS;
 }
 
-void stream_prioritize(struct stream *stream)
+void stream_note_request(struct stream *stream, bool has_priority)
 {
-    if (stream->ops->prioritize != NULL) {
-        stream->ops->prioritize(stream);
+    if (stream->ops->note_request != NULL) {
+        stream->ops->note_request(stream, has_priority);
     }
 }
 

@@ -120,8 +120,11 @@ int64_t stream_input_delay_ms(const struct stream *stream);
 /* Returns true if the input of the last read may be so old that its client has given up. */
 bool stream_input_is_stale(const struct stream *stream);
 
-/* Lets the next few reads go ahead of those of other connections (read_fairness.h). */
-void stream_prioritize(struct stream *stream);
+/*
+ * Reports a request that the stream has carried. With `has_priority`, its next few reads go ahead of those of
+ * other connections (read_fairness.h).
+ */
+void stream_note_request(struct stream *stream, bool has_priority);
 
 /* Closes the stream if the peer does not acknowledge sent data within `ms` (TCP_USER_TIMEOUT). */
 void stream_set_ack_timeout(struct stream *stream, int64_t ms);

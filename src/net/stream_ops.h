@@ -17,11 +17,11 @@ struct stream_ops {
     void (*resume)(struct stream *stream);
     void (*close)(struct stream *stream);
     void (*abort)(struct stream *stream);
-    bool (*has_ended)(const struct stream *stream);             /* Optional. Defaults to false. */
-    bool (*has_more)(const struct stream *stream);              /* Optional. Defaults to false. */
-    int64_t (*input_delay_ms)(const struct stream *stream);     /* Optional. Defaults to 0. */
-    void (*prioritize)(struct stream *stream);                  /* Optional. */
-    void (*set_ack_timeout)(struct stream *stream, int64_t ms); /* Optional. */
+    bool (*has_ended)(const struct stream *stream);                 /* Optional. Defaults to false. */
+    bool (*has_more)(const struct stream *stream);                  /* Optional. Defaults to false. */
+    int64_t (*input_delay_ms)(const struct stream *stream);         /* Optional. Defaults to 0. */
+    void (*note_request)(struct stream *stream, bool has_priority); /* Optional. */
+    void (*set_ack_timeout)(struct stream *stream, int64_t ms);     /* Optional. */
     size_t (*peer)(const struct stream *stream, char *out, size_t cap);
     struct str (*alpn)(const struct stream *stream);
     /*

@@ -21,9 +21,13 @@ struct scheduler_worker {
     struct store *store;
     unsigned index;
     struct loop_message message;
-    struct mono since;     /* When this worker's first waiter arrived. */
-    unsigned in_flight;    /* Store operations that this worker's waiters have in flight. */
-    struct list throttled; /* Waiters that wait for `in_flight` to fall below its limit. */
+    struct mono since; /* When this worker's first waiter arrived. */
+    /*
+     * Limits the store operations of this worker's waiters. Thousands can arrive together, for example when
+     * another agent fails, and would delay the renewals of leaders.
+     */
+    struct window window;
+    struct list throttled; /* Waiters that wait for room in the window. */
     unsigned n_throttled;
     struct loop_task resume_task;
     struct loop_timer health_timer; /* Checks the store's status while there are waiters. */

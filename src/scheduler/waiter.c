@@ -21,12 +21,6 @@
 #define EXPIRY_MARGIN_MS 2
 
 /*
- * Limit on the store operations that one worker's waiters have in flight. Thousands of waiters can arrive
- * together, for example when another agent fails. Without a limit they would delay the renewals of leaders.
- */
-#define IN_FLIGHT_MAX 64
-
-/*
  * Each worker checks the store's status every HEALTH_MS. The worker's waiters fail when OUTAGE_CHECKS
  * consecutive checks find the store down, which takes 3 seconds. Their clients can then fail over to another
  * agent.
@@ -86,7 +80,7 @@ static void submit(struct waiter *waiter, enum election_op op, void (*done)(stru
         arena_reset(waiter->scratch);
     }
     sm_move(&waiter->state, op == OP_RESIGN ? WAITER_RETURNING : WAITER_REQUESTING);
-    worker->in_flight++;
+    waiter->work->slot = window_acquire(&worker->window, 1, loop_now(worker->loop));
     request->op = op;
     request->start = loop_now(worker->loop);
     request->deadline = mono_add_ms(request->start, worker->scheduler->options.operation_timeout_ms);
@@ -107,7 +101,7 @@ static bool is_active(const struct waiter *waiter)
 static void release_slot(const struct waiter *waiter)
 {
     struct scheduler_worker *worker = waiter->worker;
-    worker->in_flight--;
+    window_release(&worker->window, &waiter->work->slot, worker->n_throttled > 0, loop_now(worker->loop));
     if (!list_is_empty(&worker->throttled)) {
         loop_at_end(worker->loop, LOOP_STAGE_STORE, &worker->resume_task);
     }
@@ -115,7 +109,7 @@ static void release_slot(const struct waiter *waiter)
 
 static bool must_throttle(const struct waiter *waiter)
 {
-    return waiter->worker->in_flight >= IN_FLIGHT_MAX && !waiter->is_urgent;
+    return !window_is_open(&waiter->worker->window) && !waiter->is_urgent;
 }
 
 static void throttle(struct waiter *waiter)
@@ -151,7 +145,7 @@ static void submit_next(struct waiter *waiter)
 static void resume_throttled(struct loop *loop, struct loop_task *task)
 {
     struct scheduler_worker *worker = CONTAINER_OF(task, struct scheduler_worker, resume_task);
-    while (worker->in_flight < IN_FLIGHT_MAX && !list_is_empty(&worker->throttled)) {
+    while (window_is_open(&worker->window) && !list_is_empty(&worker->throttled)) {
         submit_next(CONTAINER_OF(worker->throttled.next, struct waiter_work, throttled)->waiter);
     }
 }
@@ -473,6 +467,7 @@ void waiter_worker_init(struct scheduler_worker *worker)
     list_init(&worker->waiters);
     list_init(&worker->wakeups);
     list_init(&worker->throttled);
+    window_init(&worker->window);
 }
 
 /* --- Beginning and leaving --- */

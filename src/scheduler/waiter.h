@@ -16,6 +16,7 @@
 #pragma once
 
 #include "base/sm.h"
+#include "core/window.h"
 #include "scheduler/scheduler.h"
 #include "scheduler/wait_queue.h"
 
@@ -82,7 +83,8 @@ struct waiter_callbacks {
  */
 struct waiter_work {
     struct waiter *waiter;
-    struct list throttled; /* Link in scheduler_worker.throttled. */
+    struct list throttled;   /* Link in scheduler_worker.throttled. */
+    struct window_slot slot; /* Of the store operation in flight. */
     struct loop_timer timer;
     struct loop_task task;
     /* When to next record this candidate in the store, so that GetElection lists it at other agents. */

@@ -1,6 +1,6 @@
 """An overloaded agent serves existing leases first, and reports the overload. bench/overload.py measures it under a CPU quota."""
 import contextlib
-import pathlib
+import re
 import socket
 import ssl
 import threading
@@ -147,13 +147,20 @@ def client_hello(context):
 def test_abandoned_handshakes_are_skipped_and_reported(secure, pki, mutual):  # noqa: F811
     agent = secure(TLS_CLIENT_CA=pki / "ca.crt" if mutual else None).start()
     hello = client_hello(agent.context("worker"))
-    backlog = min(100, int(pathlib.Path("/proc/sys/net/core/somaxconn").read_text()))
     with contextlib.ExitStack() as stack:
+        def connect(count):
+            return [stack.enter_context(socket.create_connection(("127.0.0.1", agent.http_port), 60)) for _ in range(count)]
+
+        accepted = connect(50)
+        assert agent.ready()  # its connection is accepted after the others
         agent.pause()
-        clients = [stack.enter_context(socket.create_connection(("127.0.0.1", agent.http_port), 60)) for _ in range(backlog)]
+        clients = accepted + connect(50)
         for client in clients:
             client.sendall(hello)
             client.shutdown(socket.SHUT_WR)  # looks like a disconnect to the agent, but its response would still arrive
         agent.go_on()
         assert not any(client.recv(1) for client in clients)
     assert agent.ready()
+    agent.wait_for(lambda: says(agent, WARNING), "the warning")
+    metrics = agent.curl("/metrics", "--cert", pki / "worker.crt", "--key", pki / "worker.key")[1]
+    assert int(re.search(METRIC + r'\{.*resource="tls".*\} (\d+)', metrics)[1]) > 0

@@ -2,6 +2,7 @@
 import pytest
 
 from harness.agent import wait_for
+from harness.bulk import elect_all
 from harness.rest_calls import campaign, extend, says
 from lease_agents import agents  # noqa: F401
 
@@ -136,3 +137,16 @@ def test_a_timeout_reports_the_error_before_it(agent, kube, clock):
     kube.fault(verb="get", name="e0", hang=True)
     status, error = clock.call(extend, agent, "e0", "leader", TERM)
     assert status == 412 and "did not respond in time; last error: update leases" in error["message"], error
+
+
+def test_a_renewal_does_not_wait_behind_the_expiries_of_other_leases(agent, kube, clock):
+    count = 100
+    elect_all(agent, [f"default/short-{i}" for i in range(count)], term=TERM // 3)
+    fault = kube.fault(verb="update", path="/short-", hang=True)
+    clock.jump(TERM // 3000 + 1)
+    began = clock.monotonic()
+    agent.wait_for(lambda: fault.hits > 0, "the first expiry")
+    assert extend(agent, "e0", "leader", TERM)[0] == 200
+    assert fault.hits <= 4 * (1 + int(clock.monotonic() - began + 1))  # four at a time, each for 1 s
+    kube.heal()
+    clock.wait_for(lambda: agent.metric("election_agent_leader_changes_total", reason="expired") == count, "all expiries")

@@ -51,7 +51,6 @@ static bool reject(struct api_call *call, enum metrics_overload resource)
 static bool admit_urgent(struct api_call *call, bool is_long_lived)
 {
     struct api_worker *worker = call->worker;
-    call_prioritize_connection(call);
     if (is_long_lived && call->method->id != METHOD_CAMPAIGN) {
         return true; /* limits.all_streams applies instead. */
     }
@@ -70,6 +69,7 @@ bool shed_admit(struct api_call *call, bool is_long_lived)
         return true;
     }
     call->is_urgent = is_for_existing_lease(call);
+    call_note_message(call, call->is_urgent);
     if (call->is_urgent) {
         return admit_urgent(call, is_long_lived);
     }

@@ -9,10 +9,10 @@
  */
 #pragma once
 
-#include "api/call/window.h"
 #include "base/list.h"
 #include "base/slab.h"
 #include "core/request.h"
+#include "core/window.h"
 #include "net/loop.h"
 
 struct api_call;

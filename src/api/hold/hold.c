@@ -31,9 +31,7 @@ static void on_message(struct api_call *call, const ProtobufCMessage *message)
     const PB(HoldRequest) *in = (const PB(HoldRequest) *)(const void *)message;
     uint64_t token = session->hold.token;
     bool drained = in->drained && token != 0 && (in->drained_token == 0 || in->drained_token == token);
-    if (token != 0) {
-        call_prioritize_connection(call);
-    }
+    call_note_message(call, token != 0);
     if (in->leaving || drained) {
         session->heartbeat = in->heartbeat;
         hold_note_activity(&session->hold, loop_now(call->worker->loop));

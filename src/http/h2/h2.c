@@ -21,6 +21,8 @@
  * the pause. The delay lets the server read those RST_STREAM frames first.
  */
 #define WAIT_FOR_RESETS_US 10000
+/* The most requests of all connections that are delayed in this way. An overloaded agent stalls all the time. */
+#define WAIT_FOR_RESETS_MAX 2048
 
 static inline struct h2_conn *h2_of(struct http_conn *http)
 {
@@ -208,7 +210,8 @@ static void h2_data(struct http_conn *http, const uint8_t *bytes, size_t n)
         return;
     }
     conn->last_input = h2_conn_now(conn);
-    if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream)) {
+    if (loop_was_stalled(conn->shared->loop) && stream_has_more(http->stream) &&
+        conn->shared->n_waiting < WAIT_FOR_RESETS_MAX) {
         /*
          * The process may have been paused, and more input is waiting. Delay the queued requests, because
          * that input may contain RST_STREAM frames that cancel them.

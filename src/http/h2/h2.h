@@ -65,6 +65,7 @@ struct http2_shared {
     struct loop *loop;
     struct slab exchanges;
     struct slab requests; /* Holds struct h2_request_memory. */
+    size_t n_waiting;     /* The requests in the `waiting` queues of all connections. */
     struct h2_mem mem;
     nghttp2_session_callbacks *callbacks;
     nghttp2_option *option;

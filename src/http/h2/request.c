@@ -45,6 +45,7 @@ static struct h2_stream *stream_new(struct h2_conn *conn, int32_t id)
 
 static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
 {
+    conn->shared->n_waiting++;
     stream->next = NULL;
     if (conn->waiting != NULL) {
         conn->last_waiting->next = stream;
@@ -62,6 +63,7 @@ static void waiting_add(struct h2_conn *conn, struct h2_stream *stream)
 static void waiting_remove(struct h2_conn *conn, struct h2_stream *stream)
 {
     struct h2_stream *before = NULL;
+    conn->shared->n_waiting--;
     for (struct h2_stream *at = conn->waiting; at != stream; at = at->next) {
         before = at;
     }

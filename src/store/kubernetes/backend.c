@@ -112,6 +112,7 @@ const struct cas_backend kubernetes_cas_backend = {
     .format = &lease_format,
     .reads_are_durable = true,
     .enforces_deadlines = true,
+    .background_calls_max = 4,
     .timeout_text = "the API server did not respond in time",
     .contention_text = "Lease update failed: too many conflicts with other writers; retry later",
     .full_text = "election limit reached: the namespace has 20000 Leases; delete "

@@ -70,6 +70,11 @@ struct cas_backend {
      */
     bool reads_are_durable;
     bool enforces_deadlines; /* True if the back end itself completes every call by its deadline. */
+    /*
+     * The most calls at a time that serve no request, such as those that end expired leases. 0 means no limit,
+     * for a back end that sends urgent calls first.
+     */
+    unsigned background_calls_max;
     const char *timeout_text;
     const char *contention_text;
     const char *full_text;
@@ -152,6 +157,8 @@ struct cas_store {
     size_t n_evictable;
     size_t n_evicting; /* the number of entries that are chosen for eviction but not yet deleted */
     size_t n_stored;   /* the number of entries whose record exists in the back end */
+    unsigned n_background_calls;
+    struct list background_queue; /* the entries that wait for `background_calls_max` */
     uint64_t order;
     uint64_t generation;
     /*

@@ -207,6 +207,7 @@ enum err cas_open(struct cas_store *store, const struct store_ops *ops, const st
     (void)snprintf(store->status.reason, sizeof store->status.reason, "%s", starting);
     map_init(&store->entries);
     list_init(&store->evictable);
+    list_init(&store->background_queue);
     return EA_OK;
 }
 

@@ -82,6 +82,8 @@ struct cas_entry {
     struct loop_timer timer;
     /* Background calls, such as deleting an old record, are paused until this time. */
     struct mono background_after;
+    struct list background_link; /* the link in store->background_queue */
+    bool is_background_call;
     struct mono backoff_until; /* After repeated conflicts, no call starts before this time. */
     unsigned conflicts;        /* the number of consecutive conflicts */
     /*

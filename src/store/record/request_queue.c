@@ -77,11 +77,17 @@ static void reject(struct cas_job *job, struct str reason)
     cas_reject(job, EA_UNAVAILABLE, reason);
 }
 
+static void end_call(struct cas_entry *entry)
+{
+    entry->store->n_background_calls -= entry->is_background_call;
+    entry->call = CALL_NONE;
+}
+
 static void cancel_call(struct cas_entry *entry)
 {
     if (entry->call != CALL_NONE) {
         entry->store->backend->cancel(entry->store, &entry->io);
-        entry->call = CALL_NONE;
+        end_call(entry);
     }
 }
 
@@ -150,6 +156,8 @@ static void begin_call(struct cas_entry *entry, enum entry_call type, const char
     assert(entry->call == CALL_NONE);
     bool urgent = entry->first != NULL && entry->first->is_renewal;
     entry->call = type;
+    entry->is_background_call = entry->first == NULL;
+    entry->store->n_background_calls += entry->is_background_call;
     entry->call_order = ++entry->store->order;
     entry->sent_at = now_of(entry);
     entry->operation = operation;
@@ -375,12 +383,28 @@ static void on_write_done(struct cas_entry *entry, const struct cas_result *resu
     }
 }
 
+static bool is_background_full(const struct cas_store *store)
+{
+    unsigned max = store->backend->background_calls_max;
+    return max != 0 && store->n_background_calls >= max;
+}
+
+static void resume_background_work(struct cas_store *store)
+{
+    while (!list_is_empty(&store->background_queue) && !is_background_full(store)) {
+        struct cas_entry *entry =
+            CONTAINER_OF(store->background_queue.next, struct cas_entry, background_link);
+        list_remove(&entry->background_link);
+        entry_process(entry);
+    }
+}
+
 void cas_call_done(struct cas_call *call, const struct cas_result *result)
 {
     struct cas_entry *entry = CONTAINER_OF(call, struct cas_entry, io);
     struct cas_store *store = entry->store;
     enum entry_call type = entry->call;
-    entry->call = CALL_NONE;
+    end_call(entry);
     /*
      * Refresh the loop's cached time. A lease is timed from when this process sees its record. The cached
      * time may be earlier than the write, which would make the lease expire too soon (R2).
@@ -411,6 +435,7 @@ void cas_call_done(struct cas_call *call, const struct cas_result *result)
     }
     entry->is_processing = false;
     entry_process(entry);
+    resume_background_work(store);
 }
 
 /* --- choosing the next step --- */
@@ -485,6 +510,23 @@ static void decide_first(struct cas_entry *entry)
     }
 }
 
+/*
+ * Queues the entry and returns true if its background work must wait. Thousands of leases can expire together,
+ * and the renewals of the others must not wait behind those writes.
+ */
+static bool postpone_background_work(struct cas_entry *entry)
+{
+    bool must_wait = entry->first == NULL && is_background_full(entry->store) &&
+                     (entry->outcome_unknown || entry->needs_read || entry->needs_undo ||
+                      entry->expiry_pending || !mono_before(now_of(entry), retention_due(entry)));
+    if (!must_wait) {
+        list_remove(&entry->background_link);
+    } else if (list_is_empty(&entry->background_link)) {
+        list_insert(&entry->store->background_queue, &entry->background_link);
+    }
+    return must_wait;
+}
+
 /* Performs one step. Returns false if there is nothing to do, or if a call is in progress. */
 static bool step(struct cas_entry *entry)
 {
@@ -505,6 +547,9 @@ static bool step(struct cas_entry *entry)
     }
     entry->needs_undo =
         entry->needs_undo && (entry->outcome_unknown || plan_matches(&entry->plan, &entry->view.record));
+    if (postpone_background_work(entry)) {
+        return false;
+    }
     if (entry->outcome_unknown || entry->needs_read) {
         read_record(entry, entry->first != NULL ? entry->first->request->deadline : background_deadline);
     } else if (entry->needs_undo) {
@@ -549,6 +594,8 @@ static void schedule_next(struct cas_entry *entry)
     /* If a request is queued but no call is in progress, it is waiting for the backoff to end. */
     if (entry->first != NULL && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer, entry->backoff_until);
+    } else if (!list_is_empty(&entry->background_link)) {
+        loop_timer_stop(loop, &entry->timer);
     } else if (has_pending_work && entry->call == CALL_NONE) {
         loop_timer_start(loop, &entry->timer,
                          mono_max(mono_max(entry->background_after, entry->backoff_until), now_of(entry)));
@@ -593,6 +640,7 @@ struct cas_entry *entry_new(struct cas_store *store, const struct election_id *i
     struct cas_entry *entry = mem_zalloc(sizeof *entry + strlen(key) + 1);
     memcpy(entry->key, key, strlen(key) + 1);
     list_init(&entry->by_age);
+    list_init(&entry->background_link);
     entry->store = store;
     view_init(&entry->view, id, store->backend->format);
     view_begin_epoch(&entry->view, store->epoch);
@@ -604,6 +652,7 @@ struct cas_entry *entry_new(struct cas_store *store, const struct election_id *i
 void entry_free(struct cas_entry *entry)
 {
     assert(entry->first == NULL && entry->call == CALL_NONE);
+    list_remove(&entry->background_link);
     loop_timer_stop(entry->store->loop, &entry->timer);
     cas_cache_count_lease(entry, false);
     retention_forget(entry);

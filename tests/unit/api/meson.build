@@ -2,7 +2,6 @@
 foreach path : [
   'access/test_quota',
   'call/test_known_leaders',
-  'call/test_window',
   'codec/test_json_decode',
   'codec/test_json_encode',
   'codec/test_json_writer',

@@ -10,6 +10,7 @@ foreach path : [
   'test_peer_message',
   'test_request',
   'test_shards',
+  'test_window',
 ]
   name = path.replace('test_', '').replace('/', '_')
   test(

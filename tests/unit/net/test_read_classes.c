@@ -17,6 +17,7 @@ static void init_reader(struct reader *reader, enum read_class read_class, int w
     reader_init(reader);
     reader->priority_reads = read_class == READ_PRIORITY || read_class == READ_PRIORITY_BUSY;
     reader->busy_reads = read_class == READ_PRIORITY_BUSY || read_class == READ_ORDINARY_BUSY;
+    reader->new_reads = read_class == READ_NEW;
     reader->waiting_since = mono_add_ms(now, -waited_ms);
 }
 
@@ -30,14 +31,24 @@ static void each_class_has_its_budget(void **state)
         bool was_read;
         bool expected;
     } rows[] = {
-        {1023, 999, READ_PRIORITY, 0, true, true},     {1024, 0, READ_PRIORITY, 0, true, false},
-        {1024, 0, READ_PRIORITY, 0, false, true},      {0, 0, READ_PRIORITY_BUSY, 99, true, false},
-        {7, 999, READ_PRIORITY_BUSY, 100, true, true}, {8, 0, READ_PRIORITY_BUSY, 100, true, false},
-        {8, 0, READ_PRIORITY_BUSY, 0, false, true},    {0, 7, READ_ORDINARY, 0, true, true},
-        {0, 8, READ_ORDINARY, 0, true, false},         {100, 57, READ_ORDINARY, 0, true, true},
-        {100, 58, READ_ORDINARY, 0, true, false},      {0, 999, READ_ORDINARY, 0, false, true},
-        {0, 0, READ_ORDINARY_BUSY, 99, true, false},   {0, 7, READ_ORDINARY_BUSY, 100, true, true},
-        {0, 8, READ_ORDINARY_BUSY, 100, true, false},  {0, 999, READ_ORDINARY_BUSY, 0, false, true},
+        {0, 7, READ_NEW, 0, true, true},
+        {100, 8, READ_NEW, 0, true, false},
+        {255, 999, READ_PRIORITY, 0, true, true},
+        {256, 0, READ_PRIORITY, 0, true, false},
+        {256, 0, READ_PRIORITY, 0, false, true},
+        {0, 0, READ_PRIORITY_BUSY, 99, true, false},
+        {7, 999, READ_PRIORITY_BUSY, 100, true, true},
+        {8, 0, READ_PRIORITY_BUSY, 100, true, false},
+        {8, 0, READ_PRIORITY_BUSY, 0, false, true},
+        {0, 7, READ_ORDINARY, 0, true, true},
+        {0, 8, READ_ORDINARY, 0, true, false},
+        {100, 57, READ_ORDINARY, 0, true, true},
+        {100, 58, READ_ORDINARY, 0, true, false},
+        {0, 999, READ_ORDINARY, 0, false, true},
+        {0, 0, READ_ORDINARY_BUSY, 99, true, false},
+        {0, 7, READ_ORDINARY_BUSY, 100, true, true},
+        {0, 8, READ_ORDINARY_BUSY, 100, true, false},
+        {0, 999, READ_ORDINARY_BUSY, 0, false, true},
     };
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct read_fairness fairness;
@@ -46,7 +57,7 @@ static void each_class_has_its_budget(void **state)
         read_fairness_begin_iteration(&fairness, now, false);
         fairness.budget = 8 * KIB;
         fairness.priority_bytes = fairness.priority_cost = rows[i].priority_kib * KIB;
-        fairness.ordinary_cost = rows[i].ordinary_kib * KIB;
+        fairness.new_cost = fairness.ordinary_cost = rows[i].ordinary_kib * KIB;
         fairness.classes_read = rows[i].was_read ? 1U << rows[i].read_class : 0;
         init_reader(&reader, rows[i].read_class, rows[i].waited_ms);
         if (read_fairness_may_read(&fairness, &reader) != rows[i].expected) {
@@ -76,6 +87,22 @@ static void the_size_of_a_read_depends_on_the_age_of_its_input(void **state)
         init_reader(&reader, rows[i].read_class, rows[i].waited_ms);
         assert_int_equal(read_fairness_limit(&fairness, &reader), rows[i].expected);
     }
+}
+
+static void a_new_connection_gets_a_small_read_under_overload(void **state)
+{
+    struct read_fairness fairness;
+    struct reader waiting;
+    struct reader reader;
+    read_fairness_init(&fairness);
+    read_fairness_begin_iteration(&fairness, now, true);
+    reader_init(&reader);
+    assert_int_equal(read_fairness_limit(&fairness, &reader), 64 * KIB);
+    init_reader(&waiting, READ_ORDINARY, 0);
+    read_fairness_enqueue(&fairness, &waiting);
+    assert_int_equal(read_fairness_limit(&fairness, &reader), 2 * KIB);
+    reader_note_request(&reader, false);
+    assert_int_equal(read_fairness_limit(&fairness, &reader), 64 * KIB);
 }
 
 static void the_budget_follows_the_duration_of_iterations(void **state)
@@ -161,7 +188,7 @@ static size_t count_read(const struct fixture *f)
 static void a_leader_is_read_before_the_connections_that_wait(void **state)
 {
     struct fixture *f = *state;
-    stream_prioritize(f->ends[0].stream);
+    stream_note_request(f->ends[0].stream, true);
     for (size_t i = 1; i < CONNECTIONS; i++) {
         send_bytes(f, i, 4000);
     }
@@ -226,6 +253,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(each_class_has_its_budget),
         cmocka_unit_test(the_size_of_a_read_depends_on_the_age_of_its_input),
+        cmocka_unit_test(a_new_connection_gets_a_small_read_under_overload),
         cmocka_unit_test(the_budget_follows_the_duration_of_iterations),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(a_leader_is_read_before_the_connections_that_wait),

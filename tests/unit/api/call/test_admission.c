@@ -16,7 +16,7 @@
 #define CAMPAIGN(name, more) "{\"candidate\":\"" name "\",\"term\":15000" more "}"
 #define LEASE                "{\"leader\":\"a\",\"term\":15000}"
 #define ERROR(text)          "{\"code\":\"UNAVAILABLE\",\"message\":\"" text "\"}"
-#define WAITERS_IN_FLIGHT    64
+#define WAITERS_IN_FLIGHT    WINDOW_INITIAL
 
 static const struct call_row {
     const char *path;
@@ -125,15 +125,15 @@ static int64_t fake_input_delay_ms(const struct stream *stream)
     return input_delay_ms;
 }
 
-static void fake_prioritize(struct stream *stream)
+static void fake_note_request(struct stream *stream, bool has_priority)
 {
-    was_prioritized = true;
+    was_prioritized = has_priority;
 }
 
 static void only_calls_for_existing_leases_survive_a_long_wait_to_be_read(void **state)
 {
     static const struct stream_ops ops = {.input_delay_ms = fake_input_delay_ms,
-                                          .prioritize = fake_prioritize};
+                                          .note_request = fake_note_request};
     static struct stream stream = {.ops = &ops};
     for (size_t i = 0; i < 2 * ARRAY_LENGTH(calls); i++) {
         const struct call_row *row = &calls[i / 2];
@@ -213,7 +213,7 @@ static void a_list_costs_as_much_as_its_rows(void **state)
     for (unsigned i = 0; i < 10; i++) {
         rest_call(fx, HTTP_METHOD_GET, "/elections/k?page_size=1000", NULL);
     }
-    assert_int_equal(fx->store.n, 3);
+    assert_int_equal(fx->store.n, 2);
 }
 
 static void the_waiting_requests_are_limited(void **state)
@@ -268,7 +268,6 @@ static void a_successor_goes_ahead_of_new_waiters(void **state)
     fixture_advance_ms(fx, 1);
     fixture_decide(fixture_take(fx), EA_UNAVAILABLE);
     fixture_advance_ms(fx, 1);
-    assert_int_equal(fx->store.n, WAITERS_IN_FLIGHT);
     assert_true(str_eq(fx->store.pending[WAITERS_IN_FLIGHT - 1]->election, STR("job")));
 }
 

@@ -1,4 +1,4 @@
-#include "api/call/window.h"
+#include "core/window.h"
 
 /*
  * The delay that the window may cause in the store. It stays well below the time after which a client repeats
@@ -27,7 +27,7 @@ void window_release(struct window *window, const struct window_slot *slot, bool 
 {
     int64_t latency_us = mono_sub(now, slot->since);
     /* Some requests need two round trips. */
-    if (latency_us > TARGET_US + 2 * window->base_us) {
+    if (!slot->measures_base && latency_us > TARGET_US + 2 * window->base_us) {
         window->size = window->size > WINDOW_MIN + slot->cost ? window->size - slot->cost : WINDOW_MIN;
     } else if (is_limiting || window->size < WINDOW_INITIAL) {
         window->size = window->size + slot->cost < WINDOW_MAX ? window->size + slot->cost : WINDOW_MAX;
@@ -37,7 +37,7 @@ void window_release(struct window *window, const struct window_slot *slot, bool 
     if (slot->measures_base) {
         /* It rises slowly and falls immediately, so that a stall of the store is soon forgotten. */
         window->base_us =
-            latency_us < window->base_us ? latency_us : window->base_us + (latency_us - window->base_us) / 8;
+            latency_us < window->base_us ? latency_us : window->base_us + (latency_us - window->base_us) / 4;
     }
     window_cancel(window, slot);
 }

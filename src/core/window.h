@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 
-#define WINDOW_MIN     32
-#define WINDOW_INITIAL 128
+#define WINDOW_MIN     4
+#define WINDOW_INITIAL 64
 #define WINDOW_MAX     2048
 
 struct window {

@@ -6,8 +6,8 @@
 
 #include <cmocka.h>
 
-#include "api/call/window.h"
 #include "base/mem.h"
+#include "core/window.h"
 
 static const struct mono start = {1000000};
 
@@ -33,6 +33,7 @@ static void the_size_follows_the_latency(void **state)
         {200, 100, 1, 0, 101, false, 199},
         {WINDOW_INITIAL, 0, 1, 0, 1, false, WINDOW_INITIAL},
         {WINDOW_MIN, 0, 1, 0, 1, false, WINDOW_MIN + 1},
+        {WINDOW_MIN, 0, 1, 0, 900, true, WINDOW_MIN + 1}, /* the window has not caused this latency */
         {WINDOW_MIN + 3, 40, 9, 0, 101, true, WINDOW_MIN},
         {WINDOW_MAX - 3, 2000, 9, 0, 1, true, WINDOW_MAX},
     };
@@ -53,7 +54,7 @@ static void only_a_lightly_loaded_window_measures_the_base_latency(void **state)
         int latency_ms;
         int expected_ms;
     } rows[] = {
-        {0, 900, 200}, {0, 20, 20}, {WINDOW_MIN - 1, 20, 20}, {WINDOW_MIN, 20, 100}, {WINDOW_MIN, 900, 100}};
+        {0, 900, 300}, {0, 20, 20}, {WINDOW_MIN - 1, 20, 20}, {WINDOW_MIN, 20, 100}, {WINDOW_MIN, 900, 100}};
     for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
         struct window window = {WINDOW_INITIAL, rows[i].in_flight, 100000};
         struct window_slot slot = window_acquire(&window, 1, start);
