@@ -15,6 +15,7 @@ from harness.version import VERSION
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 NOTES = "docs/operations/upgrade-0.1.md"
 RELEASES = re.findall(r"^## (\d+\.\d+\.\d+)", (ROOT / "CHANGELOG.md").read_text(), re.M)
+UNVERSIONED = ("tests/", "bench/loadgen/go.")  # go.mod and go.sum have the versions of other modules
 # A version in an image, a file name, Maven coordinates, a Go requirement or the output of --version.
 AFTER_A_NAME = r"(?:election[-_]agent(?:[-_]client)?|elector|electctl|clients/go)[-_:@ ]v?(\d+\.\d+\.\d+)(?!\.?\d)"
 MANIFESTS = {
@@ -81,7 +82,7 @@ def test_a_manifest_has_the_version(name):
 
 def test_no_file_has_another_version(files):
     """This needs no list of files: after a release, the previous version is found wherever it was repeated."""
-    found = {name: other_versions(text) for name, text in files.items() if not name.startswith("tests/") and name not in (NOTES, "CHANGELOG.md")}
+    found = {name: other_versions(text) for name, text in files.items() if not name.startswith(UNVERSIONED) and name not in (NOTES, "CHANGELOG.md")}
     stale = [f"{name}: {', '.join(sorted(versions))}" for name, versions in found.items() if versions]
     if stale:  # pytest would shorten the list in an assertion
         pytest.fail("\n".join([f"these files have another version than {VERSION}:", *stale]))

@@ -206,7 +206,7 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
     clock_fake_advance_us(&f->fake, 200000);
     (void)loop_step(f->loop);
     assert_true(loop_was_stalled(f->loop));
-    assert_in_range(received(f) - before, 1, FEW * READ_FAIRNESS_MAX_BYTES);
+    assert_in_range(received(f) - before, 1, 2 * LOOP_READ_BYTES); /* the budget of one iteration */
     STEP_UNTIL(f->loop, received(f) == FEW * sizeof input);
     for (size_t i = 0; i < FEW; i++) {
         (void)close(peers[i]);
