@@ -15,7 +15,7 @@ import tempfile
 import time
 from collections.abc import Iterator, Sequence
 
-from common import BUILD, ROOT, Agent, free_port, memory_mib, print_table, require_optimized, wait_for
+from common import BUILD, ROOT, Agent, cpu_seconds, free_port, memory_mib, print_table, require_optimized, wait_for
 from harness import certificates
 from harness.postgres import Postgres
 from harness.program import Program
@@ -37,7 +37,8 @@ class Row:
     elections: int = 125
     store: str = "redis"
     tls: str = ""  # "server" or "mutual"; the server then restarts instead of receiving a flood
-    store_cpu: float = 0  # if set, the quota applies to each server of the store and not to the agent
+    cpu: float = 0.1
+    limits_store: bool = False  # the quota applies to each server of the store, and not to the agent
     request: str = "lost"
     load: float = 2  # relative to the capacity
     connections: int = 200
@@ -49,8 +50,8 @@ ROWS = {
     "tls": Row("TLS, 150 elections, a restart", 150, tls="server", with_etcd=True),
     "tls-400": Row("The same with 400 elections", 400, tls="server", with_etcd=True),
     "mutual-tls": Row("The same with 150 and client certificates", 150, tls="mutual"),
-    "redis": Row("250 elections, Redis has 0.05 core, new elections at 3×", 250, store_cpu=0.05, request="new", load=3),
-    "redis-9": Row("The same at 9×", 250, store_cpu=0.05, request="new", load=9),
+    "redis": Row("250 elections, Redis has 0.05 core, new elections at 3×", 250, cpu=0.05, limits_store=True, request="new", load=3),
+    "redis-9": Row("The same at 9×", 250, cpu=0.05, limits_store=True, request="new", load=9),
     "lost": Row("125 elections, lost campaigns at 2×", with_etcd=True),
     "lost-8": Row("The same at 8×", load=8, with_etcd=True),
     "connections": Row("The same at 8× on 2,000 connections", load=8, connections=2000, with_etcd=True),
@@ -58,8 +59,8 @@ ROWS = {
     "embedded": Row("At 2× on the embedded store", store="embedded"),
     "hold": Row("At 2× with Hold leaders", client="hold"),
     "http": Row("At 2× over HTTP/1.1, on 2,000 connections", request="http", connections=2000),
-    "kubernetes": Row("50 elections, the Kubernetes API server has 0.2 core, new elections at 3×", 50, "kubernetes", store_cpu=0.2,
-                      request="new", load=3),
+    "kubernetes": Row("50 elections, the Kubernetes API server has 0.2 core, new elections at 3×", 50, "kubernetes", cpu=0.2,
+                      limits_store=True, request="new", load=3),
 }
 
 
@@ -108,7 +109,7 @@ class Trial(contextlib.ExitStack):
     def start(self) -> None:
         row = self.row
         self.directory = pathlib.Path(self.enter_context(tempfile.TemporaryDirectory(prefix="election-bench-")))
-        self.quotas = [self.enter_context(cpu_quota(row.store_cpu or 0.1)) for _ in range(3)]
+        self.quotas = [self.enter_context(cpu_quota(row.cpu)) for _ in range(3)]
         self.store_pids: list[int] = []
         if row.tls:
             certificates.make(self.directory, "IP:127.0.0.1")
@@ -124,7 +125,7 @@ class Trial(contextlib.ExitStack):
         self.callback(self.leaders.kill)
         self.leaders.wait_for(lambda: self.count()[0] == row.elections, "all leaders", 120)
         time.sleep(5)  # the waiting candidates start after the leaders
-        for quota, pid in zip(self.quotas, self.store_pids if row.store_cpu else [self.server.pid]):
+        for quota, pid in zip(self.quotas, self.store_pids if row.limits_store else [self.server.pid]):
             quota.write_text(str(pid))
 
     def new_agent(self, build: pathlib.Path) -> Agent:
@@ -193,9 +194,19 @@ def measure(row: Row, build: pathlib.Path, with_etcd: bool) -> Sequence[str]:
     return [row.title, f"{round(row.load * capacity, -1):,.0f}" if capacity else "", *ours, theirs[0], theirs[2]]
 
 
+def measure_sizing(build: pathlib.Path, tls: str) -> Sequence[str]:
+    row = Row("With TLS" if tls else "Without TLS", 1500, tls=tls, cpu=1)
+    with Trial(row, build) as trial:
+        trial.start()
+        before = cpu_seconds(trial.server.pid)
+        time.sleep(LOAD_S)
+        cores = (cpu_seconds(trial.server.pid) - before) / LOAD_S
+        return [row.title, f"{cores:.0%}", f"{round(2 * row.elections / cores, -3):,.0f}", f"{memory_mib(trial.server.pid, peak=True):.0f}"]
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--only", nargs="+", choices=ROWS, default=list(ROWS), help="measure only these rows; each takes about a minute")
+    parser.add_argument("--only", nargs="+", choices=[*ROWS, "sizing"], default=[*ROWS, "sizing"], help="measure only these rows; each takes about a minute")
     parser.add_argument("--build", type=pathlib.Path, default=BUILD, help="take the agent from this build directory")
     parser.add_argument("--no-etcd", action="store_true", help="skip the trials of etcd")
     options = parser.parse_args()
@@ -205,8 +216,11 @@ def main() -> None:
     go = ROOT / ".deps/go-nocgo/bin/go"
     subprocess.run([go if go.exists() else "go", "build", "-o", LOADGEN], cwd=ROOT / "bench/loadgen", env={**os.environ, "GOWORK": "off"},
                    check=True, timeout=900)
-    print_table(["Situation", "Requests/s", "Leases lost", "Served, of the capacity", "Peak memory (MiB)", "etcd: leases lost", "etcd: memory (MiB)"],
-                [measure(ROWS[name], options.build, not options.no_etcd) for name in options.only])
+    if rows := [measure(ROWS[name], options.build, not options.no_etcd) for name in options.only if name in ROWS]:
+        print_table(["Situation", "Requests/s", "Leases lost", "Served", "Peak MiB", "etcd: leases lost", "etcd: peak MiB"], rows)
+    if "sizing" in options.only:
+        print_table(["3,000 clients", "Share of a core", "Clients per core", "Peak MiB"],
+                    [measure_sizing(options.build, tls) for tls in ("", "server")])
 
 
 if __name__ == "__main__":

@@ -5,6 +5,8 @@
  * a renewal on a new connection, which is 500 ms with the default term.
  */
 #define TARGET_US 100000
+/* A window that was not needed for this long is reset, because the store may have become slower. */
+#define UNUSED_US 2000000
 
 void window_init(struct window *window)
 {
@@ -14,7 +16,13 @@ void window_init(struct window *window)
 struct window_slot window_acquire(struct window *window, unsigned cost, struct mono now)
 {
     struct window_slot slot = {.since = now, .cost = cost, .measures_base = window->in_flight < WINDOW_MIN};
+    if (window->size > WINDOW_INITIAL && mono_sub(now, window->needed_at) > UNUSED_US) {
+        window->size = WINDOW_INITIAL;
+    }
     window->in_flight += cost;
+    if (window->in_flight > window->size / 2) {
+        window->needed_at = now;
+    }
     return slot;
 }
 
@@ -31,8 +39,9 @@ void window_release(struct window *window, const struct window_slot *slot, bool 
         window->size = window->size > WINDOW_MIN + slot->cost ? window->size - slot->cost : WINDOW_MIN;
     } else if (is_limiting || window->size < WINDOW_INITIAL) {
         window->size = window->size + slot->cost < WINDOW_MAX ? window->size + slot->cost : WINDOW_MAX;
-    } else if (window->size > WINDOW_INITIAL && window->in_flight < window->size / 4) {
-        window->size--; /* The store may be slower when the next burst arrives. */
+    }
+    if (is_limiting) {
+        window->needed_at = now;
     }
     if (slot->measures_base) {
         /* It rises slowly and falls immediately, so that a stall of the store is soon forgotten. */

@@ -17,7 +17,8 @@
 struct window {
     unsigned size;
     unsigned in_flight;
-    int64_t base_us; /* The store's latency while this window adds no load worth mentioning. */
+    int64_t base_us;       /* The store's latency while this window adds no load worth mentioning. */
+    struct mono needed_at; /* When more than half of the window was last in use, or requests waited. */
 };
 
 struct window_slot {

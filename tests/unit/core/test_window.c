@@ -29,7 +29,6 @@ static void the_size_follows_the_latency(void **state)
         {200, 199, 1, 150, 400, true, 201}, /* a distant store */
         {200, 199, 1, 150, 401, true, 199},
         {200, 100, 1, 0, 1, false, 200},
-        {200, 10, 1, 0, 1, false, 199},
         {200, 100, 1, 0, 101, false, 199},
         {WINDOW_INITIAL, 0, 1, 0, 1, false, WINDOW_INITIAL},
         {WINDOW_MIN, 0, 1, 0, 1, false, WINDOW_MIN + 1},
@@ -63,10 +62,27 @@ static void only_a_lightly_loaded_window_measures_the_base_latency(void **state)
     }
 }
 
+static void an_unused_window_is_reset(void **state)
+{
+    static const struct {
+        unsigned size;
+        unsigned in_flight; /* after one second */
+        int later_ms;
+        unsigned expected;
+    } rows[] = {{200, 0, 2000, 200}, {200, 99, 2001, WINDOW_INITIAL}, {200, 100, 2001, 200}, {8, 0, 2001, 8}};
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct window window = {rows[i].size, rows[i].in_flight, .needed_at = start};
+        (void)window_acquire(&window, 1, mono_add_ms(start, 1000));
+        (void)window_acquire(&window, 1, mono_add_ms(start, rows[i].later_ms));
+        assert_int_equal(window.size, rows[i].expected);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(the_size_follows_the_latency),
+        cmocka_unit_test(an_unused_window_is_reset),
         cmocka_unit_test(only_a_lightly_loaded_window_measures_the_base_latency),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
