@@ -1,14 +1,17 @@
 """An overloaded agent serves existing leases first, and reports the overload. bench/overload.py measures it under a CPU quota."""
 import contextlib
+import pathlib
 import re
 import socket
 import ssl
 import threading
+import time
 
 import grpc
 import pytest
 
-from harness import proto
+from harness import h2, proto
+from harness.program import VARIANT
 from harness.redis_setup import managed, on  # noqa: F401
 from harness.replicated import Endpoint
 from harness.rest_calls import campaign, extend, resign, says
@@ -134,6 +137,28 @@ def test_renewals_are_batched_while_redis_is_behind(busy_agent, store, election,
     assert 1 <= len(scripts) <= batches
     store.resume()
     assert all(call.result(60).value for call in calls)
+
+
+def test_memory_does_not_grow_with_the_input_that_waits(agent, pb):
+    connections, streams = 200, 400
+    assert campaign(agent, "job", "a", TERM)[1]["elected"]
+    headers = h2.request(b"/grpc.election_agent.v1.Election/Campaign", b"POST", h2.GRPC)
+    message = pb.CampaignRequest(election="job", candidate="b", term=TERM).SerializeToString()
+    body = b"\0" + len(message).to_bytes(4, "big") + message
+    requests = b"".join(h2.frame(h2.HEADERS, h2.END_HEADERS, stream, headers) + h2.frame(h2.DATA, h2.END_STREAM, stream, body)
+                        for stream in range(1, 2 * streams, 2))
+    with contextlib.ExitStack() as stack:
+        clients = [stack.enter_context(contextlib.closing(h2.Connection(agent.grpc_port, timeout=120))) for _ in range(connections)]
+        assert all(client.until(lambda kind, *_: kind == h2.SETTINGS) for client in clients)
+        agent.pause()
+        assert all(client.send(requests) for client in clients)
+        time.sleep(0.1)  # the agent then counts as stalled, and reads as much as it may
+        agent.go_on()
+        assert extend(agent, "job", "a", TERM)[0] == 200
+        agent.wait_for(lambda: agent.metric("election_agent_request_duration_seconds_count", action="campaign") > connections * streams,
+                       "all responses", 60)
+    peak_kib = int(re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{agent.pid}/status").read_text())[1])
+    assert VARIANT in ("asan", "tsan") or peak_kib < 64 * 1024, peak_kib
 
 
 def client_hello(context):

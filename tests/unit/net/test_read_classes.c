@@ -248,6 +248,46 @@ static void the_delay_is_that_of_the_input_and_not_of_the_backlog(void **state)
     }
 }
 
+static void reply(struct end *end, const uint8_t *bytes, size_t n)
+{
+    end_write(end, "x", 1);
+}
+
+struct writer {
+    struct loop_timer timer;
+    struct loop_task task;
+    unsigned *fired;
+};
+
+static void do_nothing(struct loop *loop, struct loop_task *task) {}
+
+static void queue_task(struct loop *loop, struct loop_timer *timer)
+{
+    struct writer *writer = CONTAINER_OF(timer, struct writer, timer);
+    (*writer->fired)++;
+    loop_at_end(loop, LOOP_STAGE_STREAM, &writer->task);
+}
+
+/* The renewals of Hold streams are timers. */
+static void timers_get_a_share_of_a_busy_iteration(void **state)
+{
+    struct fixture *f = *state;
+    struct writer writers[CONNECTIONS];
+    unsigned fired = 0;
+    for (size_t i = 0; i < CONNECTIONS; i++) {
+        writers[i] = (struct writer){.timer.fire = queue_task, .task.run = do_nothing, .fired = &fired};
+        loop_timer_start(f->loop, &writers[i].timer, mono_add_ms(f->clock.mono, 1));
+        f->ends[i].do_data = reply;
+        send_bytes(f, i, 1);
+    }
+    clock_fake_advance_us(&f->clock, 5000);
+    (void)loop_step(f->loop);
+    unsigned first = fired;
+    STEP_UNTIL(f->loop, fired == CONNECTIONS);
+    (void)loop_step(f->loop);
+    assert_in_range(first, CONNECTIONS / 4, CONNECTIONS / 2);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -257,6 +297,7 @@ int main(void)
         cmocka_unit_test(the_budget_follows_the_duration_of_iterations),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(a_leader_is_read_before_the_connections_that_wait),
+        T(timers_get_a_share_of_a_busy_iteration),
         T(a_connection_can_close_while_it_waits),
         T(input_that_waited_since_a_stall_is_still_stale),
         T(the_delay_is_that_of_the_input_and_not_of_the_backlog),
