@@ -18,13 +18,13 @@ struct window {
     unsigned size;
     unsigned in_flight;
     int64_t base_us;       /* The store's latency while this window adds no load worth mentioning. */
-    struct mono needed_at; /* When more than half of the window was last in use, or requests waited. */
+    struct mono needed_at; /* When more than half of the window was last in use. */
 };
 
 struct window_slot {
     struct mono since;
     unsigned cost;
-    bool measures_base;
+    bool is_alone; /* Fewer than WINDOW_MIN others were in flight at its start. */
 };
 
 void window_init(struct window *window);
@@ -36,8 +36,8 @@ static inline bool window_is_open(const struct window *window)
 
 struct window_slot window_acquire(struct window *window, unsigned cost, struct mono now);
 
-/* Frees a slot, and adjusts the size to its latency. `is_limiting` is true if requests wait for the window. */
-void window_release(struct window *window, const struct window_slot *slot, bool is_limiting, struct mono now);
+/* Frees a slot, and adjusts the size to its latency. `has_failed` is true if the store gave no result. */
+void window_release(struct window *window, const struct window_slot *slot, bool has_failed, struct mono now);
 
 /* Frees a slot whose request was not sent. */
 void window_cancel(struct window *window, const struct window_slot *slot);

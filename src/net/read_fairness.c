@@ -6,7 +6,7 @@
 /* The number of consecutive short reads after which a connection is no longer busy. */
 #define BUSY_READS 8
 /* The number of reads for which a request for an existing lease gives its connection priority. */
-#define PRIORITY_READS 8
+#define PRIORITY_READS 32
 /* Enough for the handshakes of TLS and HTTP/2, and for the first request. */
 #define NEW_READS      6
 #define NEW_READ_BYTES ((size_t)2 * 1024)

@@ -101,7 +101,8 @@ static bool is_active(const struct waiter *waiter)
 static void release_slot(const struct waiter *waiter)
 {
     struct scheduler_worker *worker = waiter->worker;
-    window_release(&worker->window, &waiter->work->slot, worker->n_throttled > 0, loop_now(worker->loop));
+    window_release(&worker->window, &waiter->work->slot, waiter->request->err == EA_UNAVAILABLE,
+                   loop_now(worker->loop));
     if (!list_is_empty(&worker->throttled)) {
         loop_at_end(worker->loop, LOOP_STAGE_STORE, &worker->resume_task);
     }

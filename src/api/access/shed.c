@@ -11,26 +11,29 @@
  */
 #define INPUT_DELAY_MAX_MS 1000
 
-static bool is_campaign_of_leader(const struct api_call *call)
+static bool is_known_leader(const struct api_call *call, const char *kind, const char *election,
+                            const char *name)
 {
-    const PB(CampaignRequest) *in = (const void *)call->request;
     const struct known_leaders *leaders = call->worker->api->known_leaders;
-    uint64_t key =
-        known_leaders_key(leaders, call_kind(in->kind), str_of(in->election), str_of(in->candidate));
-    /* An exclusive campaign never renews a lease. */
-    return !in->exclusive && known_leaders_has(leaders, key, call->arrived);
+    uint64_t key = known_leaders_key(leaders, call_kind(kind), str_of(election), str_of(name));
+    return known_leaders_has(leaders, key, call->arrived);
 }
 
 static bool is_for_existing_lease(const struct api_call *call)
 {
+    const PB(CampaignRequest) *campaign = (const void *)call->request;
+    const PB(ResignRequest) *resignation = (const void *)call->request;
     switch (call->method->id) {
     case METHOD_EXTEND:
-    case METHOD_RESIGN:
     case METHOD_HANDOVER:
     case METHOD_SET_CHECKPOINT:
         return true;
-    case METHOD_CAMPAIGN:
-        return is_campaign_of_leader(call);
+    case METHOD_RESIGN: /* Under overload, every campaign that times out is followed by a withdrawal. */
+        return resignation->withdraw == 0 ||
+               is_known_leader(call, resignation->kind, resignation->election, resignation->leader);
+    case METHOD_CAMPAIGN: /* An exclusive campaign never renews a lease. */
+        return !campaign->exclusive &&
+               is_known_leader(call, campaign->kind, campaign->election, campaign->candidate);
     case METHOD_HOLD:
         return ((const PB(HoldRequest) *)(const void *)call->request)->token != 0;
     case METHOD_ASSIGN:
@@ -72,6 +75,9 @@ bool shed_admit(struct api_call *call, bool is_long_lived)
     call_note_message(call, call->is_urgent);
     if (call->is_urgent) {
         return admit_urgent(call, is_long_lived);
+    }
+    if (call->method->id == METHOD_RESIGN) {
+        return true; /* A withdrawal ends a waiting campaign, which reduces the load. */
     }
     if (call->ex->stream != NULL && stream_input_delay_ms(call->ex->stream) >= INPUT_DELAY_MAX_MS) {
         return reject(call, METRICS_OVERLOAD_CPU);

@@ -90,15 +90,9 @@ void admission_enter(struct api_worker *worker, enum admission_queue queue, stru
     }
 }
 
-static void release(struct api_worker *worker, const struct admission_ticket *ticket)
+void admission_leave(struct api_worker *worker, const struct admission_ticket *ticket, bool has_failed)
 {
-    struct admission *admission = &worker->admission;
-    window_release(&admission->window, &ticket->slot, admission->n_queued > 0, loop_now(worker->loop));
-}
-
-void admission_leave(struct api_worker *worker, const struct admission_ticket *ticket)
-{
-    release(worker, ticket);
+    window_release(&worker->admission.window, &ticket->slot, has_failed, loop_now(worker->loop));
     serve_queues(worker);
 }
 
@@ -128,7 +122,8 @@ static void on_result(struct election_request *request)
 {
     struct admitted_request *admitted = request->user;
     struct api_worker *worker = admitted->worker;
-    release(worker, &admitted->ticket);
+    window_release(&worker->admission.window, &admitted->ticket.slot, request->err == EA_UNAVAILABLE,
+                   loop_now(worker->loop));
     complete(admitted);
     if (worker->admission.n_queued > 0) {
         serve_queues(worker);

@@ -60,4 +60,4 @@ void admission_submit(struct api_worker *worker, enum admission_queue queue, con
 
 /* These admit store work that is not an election_request. Call admission_leave() when started work ends. */
 void admission_enter(struct api_worker *worker, enum admission_queue queue, struct admission_ticket *ticket);
-void admission_leave(struct api_worker *worker, const struct admission_ticket *ticket);
+void admission_leave(struct api_worker *worker, const struct admission_ticket *ticket, bool has_failed);

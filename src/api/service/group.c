@@ -199,6 +199,17 @@ static void keep_rows(struct group *group, const struct election_list *page)
 
 static void on_page(struct election_request *request);
 
+/* The listing is urgent if the response to the renewal of a membership waits for it. */
+static bool has_waiting_member(const struct group *group)
+{
+    for (const struct list *at = group->waiting.next; at != &group->waiting; at = at->next) {
+        if (CONTAINER_OF(at, struct group_waiter, link)->token != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void read_page(struct group *group, struct str after, size_t rows)
 {
     struct api_worker *worker = group->worker;
@@ -214,7 +225,11 @@ static void read_page(struct group *group, struct str after, size_t rows)
         .done = on_page,
         .user = group,
     };
-    admission_submit(worker, ADMISSION_LONG_LIVED, NULL, &group->request);
+    if (has_waiting_member(group)) {
+        store_submit(worker->store, worker->index, &group->request);
+    } else {
+        admission_submit(worker, ADMISSION_LONG_LIVED, NULL, &group->request);
+    }
 }
 
 static void on_page(struct election_request *request)

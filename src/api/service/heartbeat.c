@@ -29,11 +29,21 @@ struct heartbeat_call {
     struct api_worker *worker;
     struct election_heartbeat request; /* Its strings belong to the call. */
     struct admission_ticket ticket;
+    bool is_in_window;
     struct loop_timer timer;
     struct heartbeat_row *live;
     size_t n;
     size_t capacity;
 };
+
+/* The first server's reply frees the slot, so that a silent one does not delay other requests. */
+static void leave_window(struct heartbeat_call *heartbeat, bool has_failed)
+{
+    if (heartbeat->is_in_window) {
+        heartbeat->is_in_window = false;
+        admission_leave(heartbeat->worker, &heartbeat->ticket, has_failed);
+    }
+}
 
 static void respond(struct heartbeat_call *heartbeat)
 {
@@ -55,6 +65,7 @@ static void respond(struct heartbeat_call *heartbeat)
         out.candidates[i] = &rows[i];
     }
     call_respond(call, &out.base);
+    leave_window(heartbeat, heartbeat->n == 0);
 }
 
 static void on_timer(struct loop *loop, struct loop_timer *timer)
@@ -87,13 +98,13 @@ static void on_candidate(void *user, struct str candidate, int32_t priority, int
     heartbeat->live[i].name[candidate.n] = '\0';
     heartbeat->live[i].priority = priority;
     heartbeat->live[i].age_us = age_us;
+    leave_window(heartbeat, false);
 }
 
 static void on_done(void *user)
 {
     struct heartbeat_call *heartbeat = user;
     respond(heartbeat);
-    admission_leave(heartbeat->worker, &heartbeat->ticket);
     mem_free(heartbeat->live);
     mem_free(heartbeat);
 }
@@ -102,6 +113,7 @@ static void on_admitted(struct admission_ticket *ticket)
 {
     struct heartbeat_call *heartbeat = CONTAINER_OF(ticket, struct heartbeat_call, ticket);
     struct api_worker *worker = heartbeat->worker;
+    heartbeat->is_in_window = true;
     loop_timer_start(worker->loop, &heartbeat->timer,
                      mono_add_ms(loop_now(worker->loop), RESPONSE_TIMEOUT_MS));
     store_heartbeat(worker->store, worker->index, &heartbeat->request);

@@ -28,6 +28,9 @@ static const struct call_row {
     {"/election/k/job", "{\"leader\":\"a\"}", HTTP_METHOD_DELETE, true},
     {"/election/k/job", "{\"leader\":\"b\",\"term\":15000}", HTTP_METHOD_PUT, true},
     {"/elections/k/job/checkpoint", "{\"leader\":\"a\",\"value\":\"v\"}", HTTP_METHOD_PUT, true},
+    {"/election/k/job", "{\"leader\":\"b\"}", HTTP_METHOD_DELETE, true},
+    {"/election/k/job", "{\"leader\":\"a\",\"withdraw\":\"5\"}", HTTP_METHOD_DELETE, true},
+    {"/election/k/job", "{\"leader\":\"b\",\"withdraw\":\"5\"}", HTTP_METHOD_DELETE, false},
     {"/election/k/job", CAMPAIGN("a", ""), HTTP_METHOD_POST, true},
     {"/election/k/job", CAMPAIGN("a", ",\"wait\":9000"), HTTP_METHOD_POST, true},
     {"/election/k/job/hold", CAMPAIGN("a", ",\"token\":\"7\""), HTTP_METHOD_POST, true},
@@ -144,7 +147,7 @@ static void only_calls_for_existing_leases_survive_a_long_wait_to_be_read(void *
         input_delay_ms = i % 2 == 0 ? 999 : 1000;
         was_prioritized = false;
         struct fake_exchange *call = rest_call(fx, row->method, row->path, row->body);
-        bool is_rejected = input_delay_ms == 1000 && !row->is_urgent;
+        bool is_rejected = input_delay_ms == 1000 && !row->is_urgent && row->method != HTTP_METHOD_DELETE;
         if (call->finished != is_rejected || was_prioritized != row->is_urgent) {
             fail_msg("row %zu after %d ms: status %d", i / 2, (int)input_delay_ms, call->status);
         }
@@ -205,6 +208,47 @@ static void the_queues_alternate_and_skip_clients_that_have_left(void **state)
     enum election_op second = fx->store.pending[WINDOW_INITIAL]->op;
     assert_int_equal(1 << first | 1 << second, 1 << OP_GET | 1 << OP_INFO);
     assert_int_equal(api_overload_total(fx->api, METRICS_OVERLOAD_STORE), 0);
+}
+
+static void a_member_gets_its_assignment_without_waiting(void **state)
+{
+    struct fixture *fx = *state;
+    fill_window(fx);
+    rest_call(fx, HTTP_METHOD_POST, "/groups/k/g",
+              "{\"member\":\"a\",\"shards\":4,\"term\":15000,\"slot\":\"g.member-0\",\"token\":\"7\"}");
+    struct election_request *renewal = fx->store.pending[--fx->store.n];
+    renewal->lease = (struct election_lease){.leader = STR("a"), .token = 7};
+    fixture_decide(renewal, EA_OK);
+    fixture_advance_ms(fx, 100);
+    assert_int_equal(fx->store.pending[fx->store.n - 1]->op, OP_LIST);
+}
+
+static void reply_from_one_server(struct store *store, unsigned worker,
+                                  const struct election_heartbeat *heartbeat)
+{
+    static struct election_heartbeat previous;
+    if (previous.done != NULL) {
+        previous.done(previous.user);
+    }
+    previous = *heartbeat;
+    heartbeat->seen(heartbeat->user, heartbeat->candidate, 1, 0);
+    if (str_eq(heartbeat->candidate, STR("last"))) {
+        previous.done = NULL;
+        heartbeat->done(heartbeat->user);
+    }
+}
+
+static void a_heartbeat_leaves_the_window_at_the_first_reply(void **state)
+{
+    struct fixture *fx = *state;
+    static struct store_ops ops;
+    ops = *fx->store.base.ops;
+    ops.peers.heartbeat = reply_from_one_server;
+    fx->store.base.ops = &ops;
+    rest_call(fx, HTTP_METHOD_POST, "/elections/k/e/candidates", "{\"candidate\":\"a\",\"live\":1000}");
+    unsigned in_flight = fx->worker->admission.window.in_flight;
+    rest_call(fx, HTTP_METHOD_POST, "/elections/k/e/candidates", "{\"candidate\":\"last\",\"live\":1000}");
+    assert_int_equal(in_flight, 0);
 }
 
 static void a_list_costs_as_much_as_its_rows(void **state)
@@ -280,6 +324,8 @@ int main(void)
         T(a_former_leader_waits_like_other_candidates),
         T(a_request_fails_after_half_of_its_time),
         T(the_queues_alternate_and_skip_clients_that_have_left),
+        T(a_member_gets_its_assignment_without_waiting),
+        T(a_heartbeat_leaves_the_window_at_the_first_reply),
         T(a_list_costs_as_much_as_its_rows),
         T(the_waiting_requests_are_limited),
         T(the_waiting_candidates_without_a_result_are_limited),
