@@ -66,12 +66,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -110,12 +110,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -161,17 +161,17 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       - name: leader
         in: query
         required: false
         description: Name of the current leader.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       - name: token
         in: query
         required: false
@@ -237,12 +237,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -278,12 +278,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       responses:
         '200':
           description: Success.
@@ -322,7 +322,7 @@ paths:
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -361,7 +361,7 @@ paths:
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -407,12 +407,12 @@ paths:
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       - name: leader
         in: query
         required: false
         description: Name of the current leader.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       - name: token
         in: query
         required: false
@@ -478,7 +478,7 @@ paths:
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -514,7 +514,7 @@ paths:
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       responses:
         '200':
           description: Success.
@@ -548,7 +548,7 @@ paths:
         in: path
         required: true
         description: Namespace to list.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: page_size
         in: query
         required: false
@@ -698,12 +698,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       responses:
         '200':
           description: Success.
@@ -758,12 +758,12 @@ paths:
         in: path
         required: true
         description: Namespace to watch, or `*` for every election that the caller may observe.
-        schema: {type: string}
+        schema: {type: string, pattern: '^([A-Za-z0-9._-]{1,63}|\*)$'}
       - name: election
         in: path
         required: true
         description: Watch only this election. If empty, watch all elections of the kind.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       - name: prefix
         in: query
         required: false
@@ -821,7 +821,7 @@ paths:
         in: path
         required: true
         description: Namespace to watch, or `*` for every election that the caller may observe.
-        schema: {type: string}
+        schema: {type: string, pattern: '^([A-Za-z0-9._-]{1,63}|\*)$'}
       - name: prefix
         in: query
         required: false
@@ -881,12 +881,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -922,12 +922,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -965,12 +965,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -1006,12 +1006,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       requestBody:
         required: true
         content:
@@ -1057,12 +1057,12 @@ paths:
         in: path
         required: true
         description: Namespace of the election.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: election
         in: path
         required: true
         description: Election name.
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 253}
       responses:
         '200':
           description: Success.
@@ -1154,12 +1154,12 @@ paths:
         in: path
         required: true
         description: Namespace of the group's elections.
-        schema: {type: string}
+        schema: {type: string, pattern: '^[A-Za-z0-9._-]{1,63}$'}
       - name: group
         in: path
         required: true
         description: 'Group name: an election name of at most 230 bytes, without a slash.'
-        schema: {type: string}
+        schema: {type: string, minLength: 1, maxLength: 230}
       requestBody:
         required: true
         content:
@@ -1407,11 +1407,12 @@ components:
       type: object
       required: [member, shards, term]
       properties:
-        member: {type: string, description: Name of the member. Must be unique to the process.}
+        member: {type: string, description: Name of the member. Must be unique to the process., minLength: 1,
+          maxLength: 253}
         shards: {type: integer, description: 'Number of shards, the same for all members.', minimum: 1,
           maximum: 256}
         term: {type: integer, description: 'Lease duration (TTL) of the slot, from `lease.min_term` to
-            `lease.max_term`. Unit: ms.'}
+            `lease.max_term`. Unit: ms.', minimum: 100}
         wait: {type: integer, description: 'Delay the response while the assignment has this request''s
             `version`, for at most this long. At most a third of `term`. Unit: ms.'}
         slot: {type: string, description: The `slot` of the previous response; empty in the first call.}
@@ -1435,7 +1436,7 @@ components:
       type: object
       required: [candidate, live]
       properties:
-        candidate: {type: string, description: Name of the candidate.}
+        candidate: {type: string, description: Name of the candidate., minLength: 1, maxLength: 253}
         priority: {type: integer, description: A lower number is preferred., minimum: 0, maximum: 1000000,
           default: 1}
         absent: {type: boolean, description: The caller is not currently a candidate and only requests
@@ -1447,9 +1448,9 @@ components:
       required: [candidate, term]
       properties:
         candidate: {type: string, description: 'Name of the candidate, such as a pod name or UUID. Must
-            be unique to the process.'}
+            be unique to the process.', minLength: 1, maxLength: 253}
         term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
-            Unit: ms.'}
+            Unit: ms.', minimum: 100}
         priority: {type: integer, description: A lower number is preferred., minimum: 0, maximum: 1000000,
           default: 1}
         metadata: {type: string, description: 'Text stored with the lease, such as the candidate''s address.
@@ -1580,9 +1581,9 @@ components:
       type: object
       required: [leader, term]
       properties:
-        leader: {type: string, description: Name of the current leader.}
+        leader: {type: string, description: Name of the current leader., minLength: 1, maxLength: 253}
         term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
-            Unit: ms.'}
+            Unit: ms.', minimum: 100}
         retries: {type: integer, description: Additional attempts by the agent while the store is unavailable.,
           minimum: 0, maximum: 10}
         retry_interval: {type: integer, description: 'Time between those attempts. Unit: ms.', minimum: 0,
@@ -1597,9 +1598,9 @@ components:
       type: object
       required: [leader, term]
       properties:
-        leader: {type: string, description: Name of the new leader.}
+        leader: {type: string, description: Name of the new leader., minLength: 1, maxLength: 253}
         term: {type: integer, description: 'Duration of the new lease, from `lease.min_term` to `lease.max_term`.
-            Unit: ms.'}
+            Unit: ms.', minimum: 100}
         from: {type: string, description: 'If set, hand over only if this candidate is the current leader.'}
         drain: {type: integer, description: 'Time allowed for the current leader to stop, at most `lease.max_term`.
             The leader receives `drain` on its Hold stream, or its next renewal is rejected. The call
@@ -1612,9 +1613,10 @@ components:
       type: object
       required: [candidate, term]
       properties:
-        candidate: {type: string, description: Name of the candidate. Must be unique to the process.}
+        candidate: {type: string, description: Name of the candidate. Must be unique to the process.,
+          minLength: 1, maxLength: 253}
         term: {type: integer, description: 'Lease duration (TTL), from `lease.min_term` to `lease.max_term`.
-            Unit: ms.'}
+            Unit: ms.', minimum: 100}
         priority: {type: integer, description: A lower number is preferred. The leader receives `drain`
             when a candidate with a strictly lower number is waiting., minimum: 0, maximum: 1000000, default: 1}
         metadata: {type: string, description: 'Text stored with the lease, such as the candidate''s address.
@@ -1814,7 +1816,7 @@ components:
       type: object
       required: [leader]
       properties:
-        leader: {type: string, description: Name of the current leader.}
+        leader: {type: string, description: Name of the current leader., minLength: 1, maxLength: 253}
         token: {type: string, pattern: '^[0-9]+$', description: 'Resign only the lease with this fencing
             token, so that a delayed or repeated request cannot end a newer one. 0 matches any lease held
             by `leader`.', default: '0'}
@@ -1826,7 +1828,7 @@ components:
       type: object
       required: [leader, value]
       properties:
-        leader: {type: string, description: Name of the current leader.}
+        leader: {type: string, description: Name of the current leader., minLength: 1, maxLength: 253}
         token: {type: string, pattern: '^[0-9]+$', description: Write only under the lease with this fencing
             token. 0 matches any lease held by `leader`., default: '0'}
         value: {type: string, description: 'The checkpoint: 1 to 1024 bytes of UTF-8.'}

@@ -44,6 +44,14 @@ SCALARS: dict[str, Node] = {
     "uint64": {"type": "string", "pattern": "^[0-9]+$"},
 }
 
+# Limits that hold for every configuration (src/core/names.h, and the lowest `lease.min_term`).
+KIND = "[A-Za-z0-9._-]{1,63}"
+NAME: Node = {"minLength": 1, "maxLength": 253}
+LIMITS: dict[str, Node] = {
+    "kind": {"pattern": f"^{KIND}$"}, "election": NAME, "candidate": NAME, "leader": NAME, "member": NAME,
+    "group": NAME | {"maxLength": 230}, "term": {"minimum": 100},
+}
+
 
 # --- Markdown ---
 
@@ -188,6 +196,8 @@ def field_schema(field: Field, in_request: bool) -> Node:
         schema["description"] = field.text + f" Unit: {field.unit}." * bool(field.unit)
     if field.range:
         schema["minimum"], schema["maximum"] = field.range
+    if in_request and field.required:
+        schema |= LIMITS.get(field.name, {})
     if in_request and field.default:
         schema["default"] = field.default
     return schema
@@ -206,6 +216,10 @@ def error_response(text: str) -> Node:
 
 def parameter(field: Field, in_path: bool) -> Node:
     schema = field_schema(field, not in_path)
+    if in_path:
+        schema |= LIMITS.get(field.name, {})
+        if "`*`" in field.text:
+            schema["pattern"] = rf"^({KIND}|\*)$"
     return {"name": field.name, "in": "path" if in_path else "query", "required": in_path,
             "description": schema.pop("description"), "schema": schema}
 

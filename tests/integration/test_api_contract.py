@@ -1,5 +1,7 @@
 """The API as its reference describes it: examples, error codes, options, checkpoints and metadata."""
 import json
+import re
+import subprocess
 
 import yaml
 
@@ -8,6 +10,7 @@ from harness.calls import METHODS
 from harness.electctl import Electctl
 from harness.events import Events
 from harness.pairs import pair  # noqa: F401
+from harness.program import BUILD
 
 CAMPAIGN = {"candidate": "node-1", "term": 60000}
 VARYING = {"token", "expires_in", "at", "elected_at", "renewed_at", "last_seen", "id", "age", "store_id", "due_at", "next_at", "duration",
@@ -128,3 +131,23 @@ def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(age
                                  "other/events?include_vacant=true": []}.items():
             with Events(agent, "/elections/" + target) as events:
                 events.wait(*expected, "complete")
+
+
+def test_openapi_limits_are_those_of_the_agent(agent):
+    api = yaml.safe_load(agent.http("GET", "/openapi.yaml")[2])
+
+    def parameter(path, verb, name):
+        return next(p["schema"] for p in api["paths"][path][verb]["parameters"] if p["name"] == name)
+
+    pattern = parameter("/election/{kind}/{election}", "post", "kind")["pattern"]
+    for kind in "aZ0._-", "k" * 63, "k" * 64, "a:b", "*":
+        assert (agent.json("POST", f"/election/{kind}/job", CAMPAIGN)[0] == 200) == bool(re.search(pattern, kind)), kind
+    assert re.search(parameter("/elections/{kind}/events", "get", "kind")["pattern"], "*")
+    fields = api["components"]["schemas"]["CampaignRequest"]["properties"]
+    low, high = fields["candidate"]["minLength"], fields["candidate"]["maxLength"]
+    assert parameter("/election/{election}", "post", "election") == {"type": "string", "minLength": low, "maxLength": high}
+    for length, status in (low - 1, 400), (low, 200), (high, 200), (high + 1, 400):
+        assert agent.json("POST", "/election/job", {**CAMPAIGN, "candidate": "c" * length})[0] == status
+    for term in fields["term"]["minimum"], fields["term"]["minimum"] - 1:
+        check = subprocess.run([BUILD / "election-agent", "--check-config"], env={"EA_LEASE_MIN_TERM": f"{term}ms"}, capture_output=True, timeout=60)
+        assert (check.returncode == 0) == (term == fields["term"]["minimum"]), check.stderr
