@@ -79,6 +79,35 @@ static struct str failure_of(const json_t *status, bool may_complete)
                                                                                               : reason;
 }
 
+/* Returns true if an entry of restartPolicyRules applies to exit code 0. */
+static bool rule_matches_success(const json_t *rule)
+{
+    const json_t *condition = json_object_get(rule, "exitCodes");
+    const json_t *codes = json_object_get(condition, "values");
+    bool is_listed = false;
+    for (size_t i = 0; i < json_array_size(codes); i++) {
+        is_listed = is_listed || json_integer_value(json_array_get(codes, i)) == 0;
+    }
+    return str_eq(text_at(condition, "operator"), is_listed ? STR("In") : STR("NotIn"));
+}
+
+/* A container's restartPolicyRules override its restartPolicy, which overrides that of the pod. */
+static bool restarts_after_success(const json_t *spec, struct str name)
+{
+    const json_t *container = find_named(json_object_get(spec, "containers"), name);
+    const json_t *rules = json_object_get(container, "restartPolicyRules");
+    for (size_t i = 0; i < json_array_size(rules); i++) {
+        if (rule_matches_success(json_array_get(rules, i))) {
+            return true; /* Every action of a rule restarts the container. */
+        }
+    }
+    struct str policy = text_at(container, "restartPolicy");
+    if (policy.n == 0) {
+        policy = text_at(spec, "restartPolicy");
+    }
+    return policy.n == 0 || str_eq(policy, STR("Always"));
+}
+
 static void add_container(struct kube_application *out, const json_t *status, bool may_complete)
 {
     struct str reason = failure_of(status, may_complete);
@@ -110,8 +139,6 @@ void kube_pod_read_application(const json_t *pod, const char *container, struct 
     const json_t *regular = json_object_get(json_object_get(pod, "status"), "containerStatuses");
     const json_t *init = json_object_get(json_object_get(pod, "status"), "initContainerStatuses");
     struct str name = str_of(container);
-    struct str policy = text_at(spec, "restartPolicy");
-    bool may_complete = policy.n > 0 && !str_eq(policy, STR("Always"));
     bool all = find_named(json_object_get(spec, "containers"), name) == NULL;
     bool initializing = json_array_size(regular) == 0;
     *out = (struct kube_application){.unknown_container = all && name.n > 0};
@@ -119,7 +146,7 @@ void kube_pod_read_application(const json_t *pod, const char *container, struct 
     for (size_t i = 0; i < json_array_size(regular); i++) {
         const json_t *status = json_array_get(regular, i);
         if (all || str_eq(text_at(status, "name"), name)) {
-            add_container(out, status, may_complete);
+            add_container(out, status, !restarts_after_success(spec, text_at(status, "name")));
             out->has_working_container |=
                 json_object_get(json_object_get(status, "state"), "running") != NULL &&
                 !str_eq(text_at(status, "name"), STR("elector"));

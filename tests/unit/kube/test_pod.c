@@ -96,11 +96,46 @@ static void the_application_fails_when_a_container_cannot_run(void **state)
     }
 }
 
+#define RULE(operator, codes) \
+    "{'action': 'Restart', 'exitCodes': {'operator': '" operator"', 'values': [" codes "]}}"
+
+static void a_completed_container_fails_only_if_it_will_be_restarted(void **state)
+{
+    static const struct {
+        const char *pod_policy;
+        const char *policy;
+        const char *rules;
+        bool failing;
+    } rows[] = {
+        {"Always", "Never", "", false},
+        {"Always", "OnFailure", "", false},
+        {"Never", "Always", "", true},
+        {"Always", "Never", RULE("In", "42"), false},
+        {"Always", "Never", RULE("In", "0, 42"), true},
+        {"Always", "Never", RULE("NotIn", "0"), false},
+        {"Always", "Never", RULE("In", "42") "," RULE("NotIn", "1"), true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        char text[1024];
+        struct kube_application application;
+        (void)snprintf(
+            text, sizeof text,
+            "{'spec': {'restartPolicy': '%s', 'containers': [{'name': 'app'}, {'name': 'setup', "
+            "'restartPolicy': '%s', 'restartPolicyRules': [%s]}]}, 'status': {'containerStatuses': [%s]}}",
+            rows[i].pod_policy, rows[i].policy, rows[i].rules, RUNNING("app") "," EXITED("setup", 0));
+        json_t *pod = test_json(text);
+        kube_pod_read_application(pod, NULL, &application);
+        assert_int_equal(application.failing, rows[i].failing);
+        json_decref(pod);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         RIG_TEST(a_pod_is_over_when_nothing_in_it_will_ever_run),
         cmocka_unit_test(the_application_fails_when_a_container_cannot_run),
+        cmocka_unit_test(a_completed_container_fails_only_if_it_will_be_restarted),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
