@@ -13,6 +13,10 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update]
+  - apiGroups: [coordination.k8s.io]
+    resources: [leases]
+    resourceNames: [my-app] # the election
+    verbs: [delete] # OpenShift requires it to change the Lease's owner
   - apiGroups: [""]
     resources: [pods]
     verbs: [get]

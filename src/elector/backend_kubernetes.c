@@ -48,6 +48,8 @@ struct kubernetes_backend {
     struct error logged_error; /* The last logged error, to suppress repeats. */
     /* The last logged error from reading the holder's pod, to suppress repeats. */
     struct error logged_pod_error;
+    bool logged_wait; /* True if the wait for the owner of a deleted Lease has been logged. */
+    char logged_takeover[KUBE_VERSION_BYTES]; /* The last version of the Lease whose takeover was denied. */
     /*
      * The last seen value of election.rollbacks. An increase means that etcd was restored from a backup, so
      * the watch must list the Lease again.
@@ -99,6 +101,16 @@ static void log_failure(struct kubernetes_backend *self, const struct error *err
     }
 }
 
+static void log_denied_takeover(struct kubernetes_backend *self, const struct error *error)
+{
+    if (strcmp(self->logged_takeover, self->lease.version) != 0) {
+        memcpy(self->logged_takeover, self->lease.version, sizeof self->logged_takeover);
+        log_warning("election", "failover is not permitted; this pod cannot take over the lease",
+                    LOG_TEXT("lease", self->options->election), LOG_TEXT("why", error->text),
+                    LOG_TEXT("fix", "grant the service account delete on leases, for this Lease's name"));
+    }
+}
+
 static void log_recovery(struct kubernetes_backend *self)
 {
     if (self->logged_error.text[0] != '\0') {
@@ -145,7 +157,9 @@ static void on_lease_response(struct kube_lease_call *call)
     enum lease_election_outcome outcome = outcome_of(self, call->err, call->maybe_applied);
     bool wrote = self->pending != LEASE_ELECTION_READ && outcome == LEASE_ELECTION_DONE;
     self->written += wrote;
-    if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
+    if (call->request.denial == KUBE_DENIAL_OWNER) {
+        log_denied_takeover(self, &call->error);
+    } else if (outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN) {
         log_failure(self, &call->error);
     } else {
         log_recovery(self);
@@ -229,23 +243,31 @@ static void on_pod_response(struct kube_pod_call *call)
 static void on_holder_response(struct kube_pod_call *call)
 {
     struct kubernetes_backend *self = call->user;
-    enum lease_election_outcome outcome = outcome_of(self, call->err, false);
+    enum lease_election_outcome outcome = outcome_of(self, call->err, call->err != EA_DENIED);
+    const struct holder *holder = &self->election.holder;
     struct holder_pod pod = {.uid = call->uid,
                              .terminated = call->terminated,
                              .terminating = call->terminating,
                              .grace_us = call->grace_us};
-    bool was_gone = holder_is_gone(&self->election.holder, loop_refresh(self->loop));
+    bool was_gone = holder_is_gone(holder, loop_refresh(self->loop));
+    bool failed = outcome == LEASE_ELECTION_FAILED || outcome == LEASE_ELECTION_UNKNOWN;
     self->pending = LEASE_ELECTION_NOTHING;
-    if (outcome == LEASE_ELECTION_FAILED && strcmp(self->logged_pod_error.text, call->error.text) != 0) {
+    if (failed && strcmp(self->logged_pod_error.text, call->error.text) != 0) {
         self->logged_pod_error = call->error;
         log_warning("election", "cannot check whether the leader's pod is alive",
                     LOG_TEXT("why", call->error.text));
     }
     lease_election_complete_holder(&self->election, outcome, &pod, loop_now(self->loop));
-    if (!was_gone && holder_is_gone(&self->election.holder, loop_now(self->loop))) {
+    bool is_gone = holder_is_gone(holder, loop_now(self->loop));
+    bool is_waiting = holder->lease_deleted && holder->is_terminating && !is_gone;
+    if (is_waiting && !self->logged_wait) {
+        log_info("election", "lease was deleted while the leader's pod is terminating; waiting for that pod",
+                 LOG_TEXT("pod", self->election.deleted.holder));
+    } else if (!was_gone && is_gone && (!holder->lease_deleted || self->logged_wait)) {
         log_info("election", "the leader's pod has terminated; its lease is available",
                  LOG_TEXT("pod", self->election.polled_holder));
     }
+    self->logged_wait = is_waiting;
     advance(self);
 }
 

@@ -7,6 +7,8 @@
  * all poll at once.
  */
 #define POLL_US INT64_C(10000000)
+/* The interval after the Lease was deleted, when no watch event announces that the pod is gone. */
+#define POLL_DELETED_US INT64_C(1000000)
 /* If a pod is still terminating this long after its grace period ended, its node is assumed to be down. */
 #define NODE_LOST_US INT64_C(30000000)
 /*
@@ -23,6 +25,11 @@ void holder_init(struct holder *holder)
 void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now)
 {
     bool exists = pod->uid != NULL && (owner[0] == '\0' || strcmp(pod->uid, owner) == 0);
+    holder->is_terminating = exists && pod->terminating && !pod->terminated;
+    if (holder->lease_deleted && !holder->is_terminating) {
+        holder->free_from = now;
+        return;
+    }
     if (exists && !pod->terminated && !pod->terminating) {
         holder->free_from = MONO_NEVER;
         return;
@@ -33,6 +40,13 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
 
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng)
 {
+    int64_t us = holder->lease_deleted ? POLL_DELETED_US : POLL_US;
     holder->was_polled = true;
-    holder->poll_at = mono_add_us(now, rng_range(rng, POLL_US * 3 / 4, POLL_US * 5 / 4));
+    holder->poll_at = mono_add_us(now, rng_range(rng, us * 3 / 4, us * 5 / 4));
+}
+
+void holder_note_lease_deleted(struct holder *holder)
+{
+    holder->lease_deleted = true;
+    holder->poll_at = (struct mono){INT64_MIN};
 }

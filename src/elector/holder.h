@@ -8,6 +8,9 @@
  *   terminating          30 s after the pod's grace period. Its node is then assumed to be down.
  *   deleted              After 30 s. Kubernetes normally garbage-collects the Lease before that.
  *
+ * Foreground deletion removes the Lease at the start of the pod's grace period. After a Lease is deleted, other
+ * pods therefore still wait for a holder that is terminating, but not for one in any other state.
+ *
  * This module performs no I/O. The struct is part of struct lease_election and is used on the loop's thread.
  */
 #pragma once
@@ -19,7 +22,9 @@
 #include "base/random.h"
 
 struct holder {
-    bool was_polled;       /* True once a read of the pod has completed, successfully or not. */
+    bool was_polled; /* True once a read of the pod has completed, successfully or not. */
+    bool lease_deleted;
+    bool is_terminating;   /* As of the last successful poll. */
     struct mono poll_at;   /* When to read the pod next. */
     struct mono free_from; /* When the Lease becomes available. MONO_NEVER while the pod seems alive. */
 };
@@ -39,6 +44,9 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
 
 /* Schedules the next poll. Call it after each poll, including a failed one. */
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng);
+
+/* Records that the Lease was deleted, and schedules an immediate poll. */
+void holder_note_lease_deleted(struct holder *holder);
 
 static inline bool holder_is_gone(const struct holder *holder, struct mono now)
 {

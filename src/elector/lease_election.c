@@ -245,6 +245,7 @@ static bool accept_if_current(struct lease_election *election, const struct leas
         election->observed = now;
     }
     election->lease = *lease;
+    election->deleted.holder[0] = '\0';
     if (lease->transitions > election->transitions_max) {
         election->transitions_max = lease->transitions;
     }
@@ -296,6 +297,12 @@ static bool accept_read(struct lease_election *election, const struct lease_snap
 static void forget_lease(struct lease_election *election, struct mono now)
 {
     delay_until_holder_expires(election);
+    if (election->lease.owner[0] != '\0' && election->lease.duration_us == 0 &&
+        !lease_has_our_name(election)) {
+        election->deleted = election->lease;
+        holder_note_lease_deleted(&election->holder);
+        election->polled_holder[0] = '\0'; /* A read in progress may predate the deletion of the pod. */
+    }
     COPY(election->deleted_uid, election->lease.uid);
     election->lease = (struct lease_snapshot){.uid = ""};
     election->confirmed_at = now;
@@ -377,6 +384,17 @@ static bool release_is_due(const struct lease_election *election)
     return due && lease_is_ours(election);
 }
 
+/* Returns true while the owner of the deleted Lease may be terminating, and its application still working. */
+static bool awaits_deleted_holder(const struct lease_election *election, struct mono now)
+{
+    return election->deleted.holder[0] != '\0' && !holder_is_gone(&election->holder, now);
+}
+
+static bool must_wait_to_acquire(const struct lease_election *election, struct mono now)
+{
+    return mono_before(now, election->free_at) || awaits_deleted_holder(election, now);
+}
+
 static enum lease_election_action owner_action(struct lease_election *election, struct lease_write *write,
                                                struct mono now, struct wall wall)
 {
@@ -392,7 +410,7 @@ static enum lease_election_action owner_action(struct lease_election *election, 
      */
     bool available = exists ? lease_is_free(election, now) || lease_is_ours(election)
                             : sm_now(&election->state) == LEASE_ELECTION_FREE;
-    if (election->unhealthy || !available || mono_before(now, election->free_at)) {
+    if (election->unhealthy || !available || must_wait_to_acquire(election, now)) {
         return LEASE_ELECTION_NOTHING;
     }
     if (!election->pod_checked) {
@@ -412,7 +430,7 @@ static enum lease_election_action renew_action(struct lease_election *election, 
     if (election->unhealthy) {
         return LEASE_ELECTION_NOTHING;
     }
-    bool may_acquire = !mono_before(now, election->free_at);
+    bool may_acquire = !must_wait_to_acquire(election, now);
     switch ((enum lease_election_state)sm_now(&election->state)) {
     case LEASE_ELECTION_FREE:
         *write = make_write(election, election->settings.candidate, true, wall);
@@ -443,15 +461,24 @@ static enum lease_election_action renew_action(struct lease_election *election, 
     return LEASE_ELECTION_NOTHING;
 }
 
-static bool needs_holder_poll(const struct lease_election *election)
+/* Returns the Lease whose holder's pod is polled. */
+static const struct lease_snapshot *polled_lease(const struct lease_election *election)
 {
+    return lease_exists(election) ? &election->lease : &election->deleted;
+}
+
+static bool needs_holder_poll(const struct lease_election *election, struct mono now)
+{
+    if (sm_now(&election->state) == LEASE_ELECTION_FREE) {
+        return awaits_deleted_holder(election, now);
+    }
     return sm_now(&election->state) == LEASE_ELECTION_HELD && election->lease.holder[0] != '\0' &&
            election->lease.duration_us == 0 && !lease_is_ours(election);
 }
 
 static bool holder_poll_is_due(const struct lease_election *election, struct mono now)
 {
-    return needs_holder_poll(election) && !mono_before(now, election->holder.poll_at);
+    return needs_holder_poll(election, now) && !mono_before(now, election->holder.poll_at);
 }
 
 static enum lease_election_action choose_action(struct lease_election *election, struct lease_write *write,
@@ -502,7 +529,7 @@ enum lease_election_action lease_election_next_action(struct lease_election *ele
         election->sent = now;
     }
     if (action == LEASE_ELECTION_GET_HOLDER) {
-        COPY(election->polled_holder, election->lease.holder);
+        COPY(election->polled_holder, polled_lease(election)->holder);
     }
     if (action == LEASE_ELECTION_CREATE || action == LEASE_ELECTION_UPDATE) {
         election->write = *write;
@@ -683,14 +710,18 @@ void lease_election_complete_holder(struct lease_election *election, enum lease_
     assert(election->pending == LEASE_ELECTION_GET_HOLDER);
     election->pending = LEASE_ELECTION_NOTHING;
     /* Ignore the result if the Lease has changed holders since the request. */
-    if (needs_holder_poll(election) && strcmp(election->polled_holder, election->lease.holder) == 0) {
+    const struct lease_snapshot *lease = polled_lease(election);
+    if (needs_holder_poll(election, now) && strcmp(election->polled_holder, lease->holder) == 0) {
         /*
          * This process does not hold the Lease. So if the holder has this pod's name, the holder is an
          * earlier pod of the same name. Treat that pod as terminated.
          */
         seen.terminated = seen.terminated || lease_has_our_name(election);
-        if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
-            holder_observe(&election->holder, &seen, election->lease.owner, now);
+        /* Without a Lease or the permission to read the pod, nothing would ever end the wait. */
+        bool gives_up =
+            outcome == LEASE_ELECTION_FAILED && !lease_exists(election) && !election->holder.is_terminating;
+        if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING || gives_up) {
+            holder_observe(&election->holder, &seen, lease->owner, now);
         }
         holder_schedule_poll(&election->holder, now, &election->rng);
     }
@@ -725,7 +756,7 @@ struct mono lease_election_next_wakeup(const struct lease_election *election, st
         wake_at(&wake, election->renew_at, now);
     }
     wake_at(&wake, election->free_at, now);
-    if (needs_holder_poll(election)) {
+    if (needs_holder_poll(election, now)) {
         wake_at(&wake, election->holder.poll_at, now);
         wake_at(&wake, election->holder.free_from, now);
     } else if (lease_exists(election)) {

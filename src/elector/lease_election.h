@@ -123,6 +123,11 @@ struct lease_election {
     /* The UID of the last deleted Lease. Late events for it are ignored. */
     char deleted_uid[LEASE_ELECTION_UID_BYTES];
     /*
+     * The deleted Lease, if another pod owned it and no new Lease has been seen. Otherwise its holder is empty.
+     * `holder` then describes that pod.
+     */
+    struct lease_snapshot deleted;
+    /*
      * The highest leaseTransitions seen. The count continues from this value even if the Lease is recreated.
      */
     int64_t transitions_max;
@@ -224,7 +229,10 @@ void lease_election_complete(struct lease_election *election, enum lease_electio
 void lease_election_complete_pod(struct lease_election *election, enum lease_election_outcome outcome,
                                  const char *uid, struct mono now);
 
-/* Completes LEASE_ELECTION_GET_HOLDER. `pod` is used only on success. */
+/*
+ * Completes LEASE_ELECTION_GET_HOLDER. `pod` is used only on success. The outcome is LEASE_ELECTION_FAILED if
+ * the read is not permitted, and LEASE_ELECTION_UNKNOWN after any other error.
+ */
 void lease_election_complete_holder(struct lease_election *election, enum lease_election_outcome outcome,
                                     const struct holder_pod *pod, struct mono now);
 /*

@@ -112,6 +112,13 @@ enum kube_method { KUBE_GET, KUBE_POST, KUBE_PUT, KUBE_PATCH };
 #define KUBE_BODY_BYTES   ((size_t)4 * 1024 * 1024)
 #define KUBE_REASON_BYTES 48
 
+/* The causes of a 403 that need their own handling. */
+enum kube_denial {
+    KUBE_DENIAL_OTHER,
+    KUBE_DENIAL_QUOTA, /* A ResourceQuota rejected the request, after RBAC had permitted it. */
+    KUBE_DENIAL_OWNER, /* Changing ownerReferences requires `delete` on the object, as on OpenShift. */
+};
+
 struct kube_request {
     /* --- input: the caller zeroes the struct, then sets these --- */
     enum kube_method method;
@@ -124,6 +131,11 @@ struct kube_request {
     enum kube_priority priority;
     bool no_wait;    /* Fail instead of waiting while the client backs off. */
     bool is_dry_run; /* The path asks the API server to store nothing. */
+    /*
+     * The response lasts indefinitely, and the caller can resume it. The request fails with EA_TIMEOUT before
+     * its deadline if its connection may be dead. Requires no_retry.
+     */
+    bool is_stream;
     /*
      * Optional. Receives the body of a 2xx response in pieces as it arrives. If on_body is set, `response`
      * stays empty. The first call passes no bytes and signals that the headers have arrived.
@@ -155,7 +167,8 @@ struct kube_request {
     enum err err;
     int status;                     /* The HTTP status, or 0 if there was no response. */
     char reason[KUBE_REASON_BYTES]; /* The field `reason` of the API server's Status object, or empty. */
-    int64_t retry_after_us;         /* The delay from the Retry-After header, or 0. */
+    enum kube_denial denial;
+    int64_t retry_after_us; /* The delay from the Retry-After header, or 0. */
     struct error error;
     struct str response; /* The body. Valid only during `done`. */
     /*

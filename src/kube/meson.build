@@ -11,6 +11,7 @@ kube_lib = static_library(
     'auth/yaml_value.c',
     'client/backoff.c',
     'client/client.c',
+    'client/connections.c',
     'client/easy.c',
     'client/libcurl.c',
     'client/proxy.c',

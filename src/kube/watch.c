@@ -347,8 +347,10 @@ static void on_stream_done(struct kube_request *request)
     if (is_stopped(w)) {
         return;
     }
+    /* The client ends a silent stream as a precaution, at a limited rate. That is not a failure. */
     bool was_stable =
-        opened.us != 0 && mono_sub(loop_now(kube_loop(w->kube)), opened) >= STREAM_MIN_MS * INT64_C(1000);
+        opened.us != 0 && (request->err == EA_TIMEOUT ||
+                           mono_sub(loop_now(kube_loop(w->kube)), opened) >= STREAM_MIN_MS * INT64_C(1000));
     if (was_stable) {
         w->failures = 0;
     }
@@ -388,6 +390,7 @@ static void start_stream(struct kube_watch *w)
         .deadline = mono_add_ms(loop_now(loop), (seconds + STREAM_GRACE_S) * 1000),
         .no_retry = true,           /* The watch does its own retries. */
         .priority = KUBE_IMMEDIATE, /* A delayed stream would leave the cache stale without any report. */
+        .is_stream = true,
         .on_body = on_bytes,
         .done = on_stream_done,
     };

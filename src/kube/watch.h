@@ -94,9 +94,9 @@ struct kube_watch_options {
 };
 
 /*
- * Lists the collection, then watches it from the list's resourceVersion. When the stream ends, the watch
- * reconnects from the last resourceVersion that it received. Failures are retried with backoff, respecting
- * Retry-After.
+ * Lists the collection, then watches it from the list's resourceVersion. When the stream ends or its
+ * connection may be dead, the watch reconnects from the last resourceVersion that it received. Failures are
+ * retried with backoff, respecting Retry-After.
  *
  * The watch lists the collection again after a 410 Gone. It also does so after an outage of 30 s or more,
  * because etcd may have been restored from a backup meanwhile.

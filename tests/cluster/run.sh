@@ -160,6 +160,7 @@ start_kubernetes() {
     start containerd --config containerd.toml
     start kube-apiserver --etcd-servers=http://127.0.0.1:2379 --advertise-address=$NODE --tls-cert-file=api.crt \
         --tls-private-key-file=api.key --token-auth-file=tokens --authorization-mode=Node,RBAC \
+        --enable-admission-plugins=OwnerReferencesPermissionEnforcement \
         --service-account-issuer=https://kubernetes.default.svc --service-account-key-file=api.crt \
         --service-account-signing-key-file=api.key --service-cluster-ip-range=$SERVICES \
         --kubelet-client-certificate=api.crt --kubelet-client-key=api.key --kubelet-preferred-address-types=InternalIP

@@ -19,7 +19,8 @@ PACKAGE = "kubernetes-server=1.34"
 ADMIN = "admin-token"
 PLURALS = {"Role": "roles", "RoleBinding": "rolebindings", "ServiceAccount": "serviceaccounts", "Secret": "secrets",
            "PodDisruptionBudget": "poddisruptionbudgets", "NetworkPolicy": "networkpolicies", "StatefulSet": "statefulsets",
-           "HorizontalPodAutoscaler": "horizontalpodautoscalers", **{kind: resource.plural for kind, resource in BY_KIND.items()}}
+           "HorizontalPodAutoscaler": "horizontalpodautoscalers", "ResourceQuota": "resourcequotas",
+           **{kind: resource.plural for kind, resource in BY_KIND.items()}}
 
 
 class Part(Program):
@@ -65,6 +66,7 @@ class Cluster:
             f"--token-auth-file={self.home / 'tokens'}", "--authorization-mode=RBAC", "--service-account-issuer=https://tests.example",
             f"--service-account-key-file={pki / 'server.crt'}", f"--service-account-signing-key-file={pki / 'server.key'}",
             "--service-cluster-ip-range=10.0.0.0/24", "--endpoint-reconciler-type=none", "--disable-admission-plugins=ServiceAccount",
+            "--enable-admission-plugins=OwnerReferencesPermissionEnforcement",  # as on OpenShift
             "--etcd-compaction-interval=0", f"--audit-policy-file={self.home / 'policy'}", f"--audit-log-path={self.home / 'audit'}")
         self.controllers = None
 

@@ -1,5 +1,6 @@
 """Every manifest under deploy/: its fields exist and have their types, what it refers to is there, and it runs with few rights."""
 import functools
+import itertools
 import os
 import re
 import shutil
@@ -70,7 +71,7 @@ KINDS = {
         {"name": str, "port": int, "targetPort": INT_OR_TEXT, "appProtocol": str, "protocol": str}]}},
     ("apps/v1", "Deployment"): {"spec": {"replicas": int, "strategy": {"type": str}, "selector": SELECTOR, "template": TEMPLATE}},
     ("apps/v1", "StatefulSet"): {"spec": {"serviceName": str, "replicas": int, "podManagementPolicy": str, "selector": SELECTOR, "template": TEMPLATE}},
-    ("rbac.authorization.k8s.io/v1", "Role"): {"rules": [{"apiGroups": [str], "resources": [str], "verbs": [str]}]},
+    ("rbac.authorization.k8s.io/v1", "Role"): {"rules": [{"apiGroups": [str], "resources": [str], "resourceNames": [str], "verbs": [str]}]},
     ("rbac.authorization.k8s.io/v1", "RoleBinding"): {"roleRef": {"apiGroup": str, "kind": str, "name": str},
                                                      "subjects": [{"kind": str, "name": str}]},
     ("policy/v1", "PodDisruptionBudget"): {"spec": {"maxUnavailable": INT_OR_TEXT, "selector": SELECTOR}},
@@ -375,8 +376,11 @@ def test_the_autoscaler_and_the_monitor_name_a_metric_and_a_page_that_exist():
 
 
 def rules(objects):
-    return {(g, r): set(rule["verbs"]) for o in of_kind(objects, "Role") for rule in o["rules"] or [] for g in rule["apiGroups"]
-            for r in rule["resources"]}
+    verbs = {}
+    for rule in (rule for role in of_kind(objects, "Role") for rule in role["rules"] or []):
+        for key in itertools.product(rule["apiGroups"], rule["resources"]):
+            verbs.setdefault(key, set()).update(rule["verbs"])
+    return verbs
 
 
 def test_the_agent_has_exactly_the_rights_it_needs():
@@ -392,7 +396,7 @@ def test_the_elector_needs_exactly_the_rights_of_its_example(kube_servers, elect
     user = "system:serviceaccount:default:my-app"
     kube = kube_servers(tokens={"t": user})
     role = of_kind(SETS["sidecar"](), "Role")[0]
-    wanted = {(r, v) for (_, r), verbs in rules(SETS["sidecar"]()).items() for v in verbs}
+    wanted = {(r, v) for (_, r), verbs in rules(SETS["sidecar"]()).items() for v in verbs} - {("leases", "delete")}  # see test_elector_takeover.py
     kube.rbac.bind(user, role["rules"], "default")
     kube.put({"kind": "Lease", "metadata": {"name": "the-election", "namespace": "default"}, "spec": {}})  # it is there, and taken
     elector = electors(kube, "pod-0", token="t", strategy=strategy)

@@ -47,6 +47,7 @@ static bool store_body(struct kube_transfer *t, struct str bytes)
 
 static size_t on_bytes(char *p, size_t size, size_t n, void *arg)
 {
+    kube_transfer_note_data(arg);
     return store_body(arg, str_from(p, size * n)) ? size * n : 0;
 }
 
@@ -59,6 +60,7 @@ static size_t on_head(char *p, size_t size, size_t n, void *arg)
     struct kube_transfer *t = arg;
     struct kube_request *request = t->request;
     long status = 0;
+    kube_transfer_note_data(t);
     if (!str_eq(str_from(p, size * n), STR("\r\n")) || request->on_body == NULL) {
         return size * n;
     }
@@ -162,6 +164,7 @@ static void set_connection(struct easy_setter *s, const struct kube *kube)
     SET(s, CURLOPT_PROXY, access->proxy != NULL ? access->proxy : "");
     SET(s, CURLOPT_NOPROXY, "");
     SET(s, CURLOPT_CONNECTTIMEOUT_MS, CONNECT_TIMEOUT_MS);
+    SET(s, CURLOPT_MAXAGE_CONN, kube_connection_idle_max_s(&kube->retirement, loop_now(kube->loop)));
     SET(s, CURLOPT_TCP_KEEPALIVE, 1L);
     SET(s, CURLOPT_TCP_KEEPIDLE, KEEPALIVE_S);
     SET(s, CURLOPT_TCP_KEEPINTVL, KEEPALIVE_S);

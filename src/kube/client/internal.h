@@ -60,6 +60,13 @@ struct kube_backoff {
     struct mono timer_at; /* 0 while the timer is stopped. */
 };
 
+/* The last time that silent connections were given up. See connections.c. */
+struct kube_retirement {
+    struct mono last_at;
+    struct mono silent_since; /* Connections that have received nothing since then are not used again. */
+    struct mono refilled_at;  /* When a full burst of retirements is allowed again. */
+};
+
 struct kube {
     struct loop *loop;
     struct kube_access access;
@@ -72,6 +79,7 @@ struct kube {
     struct kube_credential credential;
     struct kube_resolver resolver;
     struct kube_backoff backoff;
+    struct kube_retirement retirement;
     struct kube_transfer *transfers;
     unsigned handles; /* The number of open libuv handles. The client is freed after the last one closes. */
     bool closing;
@@ -95,7 +103,8 @@ struct kube_transfer {
     struct loop_task begin; /* Defers the first attempt, so that `done` never runs inside kube_send(). */
     unsigned attempts;
     struct mono attempt_began;
-    bool is_chosen; /* The backoff has chosen this transfer for its next attempt. */
+    struct mono waiting_since; /* When the attempt began or last received data. */
+    bool is_chosen;            /* The backoff has chosen this transfer for its next attempt. */
     unsigned sends; /* The number of times that libcurl has sent the request in the current attempt. */
     /* True if the request was already retried with a new credential after a 401. */
     bool credential_refreshed;
@@ -113,6 +122,9 @@ void kube_transfer_complete(struct kube_transfer *transfer, CURLcode code);
 /* These functions resume or fail all transfers that are waiting for a credential or a DNS lookup. */
 void kube_transfers_resume(struct kube *kube);
 void kube_transfers_fail(struct kube *kube, const struct error *error);
+
+/* Records that the attempt has received data, which postpones the timeout of a stream. */
+void kube_transfer_note_data(struct kube_transfer *transfer);
 
 /* Makes a transfer in the state KUBE_HELD call kube_backoff_admit() again, in the next loop iteration. */
 void kube_transfer_release(struct kube_transfer *transfer);
@@ -132,6 +144,16 @@ void kube_backoff_record_success(struct kube_transfer *transfer);
 void kube_backoff_record_failure(struct kube_transfer *transfer);
 /* Returns the error of the earlier attempt that delays requests like this one, or NULL. */
 const char *kube_backoff_cause(const struct kube_transfer *transfer);
+
+/* --- connections.c (pure logic) --- */
+
+/*
+ * Call this when an attempt times out that has received nothing since `waiting_since`. Returns true, and
+ * advances `silent_since`, if the timeout justifies retiring other connections.
+ */
+bool kube_retire_connections(struct kube_retirement *retirement, struct mono waiting_since, struct mono now);
+/* Returns the value of CURLOPT_MAXAGE_CONN that excludes the retired connections. */
+long kube_connection_idle_max_s(const struct kube_retirement *retirement, struct mono now);
 
 /* --- easy.c --- */
 
@@ -212,7 +234,7 @@ struct kube_status_class {
 };
 struct kube_status_class kube_classify_status(long status);
 
-/* Sets request->error and request->reason from the body of a response that is not 2xx. */
+/* Sets request->error, `reason` and `denial` from the body of a response that is not 2xx. */
 void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body);
 
 /*

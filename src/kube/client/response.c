@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "base/random.h"
 #include "kube/client/internal.h"
 #include "kube/items.h"
@@ -58,6 +59,25 @@ static void escape_message(struct str text, char *out, size_t cap)
     out[n] = '\0';
 }
 
+/* The Status object has the same reason for every 403, so only the message tells them apart. */
+static enum kube_denial denial_of(const char *message)
+{
+    static const struct {
+        const char *text;
+        enum kube_denial denial;
+    } rows[] = {
+        {"is forbidden: exceeded quota", KUBE_DENIAL_QUOTA},
+        {"is forbidden: status unknown for quota", KUBE_DENIAL_QUOTA}, /* The quota is new. */
+        {"is forbidden: cannot set an ownerRef", KUBE_DENIAL_OWNER},
+    };
+    for (size_t i = 0; message != NULL && i < ARRAY_LENGTH(rows); i++) {
+        if (strstr(message, rows[i].text) != NULL) {
+            return rows[i].denial;
+        }
+    }
+    return KUBE_DENIAL_OTHER;
+}
+
 void kube_set_status_error(struct kube_request *request, enum err err, long status, struct str body)
 {
     char message[sizeof request->error.text] = "";
@@ -68,6 +88,7 @@ void kube_set_status_error(struct kube_request *request, enum err err, long stat
         const char *reason = json_string_value(json_object_get(doc, "reason"));
         escape_message(str_of(text), message, sizeof message);
         escape_message(str_of(reason), request->reason, sizeof request->reason);
+        request->denial = err == EA_DENIED ? denial_of(text) : KUBE_DENIAL_OTHER;
         json_decref(doc);
     }
     if (message[0] == '\0') {

@@ -18,6 +18,10 @@
 
 /* An attempt that times out sooner than this had too little time to show that the server is failing. */
 #define UNRESPONSIVE_MS 2000
+/* How long a stream waits for its headers. The API server's priority and fairness queues a request for 15 s. */
+#define STREAM_OPEN_MS 20000
+/* How long an open stream waits for data. The API server normally sends a bookmark every minute. */
+#define STREAM_SILENCE_MS 130000
 
 const struct sm_state kube_transfer_states[KUBE_TRANSFER_STATES] = {
     [KUBE_WAITING] = {"waiting",
@@ -91,6 +95,40 @@ static void finish(struct kube_transfer *t, enum err err)
     request->response = buf_str(&t->response);
     request->done(request);
     free_transfer(t);
+}
+
+/* --- silent connections --- */
+
+static void limit_stream(struct kube_transfer *t, int64_t ms)
+{
+    struct loop *loop = t->kube->loop;
+    if (t->request->is_stream) {
+        loop_timer_start(loop, &t->deadline, mono_min(t->request->deadline, mono_add_ms(loop_now(loop), ms)));
+    }
+}
+
+void kube_transfer_note_data(struct kube_transfer *t)
+{
+    long status = 0;
+    (void)libcurl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
+    if (status != 0) { /* A proxy's response to CONNECT does not count. */
+        t->waiting_since = loop_now(t->kube->loop);
+        limit_stream(t, STREAM_SILENCE_MS);
+    }
+}
+
+/* After a timeout, gives up the idle connections and the streams that were silent too. */
+static void retire_connections(const struct kube_transfer *timed_out)
+{
+    struct kube *kube = timed_out->kube;
+    if (!kube_retire_connections(&kube->retirement, timed_out->waiting_since, loop_now(kube->loop))) {
+        return;
+    }
+    for (struct kube_transfer *t = kube->transfers; t != NULL; t = t->next) {
+        if (sm_now(&t->sm) == KUBE_RUNNING && mono_before(t->waiting_since, kube->retirement.silent_since)) {
+            limit_stream(t, 0);
+        }
+    }
 }
 
 /* --- attempts --- */
@@ -172,7 +210,8 @@ static void start_attempt(struct kube_transfer *t)
     t->easy = kube->spare != NULL ? kube->spare : libcurl.easy_init();
     kube->spare = NULL;
     t->attempts++;
-    t->attempt_began = loop_now(kube->loop);
+    t->attempt_began = t->waiting_since = loop_now(kube->loop);
+    limit_stream(t, STREAM_OPEN_MS);
     t->sends = 0;
     t->curl_error[0] = '\0';
     buf_clear(&t->response);
@@ -295,6 +334,9 @@ static void handle_transport_error(struct kube_transfer *t, CURLcode code)
     request->status = 0;
     request->retry_after_us = 0;
     kube_backoff_record_failure(t);
+    if (code == CURLE_OPERATION_TIMEDOUT) {
+        retire_connections(t);
+    }
     if (sent == 0) {
         kube_resolver_invalidate(t->kube);
     }
@@ -331,6 +373,7 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     long sent = 0;
     if (t->easy != NULL) {
         (void)libcurl.easy_getinfo(t->easy, CURLINFO_REQUEST_SIZE, &sent);
+        retire_connections(t);
     }
     request->maybe_applied = request->maybe_applied || (is_write(request) && sent > 0);
     if (request->error.text[0] == '\0' && sm_now(&t->sm) == KUBE_HELD) {
@@ -342,7 +385,9 @@ static void on_deadline(struct loop *loop, struct loop_timer *timer)
     } else {
         (void)error_set(&request->error, EA_TIMEOUT, "%s: %s did not respond in time", request->what,
                         kube_server(t->kube));
-        if (t->easy != NULL && !mono_before(loop_now(loop), mono_add_ms(t->attempt_began, UNRESPONSIVE_MS))) {
+        /* A stream can be silent on a healthy server. */
+        if (t->easy != NULL && !request->is_stream &&
+            !mono_before(loop_now(loop), mono_add_ms(t->attempt_began, UNRESPONSIVE_MS))) {
             kube_backoff_record_failure(t);
         } else if (kube_backoff_cause(t) !=
                    NULL) { /* The backoff may have left this attempt too little time. */
@@ -388,6 +433,7 @@ void kube_send(struct kube *kube, struct kube_request *request)
     request->error = ERROR_NONE;
     request->status = 0;
     request->reason[0] = '\0';
+    request->denial = KUBE_DENIAL_OTHER;
     request->maybe_applied = false;
     request->retry_after_us = 0;
     request->response = str_from(NULL, 0);

@@ -8,6 +8,11 @@
 
 /* --- calls --- */
 
+struct store_lease_call {
+    struct kube_lease_call request; /* First, so that a pointer to it can be freed. */
+    struct kubernetes *store;
+};
+
 static enum cas_outcome outcome_of(const struct kube_lease_call *request)
 {
     enum kube_method method = request->request.method;
@@ -31,14 +36,17 @@ static void on_response(struct kube_lease_call *request)
         lease_to_record(&request->lease, &record);
         result.record = &record;
     }
+    status_log_quota(CONTAINER_OF(request, struct store_lease_call, request)->store, request);
     cas_call_done(request->user, &result);
     cas_record_fini(&record);
     mem_free(request);
 }
 
-static struct kube_lease_call *new_request(struct cas_call *call)
+static struct kube_lease_call *new_request(struct kubernetes *store, struct cas_call *call)
 {
-    struct kube_lease_call *request = mem_zalloc(sizeof *request);
+    struct store_lease_call *wrapper = mem_zalloc(sizeof *wrapper);
+    struct kube_lease_call *request = &wrapper->request;
+    wrapper->store = store;
     request->deadline = call->deadline;
     /* Each leader gets one attempt without delay, because other Leases may have caused the failures. */
     request->priority = !call->urgent                  ? KUBE_NORMAL
@@ -54,7 +62,7 @@ static struct kube_lease_call *new_request(struct cas_call *call)
 static void read_lease(struct cas_store *cas, struct cas_call *call)
 {
     struct kubernetes *store = kubernetes_of(cas);
-    kube_lease_get(store->kube, new_request(call), store->ns, call->key);
+    kube_lease_get(store->kube, new_request(store, call), store->ns, call->key);
 }
 
 static void write_lease(struct cas_store *cas, struct cas_call *call, const struct cas_record *record)
@@ -63,9 +71,9 @@ static void write_lease(struct cas_store *cas, struct cas_call *call, const stru
     struct kube_lease lease;
     lease_from_record(record, call->id, store->ns, &lease);
     if (record->version[0] != '\0') {
-        kube_lease_update(store->kube, new_request(call), &lease);
+        kube_lease_update(store->kube, new_request(store, call), &lease);
     } else {
-        kube_lease_create(store->kube, new_request(call), &lease);
+        kube_lease_create(store->kube, new_request(store, call), &lease);
     }
     kube_lease_fini(&lease);
 }

@@ -88,7 +88,8 @@ struct kubernetes {
     uint64_t sender; /* A random ID by which the agent recognizes its own candidate messages. */
     struct kube_lease_watch *watch;
     enum store_state watch_state; /* The state of the watch, which is one input to the store's status. */
-    bool rolled_back; /* True if an etcd restore was detected and the Leases have not been listed since. */
+    bool is_over_quota; /* True if a ResourceQuota has rejected a new Lease, and none was created since. */
+    bool rolled_back;   /* True if an etcd restore was detected and the Leases have not been listed since. */
 };
 
 static inline struct kubernetes *kubernetes_of(struct cas_store *store)
@@ -157,6 +158,8 @@ void standby_state_on_list(struct kubernetes *store, bool begins);
 void status_open(struct kubernetes *store);
 /* Repeats the permission check after a failed call. */
 void status_recheck(struct kubernetes *store);
+/* Logs when the result of a call shows that the Lease quota has become full, or no longer is. */
+void status_log_quota(struct kubernetes *store, const struct kube_lease_call *call);
 void status_close(struct kubernetes *store);
 /* Updates the store's status from the state of the watch, the permission check and the reachability probe. */
 void status_report(struct kubernetes *store);

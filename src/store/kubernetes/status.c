@@ -119,10 +119,24 @@ static void on_retry_timer(struct loop *loop, struct loop_timer *timer)
 }
 
 /* Returns true if the result of the dry run counts as permission to create Leases. */
-static bool dry_run_passed(enum err err)
+static bool dry_run_passed(const struct kube_lease_call *call)
 {
-    return err == EA_OK || err == EA_HELD /* a Lease with this name exists */ ||
-           err == EA_INVALID; /* An admission webhook may not support dry runs. */
+    return call->err == EA_OK || call->err == EA_HELD /* a Lease with this name exists */ ||
+           call->err == EA_INVALID /* an admission webhook may not support dry runs */ ||
+           call->request.denial == KUBE_DENIAL_QUOTA; /* Existing elections still work. */
+}
+
+void status_log_quota(struct kubernetes *store, const struct kube_lease_call *call)
+{
+    if (call->request.denial == KUBE_DENIAL_QUOTA && !store->is_over_quota) {
+        store->is_over_quota = true;
+        log_warning("kubernetes", "Lease quota is full; new elections are rejected",
+                    LOG_TEXT("namespace", store->ns), LOG_TEXT("why", call->error.text),
+                    LOG_TEXT("fix", "delete unused Leases, or raise the ResourceQuota"));
+    } else if (call->err == EA_OK && call->request.method == KUBE_POST && store->is_over_quota) {
+        store->is_over_quota = false;
+        log_info("kubernetes", "Lease quota permits new elections again", LOG_TEXT("namespace", store->ns));
+    }
 }
 
 static bool needs_operator(enum err err)
@@ -134,7 +148,8 @@ static void on_check_response(struct kube_lease_call *call)
 {
     struct kubernetes *store = call->user;
     struct permission_check *check = &store->check;
-    if (dry_run_passed(call->err) || (store->cas.options.read_only && call->err == EA_NOT_FOUND) ||
+    status_log_quota(store, call);
+    if (dry_run_passed(call) || (store->cas.options.read_only && call->err == EA_NOT_FOUND) ||
         (check->is_recheck && !check->was_denied && is_only_throttled(store, call))) {
         check->passed = true;
         check->is_recheck = false;

@@ -4,6 +4,7 @@ Matching (all that are given): verb, resource, name, namespace, user, path (a pa
 How often: times (default: always), skip (the first n matches pass), every (2: each second match).
 What:
     delay: seconds               before anything else
+    barrier: threading.Barrier   waits there, so that several requests are in progress together
     status: 429, retry_after: 1  that answer instead of the right one (any status; words as the real server's)
     conflict: true               409 Conflict though nothing changed
     hang: true                   never answers
@@ -18,7 +19,7 @@ import threading
 from .objects import ApiError
 
 KNOWN = {"verb", "resource", "name", "namespace", "user", "path", "times", "skip", "every", "delay", "status", "retry_after", "reason",
-         "message", "conflict", "hang", "close", "lose_answer", "cut_after", "pieces", "body"}
+         "message", "conflict", "hang", "close", "lose_answer", "cut_after", "pieces", "body", "barrier"}
 MATCHING = ("verb", "resource", "name", "namespace", "user")
 
 WORDS = {

@@ -15,7 +15,7 @@ import threading
 import time
 import urllib.parse
 
-from . import contract
+from . import admission, contract
 from .faults import Faults
 from .objects import (BY_KIND, BY_PLURAL, RESOURCES, ApiError, Resource, bad_request, details, expired, failed, field_selector, forbidden,
                       label_selector, unknown_path)
@@ -243,10 +243,18 @@ class Handler(http.server.BaseHTTPRequestHandler):
         except (ValueError, KeyError, TypeError):
             return None  # who reads it later has the words
 
+    def hang_if_silenced(self):
+        if self.request in self.api.silenced:
+            self.wait_until_gone()
+            raise Cut
+
     def strike(self):
+        self.hang_if_silenced()
         for fault in self.api.faults.find(self.facts):
             spec = fault.spec
             time.sleep(spec.get("delay", 0))
+            if "barrier" in spec:
+                spec["barrier"].wait()
             if spec.get("hang"):
                 self.api.count(self.facts, 0)
                 self.wait_until_gone()
@@ -339,9 +347,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
         return wanted == "All"
 
     def verb_create(self, resource, namespace, name, subresource):
+        if self.api.lease_quota is not None:
+            used = sum(key[:2] == ("leases", namespace) for key in list(self.api.store.objects))
+            admission.check_lease_quota(resource, self.facts["name"], used, self.api.lease_quota)
         self.send(201, self.api.store.create(resource, namespace, self.sent_object(resource), dry_run=self.dry_run()))
 
     def verb_update(self, resource, namespace, name, subresource):
+        if self.api.enforces_owner_references and (old := self.api.get(resource.kind, name, namespace)):
+            may_delete = self.api.rbac.allows(self.facts["user"], [], "delete", resource.group, resource.plural, namespace, name)
+            admission.check_owner_change(resource, old, self.sent_object(resource), may_delete)
         obj, new = self.api.store.update(resource, namespace, name, self.sent_object(resource), subresource)
         self.send(201 if new else 200, obj)
 
@@ -408,6 +422,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     # --- watch ---
 
     def chunk(self, event):
+        self.hang_if_silenced()
         data = json.dumps(event).encode() + b"\n"
         self.wfile.write(b"%x\r\n" % len(data) + data + b"\r\n")
         self.wfile.flush()
@@ -517,6 +532,9 @@ class KubeApi:
         self.cert, self.key = cert, key
         self.lock = threading.Lock()
         self.connections = set()
+        self.silenced = set()
+        self.enforces_owner_references = False  # as OpenShift does
+        self.lease_quota = None  # the maximum number of Leases in each namespace
         self.opened = 0  # of all times
         self.requests = []  # what was asked, in order
         self.violations = []  # of contract.py
@@ -561,6 +579,12 @@ class KubeApi:
                 connection.shutdown(socket.SHUT_RDWR)
             except OSError:
                 pass
+
+    def silence_connections(self):
+        """Open connections get no more data, as after a power loss. New ones work. Returns the number of open connections."""
+        with self.lock:
+            self.silenced |= self.connections
+            return len(self.connections)
 
     def close(self):
         self.closed = True

@@ -315,6 +315,107 @@ static void a_quick_succession_is_one_change_and_a_long_vacancy_is_shown(void **
     expect_leader(&s, "");
 }
 
+static const struct holder_pod terminating = {.uid = "pod-2", .terminating = true, .grace_us = 60 * SECOND};
+
+/* Completes the read of the pod that owned the deleted Lease. */
+static void read_former_owner(struct scene *s, enum lease_election_outcome outcome,
+                              const struct holder_pod *pod)
+{
+    assert_int_equal(next(s), LEASE_ELECTION_GET_HOLDER);
+    assert_string_equal(s->election.polled_holder, "other");
+    lease_election_complete_holder(&s->election, outcome, pod, s->now);
+}
+
+static void delete_owned_lease(struct scene *s, enum lease_election_strategy strategy)
+{
+    struct lease_snapshot l = owned("l1", "10", "other", "pod-2");
+    if (strategy == LEASE_ELECTION_OWNER) {
+        follow_an_owner(s, &l);
+    } else {
+        scene_init(s, strategy);
+        assert_int_equal(next(s), LEASE_ELECTION_READ);
+        answer(s, LEASE_ELECTION_DONE, &l);
+    }
+    find_holder(s, LEASE_ELECTION_DONE, &(struct holder_pod){.uid = "pod-2"});
+    assert_int_equal(next(s), LEASE_ELECTION_NOTHING);
+    lease_election_observe_deleted(&s->election, "l1", s->now);
+}
+
+static bool campaigns(struct scene *s)
+{
+    enum lease_election_action action = next(s);
+    return action == LEASE_ELECTION_GET_POD || action == LEASE_ELECTION_CREATE;
+}
+
+static void after_a_deletion_only_an_owner_that_may_be_terminating_delays_the_campaign(void **state)
+{
+    static const struct {
+        struct holder_pod pod;
+        enum lease_election_outcome outcome;
+        bool was_terminating;
+        bool campaigns;
+    } rows[] = {
+        {{.uid = "pod-2", .terminating = true}, LEASE_ELECTION_DONE, false, false},
+        {{.uid = "pod-2", .terminating = true, .terminated = true}, LEASE_ELECTION_DONE, true, true},
+        {{.uid = "pod-3", .terminating = true}, LEASE_ELECTION_DONE, true, true}, /* a new pod of that name */
+        {{.uid = "pod-2"}, LEASE_ELECTION_DONE, false, true}, /* only the Lease was deleted */
+        {{.uid = NULL}, LEASE_ELECTION_MISSING, true, true},
+        {{.uid = NULL}, LEASE_ELECTION_UNKNOWN, false, false},
+        {{.uid = NULL}, LEASE_ELECTION_FAILED, false, true},
+        {{.uid = NULL}, LEASE_ELECTION_FAILED, true, false},
+    };
+    for (size_t i = 0; i < 2 * (sizeof rows / sizeof rows[0]); i++) {
+        struct scene s;
+        delete_owned_lease(&s, i % 2 == 0 ? LEASE_ELECTION_OWNER : LEASE_ELECTION_RENEW);
+        if (rows[i / 2].was_terminating) {
+            read_former_owner(&s, LEASE_ELECTION_DONE, &terminating);
+            assert_true(mono_sub(lease_election_next_wakeup(&s.election, s.now), s.now) < 2 * SECOND);
+            pass(&s, 2 * SECOND);
+        }
+        read_former_owner(&s, rows[i / 2].outcome, &rows[i / 2].pod);
+        assert_int_equal(campaigns(&s), rows[i / 2].campaigns);
+    }
+}
+
+static void the_wait_for_a_terminating_owner_ends_30_s_after_its_grace_period(void **state)
+{
+    struct scene s;
+    delete_owned_lease(&s, LEASE_ELECTION_OWNER);
+    for (int i = 0; i < 45; i++) {
+        read_former_owner(&s, LEASE_ELECTION_DONE, &terminating);
+        assert_false(campaigns(&s));
+        pass(&s, 2 * SECOND);
+    }
+    expect_leader(&s, "");
+    assert_true(campaigns(&s));
+}
+
+static void a_read_that_began_before_the_deletion_does_not_end_the_wait(void **state)
+{
+    struct scene s;
+    struct lease_snapshot l = owned("l1", "10", "other", "pod-2");
+    follow_an_owner(&s, &l);
+    assert_int_equal(next(&s), LEASE_ELECTION_GET_HOLDER);
+    lease_election_observe_deleted(&s.election, "l1", s.now);
+    lease_election_complete_holder(&s.election, LEASE_ELECTION_DONE, &(struct holder_pod){.uid = "pod-2"},
+                                   s.now);
+    read_former_owner(&s, LEASE_ELECTION_DONE, &terminating);
+    assert_false(campaigns(&s));
+}
+
+static void a_new_lease_ends_the_wait_for_the_former_owner(void **state)
+{
+    struct scene s;
+    delete_owned_lease(&s, LEASE_ELECTION_OWNER);
+    read_former_owner(&s, LEASE_ELECTION_DONE, &terminating);
+    see(&s, owned("l2", "20", "third", "pod-3"));
+    find_holder(&s, LEASE_ELECTION_DONE, &(struct holder_pod){.uid = "pod-3"});
+    assert_false(campaigns(&s));
+    expect_leader(&s, "third");
+    see(&s, owned("l2", "21", "", "pod-3"));
+    expect_taken(&s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -335,6 +436,10 @@ int main(void)
         cmocka_unit_test(old_news_of_a_deleted_lease_are_no_news),
         cmocka_unit_test(a_list_that_is_older_than_our_win_does_not_end_it),
         cmocka_unit_test(a_quick_succession_is_one_change_and_a_long_vacancy_is_shown),
+        cmocka_unit_test(after_a_deletion_only_an_owner_that_may_be_terminating_delays_the_campaign),
+        cmocka_unit_test(the_wait_for_a_terminating_owner_ends_30_s_after_its_grace_period),
+        cmocka_unit_test(a_read_that_began_before_the_deletion_does_not_end_the_wait),
+        cmocka_unit_test(a_new_lease_ends_the_wait_for_the_former_owner),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }

@@ -31,6 +31,7 @@ foreach path : [
   'auth/test_exec',
   'auth/test_kubeconfig',
   'auth/test_yaml_value',
+  'client/test_connections',
   'client/test_proxy',
   'client/test_resolve',
   'client/test_response',

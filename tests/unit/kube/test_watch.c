@@ -365,6 +365,21 @@ static void an_event_is_not_dated_before_its_arrival(void **state)
     stop(&s);
 }
 
+static void a_stream_that_times_out_is_a_failure_only_if_it_never_opened(void **state)
+{
+    struct scene s;
+    start(&s);
+    answer(two);
+    assert_true(fake.request->is_stream);
+    assert_true(give("", 0));
+    finish(EA_TIMEOUT, 0);
+    expect(&s, "L +a +b S ", 0);
+    expect_path("resourceVersion=10");
+    finish(EA_TIMEOUT, 0);
+    expect(&s, "L +a +b S B ", 0);
+    stop(&s);
+}
+
 static int set_up(void **state)
 {
     log_set_level(LOG_FATAL);
@@ -391,6 +406,7 @@ int main(void)
         cmocka_unit_test(a_version_that_is_gone_lists_again),
         cmocka_unit_test(who_is_gone_again_and_again_is_asked_more_slowly),
         cmocka_unit_test(nonsense_in_a_stream_breaks_it_and_it_is_opened_anew),
+        cmocka_unit_test(a_stream_that_times_out_is_a_failure_only_if_it_never_opened),
         cmocka_unit_test(an_event_without_end_is_refused),
         cmocka_unit_test(an_event_is_not_dated_before_its_arrival),
     };

@@ -2,6 +2,7 @@
 
 #include <string.h>
 
+#include "base/mem.h"
 #include "kube/client/internal.h"
 #include "kube/timestamp.h"
 
@@ -34,6 +35,31 @@ static void the_servers_words_are_kept_but_printable(void **state)
     assert_string_equal(request.reason, "Forbidden");
     kube_set_status_error(&request, EA_UNAVAILABLE, 502, STR("<html>bad gateway</html>"));
     assert_string_equal(request.error.text, "list pods: the API server returned status 502");
+}
+
+#define FORBIDDEN(cause) "{\"message\":\"leases.coordination.k8s.io \\\"x\\\" is forbidden: " cause "\"}"
+
+static void a_denial_is_classified_by_its_message(void **state)
+{
+    static const struct {
+        const char *body;
+        int status;
+        enum kube_denial denial;
+    } rows[] = {
+        {FORBIDDEN("exceeded quota: q, requested: count/leases.coordination.k8s.io=1"), 403,
+         KUBE_DENIAL_QUOTA},
+        {FORBIDDEN("status unknown for quota: q"), 403, KUBE_DENIAL_QUOTA},
+        {FORBIDDEN("cannot set an ownerRef on a resource you can't delete: , <nil>"), 403, KUBE_DENIAL_OWNER},
+        {FORBIDDEN("User cannot create resource"), 403, KUBE_DENIAL_OTHER},
+        {FORBIDDEN("exceeded quota: q"), 500, KUBE_DENIAL_OTHER},
+        {"{}", 403, KUBE_DENIAL_OTHER},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct kube_request request = {.what = "create leases"};
+        kube_set_status_error(&request, kube_classify_status(rows[i].status).err, rows[i].status,
+                              str_of(rows[i].body));
+        assert_int_equal(request.denial, rows[i].denial);
+    }
 }
 
 static void pauses_grow_and_differ_and_obey(void **state)
@@ -130,6 +156,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(statuses_mean_errors),
         cmocka_unit_test(the_servers_words_are_kept_but_printable),
+        cmocka_unit_test(a_denial_is_classified_by_its_message),
         cmocka_unit_test(pauses_grow_and_differ_and_obey),
         cmocka_unit_test(times_are_read_and_written),
         cmocka_unit_test(a_plugins_answer_is_read),

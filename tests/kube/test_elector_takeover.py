@@ -1,0 +1,83 @@
+"""The sidecar takes over from a pod that owns the Lease: with OpenShift's admission plugin, and after a foreground deletion."""
+import pytest
+
+from elector import leading, pod, wait_for
+from manifests import DEPLOY, guide_objects, load_all
+from test_elector import lease
+from test_elector_eligibility import LEASES, PODS
+from test_manifests import SETS, of_kind
+
+ROLES = {
+    "guide": lambda: guide_objects("my-app.yaml"),
+    "example": SETS["sidecar"],
+    "component": lambda: load_all((DEPLOY / "kustomize/components/elector/rbac.yaml").read_text()),
+}
+DENIED = "this pod cannot take over the lease"
+WAITING = "lease was deleted while the leader's pod is terminating"
+
+
+def rules_of(source):
+    return of_kind(ROLES[source](), "Role")[0]["rules"]
+
+
+def evict(kube, elector):
+    elector.kill()
+    kube.put({**pod(elector.name), "status": {"phase": "Failed", "reason": "Evicted"}})
+
+
+@pytest.fixture
+def openshift(kube_servers):
+    server = kube_servers(tokens={"t": "my-app"})
+    server.enforces_owner_references = True
+    return server
+
+
+@pytest.mark.parametrize("source, strategy", [*((source, "owner") for source in ROLES), ("guide", "renew")])
+def test_each_supplied_role_permits_replacing_an_evicted_leader(openshift, electors, source, strategy):
+    openshift.rbac.bind("my-app", rules_of(source), "default")
+    first = electors(openshift, "first", token="t", election="my-app")
+    wait_for(first.leads, "the first leader")
+    evict(openshift, first)
+    wait_for(electors(openshift, "second", token="t", election="my-app", strategy=strategy).leads, "the failover")
+    assert not openshift.asked(code=403) and not openshift.asked(verb="delete")
+
+
+@pytest.mark.parametrize("source", ["guide", "example"])
+def test_a_role_for_one_election_permits_deleting_only_that_lease(source):
+    assert [(rule["resources"], rule["resourceNames"]) for rule in rules_of(source) if "delete" in rule["verbs"]] == [(["leases"], ["my-app"])]
+
+
+def test_an_earlier_role_causes_one_warning_with_the_fix(openshift, electors, clock):
+    openshift.rbac.bind("my-app", [LEASES, PODS], "default")
+    first = electors(openshift, "first", token="t")
+    wait_for(first.leads, "the first leader")
+    second = electors(openshift, "second", token="t")
+    evict(openshift, first)
+    clock.wait_for(lambda: openshift.asked(verb="update", code=403) >= 3, "three attempts", step=1)
+    (warning,) = (line for line in second.log if DENIED in line)
+    assert '"fix":"grant the service account delete on leases' in warning and "cannot set an ownerRef" in warning
+    openshift.rbac.bind("my-app", [{**LEASES, "resourceNames": ["the-election"], "verbs": ["delete"]}], "default")
+    clock.wait_for(second.leads, "the failover", step=1)
+
+
+@pytest.mark.parametrize("fault", [None, {"status": 503}], ids=["healthy", "unreadable pods"])
+def test_after_a_foreground_deletion_followers_wait_until_the_pod_is_gone(kube_servers, electors, clock, fault):
+    kube = kube_servers(kubelet_seconds=None)
+    for name in "abc":
+        kube.put(pod(name, nodeName="node"))
+    sidecars = [electors(kube, name, with_pod=False) for name in "abc"]
+    for _ in range(2):
+        (leader,) = clock.wait_for(lambda: leading(sidecars), "a leader")
+        clock.wait_for(lambda: all(sidecar.leader == leader.name for sidecar in sidecars), "the followers to see it")
+        sidecars.remove(leader)
+        if fault:
+            kube.fault(resource="pods", name=leader.name, times=3, **fault)
+        kube.remove("Pod", leader.name, gracePeriodSeconds=60)
+        kube.remove("Lease", "the-election")  # as the garbage collector does
+        clock.wait_for(lambda: all(f'"pod":"{leader.name}"' in "".join(line for line in s.log if WAITING in line) for s in sidecars),
+                       "the followers to log the wait", step=1)
+        clock.advance(20, step=2)
+        assert lease(kube) is None
+        leader.stop()
+        kube.remove("Pod", leader.name, gracePeriodSeconds=0)
+        clock.wait_for(lambda: leading(sidecars), "the failover", 5)
