@@ -27,6 +27,7 @@ CHARTS = {  # by values
     "chart-mtls": {"tls": {"secretName": "tls", "clientCASecretName": "ca"}, "store": {"secretName": "redis"},
                    "networkPolicy": {"clients": [{"namespaceSelector": {}}], "monitoring": [], "storePorts": [{"port": 7000}]}},
     "chart-leases": {"driver": "kubernetes", "kube": {"enable": False}},
+    "chart-overrides": {"env": {"EA_KUBE_ENABLE": False, "EA_KUBE_CACHE": False}},
     "chart-least": {"driver": "embedded", "autoscaling": {"enable": True}, "kube": {"enable": False}, "networkPolicy": {"enable": False},
                     "podDisruptionBudget": {"enable": False}},
 }
@@ -381,6 +382,15 @@ def rules(objects):
         for key in itertools.product(rule["apiGroups"], rule["resources"]):
             verbs.setdefault(key, set()).update(rule["verbs"])
     return verbs
+
+
+@pytest.mark.parametrize("which", ["chart", "chart-least", "chart-secure", "chart-mtls"])
+def test_env_replaces_each_variable_of_the_chart(which):
+    """Server-side apply rejects a container with two variables of one name."""
+    names = [variable["name"] for variable in the_agent(SETS[which]())[1]["env"]]
+    overrides = {name: "mine" for name in names if name not in ("EA_DRIVER", "EA_STORE", "EA_REDIS_URLS")}  # see test_real_cluster.py
+    _, container, values = the_agent(chart({**CHARTS[which], "env": overrides}))
+    assert sorted(variable["name"] for variable in container["env"]) == sorted(names) and overrides.items() <= values.items()
 
 
 def test_the_agent_has_exactly_the_rights_it_needs():

@@ -2,6 +2,7 @@
 import hashlib
 import os
 import pathlib
+import shutil
 import signal
 import subprocess
 import time
@@ -14,12 +15,14 @@ from elector import BUILD, one_leads, pod, wait_for
 from harness.agent import Agent
 from harness.previous import BUILD_3, extract_release
 from harness.program import PATIENCE
+from harness.rest_calls import says
 from harness.servers import program
 from harness.version import VERSION
 from kubeapi import KubeApi
 from manifests import CHART, DEPLOY, kustomized
 from lease_agents import agents  # noqa: F401
 from test_agent_pods import CONDITIONS
+from test_elector_takeover import DENIED, ROLES, WAITING, rules_of
 from test_in_cluster import Account
 from test_manifests import SETS
 from test_redis import campaign, extend, leader_of, names_of, resign, walk_through
@@ -41,7 +44,7 @@ def cluster(tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def controllers(cluster):
-    return cluster.control("garbage-collector-controller", "deployment-controller", "replicaset-controller")
+    return cluster.control("garbage-collector-controller", "deployment-controller", "replicaset-controller", "resourcequota-controller")
 
 
 # --- with the rights of deploy/ ---
@@ -94,12 +97,12 @@ def test_our_pods_may_run_where_pods_are_restricted(cluster, objects):
 class Release:
     """A Helm release in a namespace of its own. It has no pods, so that running controllers stay idle."""
 
-    def __init__(self, cluster, namespace):
-        self.cluster, self.namespace = cluster, namespace
+    def __init__(self, cluster, namespace, package="kubernetes-helm"):
+        self.cluster, self.namespace, self.package = cluster, namespace, package
         cluster.put({"kind": "Namespace", "metadata": {"name": namespace}})
 
     def helm(self, command, *arguments, chart=CHART):
-        return subprocess.run([program("kubernetes-helm", "helm"), command, "elections", chart, "-n", self.namespace, *arguments],
+        return subprocess.run([program(self.package, "helm"), command, "elections", chart, "-n", self.namespace, *arguments],
                               env={"HOME": str(self.cluster.home), "KUBECONFIG": str(self.cluster.kubeconfig(ADMIN, "helm"))},
                               capture_output=True, text=True, timeout=60 * PATIENCE)
 
@@ -167,6 +170,73 @@ def test_a_release_of_the_build_3_chart_upgrades_unchanged_and_keeps_its_store(c
         release.accepts("upgrade", *arguments)
         before["template"]["spec"]["containers"][0]["image"] = f"election-agent:{tag}"
         assert cluster.get("Deployment", "elections", release.namespace)["spec"] == before
+
+
+HELMS = pytest.mark.parametrize("package", ["kubernetes-helm=3", "kubernetes-helm"], ids=["helm-3", "helm-4"])
+
+
+def variables(release, name="elections"):
+    (container,) = release.cluster.get("Deployment", name, release.namespace)["spec"]["template"]["spec"]["containers"]
+    return [(variable["name"], variable.get("value")) for variable in container["env"]]
+
+
+@HELMS
+def test_helm_installs_and_upgrades_with_env_overrides(cluster, package):
+    release = Release(cluster, "overrides" + package.replace("=", "-"), package)
+    release.accepts("install", "--set", "replicaCount=0,env.EA_REDIS_URLS=redis://a")
+    installed = variables(release)
+    assert [value for name, value in installed if name == "EA_REDIS_URLS"] == ["redis://a"]
+    release.accepts("upgrade", "--reuse-values", "--set", "env.EA_KUBE_ENABLE=false")
+    assert sorted(variables(release)) == sorted({**dict(installed), "EA_KUBE_ENABLE": "false"}.items())
+    release.refuses("", "--reuse-values", "--set", "env.EA_REDIS_URLS=redis://b")
+    # The manual's way to change the store.
+    cluster.done("DELETE", cluster.path("Deployment", release.namespace) + "/elections")
+    release.accepts("upgrade", "--set", "driver=embedded,env.EA_EMBEDDED_PATH=/data/elections.db")
+    assert [value for name, value in variables(release) if name == "EA_EMBEDDED_PATH"] == ["/data/elections.db"]
+
+
+@HELMS
+def test_an_override_that_an_earlier_chart_duplicated_survives_the_upgrade(cluster, tmp_path, package):
+    extract_release(BUILD_3, tmp_path, "deploy/helm")
+    release = Release(cluster, "duplicates" + package.replace("=", "-"), "kubernetes-helm=3")
+    values = ("--set", "driver=kubernetes,replicas=0,env.EA_KUBE_ENABLE=false")
+    release.accepts("install", *values, chart=tmp_path / "deploy/helm/election-agent")
+    before = variables(release)
+    assert [value for name, value in before if name == "EA_KUBE_ENABLE"] == ["true", "false"]
+    release.package = package
+    for _ in range(2):
+        release.accepts("upgrade", *values)
+        assert dict(variables(release)) == dict(before)
+
+
+@HELMS
+def test_the_chart_installs_and_upgrades_as_a_dependency_with_the_manuals_values(cluster, tmp_path, package):
+    parent = tmp_path / "elections"  # A chart with the name of its release gives that name to its objects.
+    subprocess.run([program(package, "helm"), "create", parent], env={"HOME": str(tmp_path)}, check=True, timeout=60)
+    shutil.copytree(CHART, parent / "charts/election-agent")
+    values = (DEPLOY.parent / "docs/operations/install.md").read_text().split("```yaml\n# values.yaml")[1].split("```")[0]
+    (tmp_path / "values.yaml").write_text("#" + values)
+    release = Release(cluster, "dependency" + package.replace("=", "-"), package)
+    for command in "install", "upgrade":
+        release.accepts(command, "-f", tmp_path / "values.yaml", "--set", "replicaCount=0,election-agent.replicaCount=0", chart=parent)
+        selected = {name: cluster.get("Service", name, release.namespace)["spec"]["selector"]["app.kubernetes.io/name"]
+                    for name in ("elections", "shop-elections")}
+        assert selected == {"elections": "elections", "shop-elections": "election-agent"}
+
+
+def test_a_full_lease_quota_rejects_only_new_elections(cluster, controllers, agents):  # noqa: F811
+    cluster.put({"kind": "Namespace", "metadata": {"name": "quota"}})
+    first, second = (agents(cluster, token=ADMIN, ca=cluster.ca, KUBE_LEASE_NAMESPACE="quota") for _ in range(2))
+    assert campaign(first.start(), "job", "a", 600000)[1]["elected"]
+    cluster.put({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "leases"},
+                 "spec": {"hard": {"count/leases.coordination.k8s.io": "2"}}}, "quota")
+    dry_run = ("POST", LEASES.replace("default", "quota") + "?dryRun=All", lease("new"))
+    wait_for(lambda: "exceeded quota" in cluster.ask(*dry_run)[1].get("message", ""), "the quota to apply", 60)
+    status, error = campaign(first, "new", "a")
+    assert status == 412 and "exceeded quota" in error["message"]
+    for agent in first, second.start():
+        wait_for(lambda: says(agent, "Lease quota is full") and agent.ready(), "the warning and readiness")
+        assert extend(agent, "job", "a", 600000)[0] == 200
 
 
 def test_agents_live_with_the_rights_of_their_role(cluster, pair):
@@ -246,6 +316,48 @@ def test_electors_follow_each_other_with_the_rights_of_the_example(cluster, acco
         leader.stop()
     wait_for(other.leads, "the other to lead")
     assert refused(cluster, "my-app")[0] == []
+
+
+def bind_account(cluster, namespace, rules):
+    """Returns the token of a new service account with these rules, in a new namespace."""
+    rbac = {"apiVersion": "rbac.authorization.k8s.io/v1", "metadata": {"name": "app"}}
+    cluster.put({"kind": "Namespace", "metadata": {"name": namespace}})
+    for obj in ({"apiVersion": "v1", "kind": "ServiceAccount", "metadata": {"name": "app"}}, {**rbac, "kind": "Role", "rules": rules},
+                {**rbac, "kind": "RoleBinding", "roleRef": {"kind": "Role", "name": "app"}, "subjects": [{"kind": "ServiceAccount", "name": "app"}]}):
+        cluster.put(obj, namespace)
+    return cluster.account("app", namespace)
+
+
+def start_sidecar(cluster, electors, namespace, token, name):
+    cluster.put({**pod(name, nodeName="node"), "metadata": {"name": name}}, namespace)
+    return electors(cluster, name, token=token, ca=cluster.ca, with_pod=False, election="my-app", election_namespace=namespace)
+
+
+@pytest.mark.parametrize("source", [*ROLES, "earlier"])
+def test_an_evicted_leader_is_replaced_only_with_delete_on_the_lease(cluster, electors, source):
+    namespace = f"evicted-{source}"
+    rules = rules_of(source) if source in ROLES else [rule for rule in rules_of("example") if "delete" not in rule["verbs"]]
+    token = bind_account(cluster, namespace, rules)
+    first = start_sidecar(cluster, electors, namespace, token, "first")
+    wait_for(first.leads, "the first leader")
+    first.kill()
+    cluster.put({**cluster.get("Pod", "first", namespace), "status": {"phase": "Failed", "reason": "Evicted"}})
+    second = start_sidecar(cluster, electors, namespace, token, "second")
+    wait_for(lambda: second.leads() or says(second, DENIED, "delete on leases"), "a takeover or a warning")
+    assert second.leads() == (source in ROLES)
+
+
+def test_a_follower_waits_for_a_leader_that_is_deleted_in_the_foreground(cluster, controllers, electors):
+    token = bind_account(cluster, "foreground", rules_of("guide"))
+    first = start_sidecar(cluster, electors, "foreground", token, "first")
+    wait_for(first.leads, "the first leader")
+    second = start_sidecar(cluster, electors, "foreground", token, "second")
+    wait_for(lambda: second.leader == "first", "the follower to see it")
+    cluster.remove("Pod", "first", "foreground", propagationPolicy="Foreground", gracePeriodSeconds=600)
+    wait_for(lambda: second.leads() or says(second, WAITING), "the garbage collector to delete the Lease", 60)
+    assert cluster.get("Lease", "my-app", "foreground") is None
+    cluster.remove("Pod", "first", "foreground", gracePeriodSeconds=0)
+    wait_for(second.leads, "the failover")
 
 
 def test_a_restart_of_the_api_server_takes_leadership_from_nobody(cluster, pair, account, electors):

@@ -15,7 +15,7 @@ replicaCount: 3
 
 # Replaces the label app.kubernetes.io/name, which cannot change after installation.
 nameOverride: ""
-# Name of the objects. Defaults to the release name.
+# Name of the objects. Defaults to the release name. Set it if this chart is a dependency of another.
 fullnameOverride: ""
 
 # Type of store: redis, postgres, kubernetes (Leases in this namespace) or embedded.
@@ -37,6 +37,7 @@ redis:
   secretName: election-agent
 
 # Additional environment variables (docs/reference/configuration.md), such as EA_LOG_LEVEL: debug.
+# They replace the chart's own variables. To change a port, set `ports` instead.
 # EA_NAME defaults to the release name. Agents with the same name and store enter standby together,
 # so give each site its own name.
 env: {}

@@ -1,4 +1,4 @@
-{{- define "election-agent.env" -}}
+{{- define "election-agent.defaultEnv" -}}
 - name: EA_DRIVER # makes an empty URL an error, instead of one embedded store per replica
   value: {{ .Values.driver }}
 {{- if .Values.store.secretName }}
@@ -26,10 +26,8 @@
   value: {{ .Values.ports.grpc | quote }}
 - name: EA_HTTP_PORT
   value: {{ .Values.ports.http | quote }}
-{{- if not .Values.env.EA_NAME }}
 - name: EA_NAME # the same for all replicas: standby is stored per name
   value: {{ .Release.Name | quote }}
-{{- end }}
 - name: EA_ADMIN_PORT
   value: {{ .Values.ports.admin | quote }}
 {{- if .Values.tls.secretName }}
@@ -48,7 +46,37 @@
 - name: EA_AUTH_TOKENS_FILE
   value: /run/auth/tokens
 {{- end }}
-{{- range $name, $value := .Values.env }}
+{{- end }}
+
+{{- /*
+Lists the names that occur twice in the running Deployment, because an earlier chart appended `env` to its own
+variables. These must stay duplicated: client-side apply would remove both entries instead of one.
+*/ -}}
+{{- define "election-agent.duplicateEnv" -}}
+{{- if .Release.IsUpgrade }}
+  {{- $live := lookup "apps/v1" "Deployment" .Release.Namespace (include "election-agent.fullname" .) }}
+  {{- range $container := dig "spec" "template" "spec" "containers" list $live }}
+    {{- $seen := dict }}
+    {{- range $variable := $container.env }}
+      {{- if and (eq $container.name "election-agent") (hasKey $seen $variable.name) }}
+- {{ quote $variable.name }}
+      {{- end }}
+      {{- $_ := set $seen $variable.name true }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{- /* An entry of `env` replaces the chart's variable, because server-side apply rejects duplicate names. */ -}}
+{{- define "election-agent.env" -}}
+{{- $env := .Values.env | default dict }}
+{{- $duplicates := include "election-agent.duplicateEnv" . | fromYamlArray | default list }}
+{{- range $variable := include "election-agent.defaultEnv" . | fromYamlArray }}
+{{- if or (not (hasKey $env $variable.name)) (has $variable.name $duplicates) }}
+{{ list $variable | toYaml }}
+{{- end }}
+{{- end }}
+{{- range $name, $value := $env }}
 - name: {{ $name }}
   value: {{ include "election-agent.text" $value | quote }}
 {{- end }}
