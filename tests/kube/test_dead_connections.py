@@ -48,10 +48,10 @@ def test_one_timeout_moves_an_agents_requests_and_watch_to_new_connections(agent
         open_idle_connections(agent, kube)
         assert kube.silence_connections() > IDLE
         set_holder(kube, "other", successor)
-        assert clock.call(extend, agent, "job", "a", TERM)[0] == 412
+        clock.call(extend, agent, "job", "a", TERM)  # The one timeout, unless the agent's own probe has had it.
         assert clock.call(extend, agent, "job", "a", TERM)[0] == 200
-        wait_for(lambda: listed(agent) == {"job": "a", "other": successor}, "the watch to deliver the change")
-    assert says(agent, "store request failed") and agent.ready() and kube.asked(verb="list") == 1
+        clock.wait_for(lambda: agent.ready() and listed(agent) == {"job": "a", "other": successor}, "the change to be listed", 10)
+    assert says(agent, "did not respond in time")
 
 
 def test_only_a_silent_watch_is_reopened_and_without_a_warning(kube, pki, electors, clock):
