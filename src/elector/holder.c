@@ -16,6 +16,8 @@
  * takes under a second.
  */
 #define GONE_US INT64_C(30000000)
+/* How long to wait for a pod that cannot be read after its Lease was deleted. Assumes the default grace period. */
+#define UNREADABLE_US (INT64_C(30000000) + NODE_LOST_US)
 
 void holder_init(struct holder *holder)
 {
@@ -25,6 +27,9 @@ void holder_init(struct holder *holder)
 void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now)
 {
     bool exists = pod->uid != NULL && (owner[0] == '\0' || strcmp(pod->uid, owner) == 0);
+    if (holder->lease_deleted && !holder->is_terminating) {
+        holder->free_from = MONO_NEVER; /* Discard the limit that a failed poll has set. */
+    }
     holder->is_terminating = exists && pod->terminating && !pod->terminated;
     if (holder->lease_deleted && !holder->is_terminating) {
         holder->free_from = now;
@@ -36,6 +41,14 @@ void holder_observe(struct holder *holder, const struct holder_pod *pod, const c
     }
     int64_t wait_us = !exists ? GONE_US : pod->terminated ? 0 : pod->grace_us + NODE_LOST_US;
     holder->free_from = mono_min(holder->free_from, mono_add_us(now, wait_us));
+}
+
+void holder_note_poll_failed(struct holder *holder, bool is_denied, struct mono now)
+{
+    /* Without a Lease, no event would end the wait. A pod that was seen terminating already has a limit. */
+    if (holder->lease_deleted && !holder->is_terminating) {
+        holder->free_from = mono_min(holder->free_from, mono_add_us(now, is_denied ? 0 : UNREADABLE_US));
+    }
 }
 
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng)

@@ -42,6 +42,9 @@ void holder_init(struct holder *holder);
 /* Records the result of a poll. `owner` is the UID of the pod that owns the Lease, or empty. */
 void holder_observe(struct holder *holder, const struct holder_pod *pod, const char *owner, struct mono now);
 
+/* Records a failed poll. `is_denied` means that the sidecar has no permission to read the pod. */
+void holder_note_poll_failed(struct holder *holder, bool is_denied, struct mono now);
+
 /* Schedules the next poll. Call it after each poll, including a failed one. */
 void holder_schedule_poll(struct holder *holder, struct mono now, struct rng *rng);
 

@@ -717,11 +717,10 @@ void lease_election_complete_holder(struct lease_election *election, enum lease_
          * earlier pod of the same name. Treat that pod as terminated.
          */
         seen.terminated = seen.terminated || lease_has_our_name(election);
-        /* Without a Lease or the permission to read the pod, nothing would ever end the wait. */
-        bool gives_up =
-            outcome == LEASE_ELECTION_FAILED && !lease_exists(election) && !election->holder.is_terminating;
-        if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING || gives_up) {
+        if (outcome == LEASE_ELECTION_DONE || outcome == LEASE_ELECTION_MISSING) {
             holder_observe(&election->holder, &seen, lease->owner, now);
+        } else {
+            holder_note_poll_failed(&election->holder, outcome == LEASE_ELECTION_FAILED, now);
         }
         holder_schedule_poll(&election->holder, now, &election->rng);
     }

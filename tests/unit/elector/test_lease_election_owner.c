@@ -390,6 +390,21 @@ static void the_wait_for_a_terminating_owner_ends_30_s_after_its_grace_period(vo
     assert_true(campaigns(&s));
 }
 
+static void the_wait_for_an_unreadable_owner_ends_after_60_s_unless_a_read_succeeds(void **state)
+{
+    for (int recovers = 0; recovers < 2; recovers++) {
+        struct scene s;
+        delete_owned_lease(&s, LEASE_ELECTION_RENEW);
+        for (int i = 0; i < 30; i++) {
+            read_former_owner(&s, recovers && i == 10 ? LEASE_ELECTION_DONE : LEASE_ELECTION_UNKNOWN,
+                              &terminating);
+            assert_false(campaigns(&s));
+            pass(&s, 2 * SECOND);
+        }
+        assert_int_equal(campaigns(&s), !recovers);
+    }
+}
+
 static void a_read_that_began_before_the_deletion_does_not_end_the_wait(void **state)
 {
     struct scene s;
@@ -438,6 +453,7 @@ int main(void)
         cmocka_unit_test(a_quick_succession_is_one_change_and_a_long_vacancy_is_shown),
         cmocka_unit_test(after_a_deletion_only_an_owner_that_may_be_terminating_delays_the_campaign),
         cmocka_unit_test(the_wait_for_a_terminating_owner_ends_30_s_after_its_grace_period),
+        cmocka_unit_test(the_wait_for_an_unreadable_owner_ends_after_60_s_unless_a_read_succeeds),
         cmocka_unit_test(a_read_that_began_before_the_deletion_does_not_end_the_wait),
         cmocka_unit_test(a_new_lease_ends_the_wait_for_the_former_owner),
     };
