@@ -31,6 +31,11 @@
 #define STREAM_MIN_MS 1000
 #define STATUS_GONE   410
 /*
+ * An overloaded server causes timeouts, which end a working stream, and then delays or throttles its
+ * replacement. For this long, that is retried without a report, which would make an agent unready.
+ */
+#define REOPEN_MS 15000
+/*
  * If the watch has been failing for this long, it lists the collection again instead of resuming. etcd may
  * have been restored from a backup in that time, which would invalidate the last resourceVersion.
  */
@@ -56,7 +61,8 @@ struct kube_watch {
     struct loop_task deliver_task;
     struct loop_task free_task;
     struct loop_timer pause;
-    struct mono opened; /* When the current stream's headers arrived, or 0. */
+    struct mono opened;    /* When the current stream's headers arrived, or 0. */
+    struct mono reopen_by; /* REOPEN_MS after the client ended a silent stream, or 0. */
     /* Set when the stream's response headers arrive. deliver_stream() clears it on its next call. */
     bool open_pending;
     bool synced;
@@ -313,6 +319,7 @@ static bool on_bytes(struct kube_request *request, struct str bytes)
     if (w->opened.us == 0) {
         w->opened = now;
         w->open_pending = true;
+        w->reopen_by = (struct mono){0};
     }
     /*
      * Limit the size of w->bytes. Every loop iteration removes the complete lines, so the buffer normally
@@ -337,6 +344,13 @@ static void restart(struct kube_watch *w)
     }
 }
 
+static bool is_reopening_delayed(const struct kube_watch *w, struct mono now)
+{
+    const struct kube_request *request = &w->request;
+    return (request->err == EA_TIMEOUT || request->status == KUBE_STATUS_THROTTLED) &&
+           mono_before(mono_add_us(now, request->retry_after_us), w->reopen_by);
+}
+
 static void on_stream_done(struct kube_request *request)
 {
     struct kube_watch *w = CONTAINER_OF(request, struct kube_watch, request);
@@ -348,9 +362,13 @@ static void on_stream_done(struct kube_request *request)
         return;
     }
     /* The client ends a silent stream as a precaution, at a limited rate. That is not a failure. */
+    bool was_silent = opened.us != 0 && request->err == EA_TIMEOUT;
+    struct mono now = loop_now(kube_loop(w->kube));
+    if (was_silent) {
+        w->reopen_by = mono_add_ms(now, REOPEN_MS);
+    }
     bool was_stable =
-        opened.us != 0 && (request->err == EA_TIMEOUT ||
-                           mono_sub(loop_now(kube_loop(w->kube)), opened) >= STREAM_MIN_MS * INT64_C(1000));
+        was_silent || (opened.us != 0 && mono_sub(now, opened) >= STREAM_MIN_MS * INT64_C(1000));
     if (was_stable) {
         w->failures = 0;
     }
@@ -360,7 +378,7 @@ static void on_stream_done(struct kube_request *request)
     if (w->needs_relist && w->failures == 0) {
         w->failures = 1; /* List immediately, but back off if the next stream fails too. */
         start_list(w);
-    } else if (err != EA_OK || (request->err != EA_OK && !was_stable)) {
+    } else if (err != EA_OK || (request->err != EA_OK && !was_stable && !is_reopening_delayed(w, now))) {
         fail(w, err != EA_OK ? &error : &request->error, request->retry_after_us);
     } else if (was_stable) {
         restart(w);

@@ -67,7 +67,9 @@ def test_only_a_silent_watch_is_reopened_and_without_a_warning(kube, pki, electo
     for holder in "fg":
         kube.silence_connections()
         set_holder(kube, "the-election", holder)
-        clock.wait_for(lambda: follower.leader == holder, "a new watch to deliver the change", 140, step=5)
+        opened = kube.opened
+        clock.wait_for(lambda: kube.opened > opened, "a new connection", 140, step=5)  # A further step could time out its handshake.
+        wait_for(lambda: follower.leader == holder, "a new watch to deliver the change")
     assert not says(follower, "failed") and kube.asked(verb="list") == 1
 
 
@@ -78,6 +80,17 @@ def test_a_watch_without_a_response_is_reported_and_retried(agent, kube, clock):
     kube.end_watches()
     clock.wait_for(lambda: says(agent, "watch restored"), "a new watch", 30, step=1)
     assert says(agent, "watch failed", "did not respond in time")
+
+
+@pytest.mark.parametrize("fault", [{"hang": True}, {"status": 429, "retry_after": 1}], ids=["queued", "throttled"])
+def test_replacing_the_watch_on_an_overloaded_server_leaves_the_agent_ready(agent, kube, clock, fault):
+    wait_for(lambda: kube.asked(verb="watch", code=200), "the watch")
+    kube.fault(name="slow", hang=True)
+    kube.fault(verb="watch", times=1, **fault)
+    for _ in range(2):
+        assert clock.call(agent.json, "GET", "/election/slow")[0] == 412
+    clock.wait_for(lambda: kube.asked(verb="watch", code=200) > 1, "a new watch")
+    assert not says(agent, "watch failed")
 
 
 def test_repeated_timeouts_replace_connections_at_a_limited_rate(agent, kube, clock):

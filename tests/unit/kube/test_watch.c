@@ -375,9 +375,42 @@ static void a_stream_that_times_out_is_a_failure_only_if_it_never_opened(void **
     finish(EA_TIMEOUT, 0);
     expect(&s, "L +a +b S ", 0);
     expect_path("resourceVersion=10");
+    clock_fake_advance_us(&fake.clock, 20000000);
+    turn();
     finish(EA_TIMEOUT, 0);
     expect(&s, "L +a +b S B ", 0);
     stop(&s);
+}
+
+static void overload_is_tolerated_for_15_s_after_a_silent_stream_was_ended(void **state)
+{
+    static const struct {
+        enum err err;
+        int status;
+        int64_t retry_after_us;
+        const char *events;
+    } rows[] = {
+        {EA_TIMEOUT, 0, 0, "L +a +b S "},
+        {EA_EXHAUSTED, 429, 1000000, "L +a +b S "},
+        {EA_EXHAUSTED, 429, 16000000, "L +a +b S B "},
+        {EA_IO, 0, 0, "L +a +b S B "},
+        {EA_DENIED, 403, 0, "L +a +b S B "},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof rows[0]; i++) {
+        struct scene s;
+        start(&s);
+        answer(two);
+        assert_true(give("", 0));
+        finish(EA_TIMEOUT, 0);
+        fake.request->retry_after_us = rows[i].retry_after_us;
+        finish(rows[i].err, rows[i].status);
+        expect(&s, rows[i].events, i);
+        wait();
+        wait();
+        finish(EA_EXHAUSTED, 429);
+        expect(&s, "L +a +b S B ", i);
+        stop(&s);
+    }
 }
 
 static int set_up(void **state)
@@ -407,6 +440,7 @@ int main(void)
         cmocka_unit_test(who_is_gone_again_and_again_is_asked_more_slowly),
         cmocka_unit_test(nonsense_in_a_stream_breaks_it_and_it_is_opened_anew),
         cmocka_unit_test(a_stream_that_times_out_is_a_failure_only_if_it_never_opened),
+        cmocka_unit_test(overload_is_tolerated_for_15_s_after_a_silent_stream_was_ended),
         cmocka_unit_test(an_event_without_end_is_refused),
         cmocka_unit_test(an_event_is_not_dated_before_its_arrival),
     };
