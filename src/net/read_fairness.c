@@ -45,12 +45,19 @@ void reader_init(struct reader *reader)
     list_init(&reader->link);
 }
 
+void reader_expect_handshake(struct reader *reader)
+{
+    reader->priority_reads = NEW_READS;
+}
+
 void reader_note_request(struct reader *reader, bool has_priority)
 {
-    reader->new_reads = 0;
     if (has_priority) {
         reader->priority_reads = PRIORITY_READS;
+    } else if (reader->new_reads > 0) {
+        reader->priority_reads = 0;
     }
+    reader->new_reads = 0;
 }
 
 static enum read_class class_of(const struct reader *reader)

@@ -4,7 +4,7 @@
  *
  * A connection belongs to one of five classes:
  *
- *   priority  It has recently carried a request for an existing lease.
+ *   priority  It has recently carried a request for an existing lease, or is in its TLS handshake.
  *   new       It has carried no request yet, and may be that of a leader that has reconnected.
  *   ordinary  Any other.
  *   busy      Its client sends faster than the agent reads. There is a priority and an ordinary busy class.
@@ -95,6 +95,12 @@ bool read_fairness_count(struct read_fairness *fairness, struct reader *reader, 
 void read_fairness_set_backlog(const struct read_fairness *fairness, struct reader *reader, uint32_t bytes);
 
 void reader_init(struct reader *reader);
+
+/*
+ * Gives a new TLS connection priority until its first request. Handshakes have their own budget and order
+ * (tls/handshake.c). In a queue here they would wait in order of arrival, until their clients have given up.
+ */
+void reader_expect_handshake(struct reader *reader);
 void reader_note_request(struct reader *reader, bool has_priority);
 
 static inline bool reader_is_waiting(const struct reader *reader)

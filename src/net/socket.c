@@ -535,8 +535,11 @@ static void socket_abort(struct stream *stream)
     enter_dead(socket_of(stream), EA_OK, true);
 }
 
-void socket_stream_enable_fairness(struct stream *stream)
+void socket_stream_enable_fairness(struct stream *stream, bool has_handshake)
 {
+    if (has_handshake) {
+        reader_expect_handshake(&socket_of(stream)->reader);
+    }
     socket_of(stream)->is_fair = true;
 }
 

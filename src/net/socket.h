@@ -16,7 +16,7 @@ enum err socket_stream_new(struct stream **out, struct loop *loop, int fd, struc
  * Limits how much is read from the stream per loop iteration, so that one client cannot delay the others. See
  * read_fairness.h.
  */
-void socket_stream_enable_fairness(struct stream *stream);
+void socket_stream_enable_fairness(struct stream *stream, bool has_handshake);
 
 /* Immediately closes a stream that was never started. The peer sees end of file. */
 void socket_stream_discard(struct stream *stream);

@@ -105,6 +105,43 @@ static void a_new_connection_gets_a_small_read_under_overload(void **state)
     assert_int_equal(read_fairness_limit(&fairness, &reader), 64 * KIB);
 }
 
+static void a_handshake_has_priority_until_the_first_request(void **state)
+{
+    enum request { NONE, ORDINARY, URGENT };
+    static const struct {
+        enum request requests[2];
+        unsigned reads;
+        bool has_handshake;
+        bool expected;
+    } rows[] = {
+        {{NONE}, 0, false, false},    {{NONE}, 5, true, true},   {{NONE}, 6, true, false},
+        {{ORDINARY}, 2, true, false}, {{URGENT}, 2, true, true}, {{URGENT, ORDINARY}, 2, true, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        struct read_fairness fairness;
+        struct reader waiting;
+        struct reader reader;
+        read_fairness_init(&fairness);
+        read_fairness_begin_iteration(&fairness, now, false);
+        reader_init(&waiting);
+        read_fairness_enqueue(&fairness, &waiting);
+        reader_init(&reader);
+        if (rows[i].has_handshake) {
+            reader_expect_handshake(&reader);
+        }
+        for (unsigned n = 0; n < rows[i].reads; n++) {
+            (void)read_fairness_count(&fairness, &reader, 100, KIB);
+        }
+        for (size_t n = 0; n < ARRAY_LENGTH(rows[i].requests) && rows[i].requests[n] != NONE; n++) {
+            reader_note_request(&reader, rows[i].requests[n] == URGENT);
+        }
+        read_fairness_enqueue(&fairness, &reader);
+        if ((read_fairness_dequeue(&fairness) == &reader) != rows[i].expected) {
+            fail_msg("row %zu", i);
+        }
+    }
+}
+
 static void the_budget_follows_the_duration_of_iterations(void **state)
 {
     static const struct {
@@ -148,7 +185,7 @@ static int setup(void **state)
         assert_int_equal(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
         f->peers[i] = fds[0];
         assert_int_equal(socket_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
-        socket_stream_enable_fairness(stream);
+        socket_stream_enable_fairness(stream, false);
         end_start(&f->ends[i], stream);
         for (size_t n = 1; n <= 10; n++) {
             send_bytes(f, i, 1);
@@ -294,6 +331,7 @@ int main(void)
         cmocka_unit_test(each_class_has_its_budget),
         cmocka_unit_test(the_size_of_a_read_depends_on_the_age_of_its_input),
         cmocka_unit_test(a_new_connection_gets_a_small_read_under_overload),
+        cmocka_unit_test(a_handshake_has_priority_until_the_first_request),
         cmocka_unit_test(the_budget_follows_the_duration_of_iterations),
 #define T(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
         T(a_leader_is_read_before_the_connections_that_wait),

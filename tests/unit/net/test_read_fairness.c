@@ -197,7 +197,7 @@ static void busy_connections_stay_limited_after_a_stall(void **state)
         peers[f->n] = fds[0];
         assert_int_equal(write(fds[0], input, sizeof input), sizeof input);
         assert_int_equal(socket_stream_new(&stream, f->loop, fds[1], NULL), EA_OK);
-        socket_stream_enable_fairness(stream);
+        socket_stream_enable_fairness(stream, false);
         end_start(&f->ends[f->n], stream);
     }
     (void)loop_step(f->loop);
