@@ -156,6 +156,16 @@ static void add_run_rows(struct output_table *table, const char *label, const js
     add_row(table, "  host", object_text(run, "host"));
 }
 
+/* A candidate name is the host, with or without a suffix. The record cuts a long host. */
+static bool is_running_under(const json_t *attempt, const char *leader)
+{
+    const char *host = object_text(attempt, "host");
+    size_t n = strlen(host);
+    return strcmp(object_text(attempt, "result"), job_result_name(JOB_RESULT_RUNNING)) == 0 &&
+           strncmp(leader, host, n) == 0 &&
+           (leader[n] == '\0' || leader[n] == '.' || n == JOB_HOST_BYTES - 1);
+}
+
 void jobs_print_details(const json_t *job)
 {
     struct output_table table = {.columns = 2};
@@ -166,6 +176,9 @@ void jobs_print_details(const json_t *job)
     add_row(&table, "kind", object_text(job, "kind"));
     output_table_add(&table, STYLE_FAINT, "state");
     add_state(&table, job);
+    if (!is_running_under(attempt, object_text(job, "leader"))) {
+        add_row(&table, "lease held by", object_text(job, "leader"));
+    }
     add_row(&table, "runner", object_text(job, "runner"));
     add_row(&table, "schedule", object_text(job, "schedule"));
     add_time_row(&table, "paused until", job, "paused_until");

@@ -107,6 +107,21 @@ static void show_needs_both_the_leader_and_the_record(void **state)
     check_rows(rows, ARRAY_LENGTH(rows), 2500);
 }
 
+static void show_names_a_leader_that_is_not_running_the_last_attempt(void **state)
+{
+#define LED_BY(name) INFO "200 {'leader':'" name "'}"
+#define RUNS_ON_H    RECORD(SERVICE ATTEMPT("running", 09))
+    static const struct script_row rows[] = {
+        {"jobs show j", {LED, RUNS_ON_H}, 0, "*state running\nrunner *"},
+        {"jobs show j", {LED_BY("h.1"), RUNS_ON_H}, 0, "*state running\nrunner *"},
+        {"jobs show j", {LED_BY("h2.1"), RUNS_ON_H}, 0, "*\nlease held by h2.1\n*"},
+        {"jobs show j", {LED_BY("g.1"), RUNS_ON_H}, 0, "*\nlease held by g.1\n*"},
+        {"jobs show j", {LED, RECORD(ATTEMPT("succeeded", 09))}, 0, "*\nlease held by h\n*"},
+        {"jobs show j", {IDLE, RECORD(SERVICE ATTEMPT("succeeded", 09))}, 0, "*state ok\nrunner *"},
+    };
+    check_rows(rows, ARRAY_LENGTH(rows), 2500);
+}
+
 static void a_change_is_checked_before_and_under_the_lease(void **state)
 {
     static const struct script_row rows[] = {
@@ -394,6 +409,7 @@ int main(void)
         cmocka_unit_test(each_subcommand_has_its_own_arguments),
         cmocka_unit_test(the_list_fails_if_a_selected_job_needs_attention),
         cmocka_unit_test(show_needs_both_the_leader_and_the_record),
+        cmocka_unit_test(show_names_a_leader_that_is_not_running_the_last_attempt),
         cmocka_unit_test(a_change_is_checked_before_and_under_the_lease),
         cmocka_unit_test(the_lease_is_released_after_any_failure),
         cmocka_unit_test(a_change_waits_for_the_lease),
