@@ -33,7 +33,7 @@ all=(
     systemd # for systemd-analyze
     debootstrap patchelf iproute2
     # To run the code in docs/clients.
-    python3-croniter uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
+    python3-croniter python3-gevent python3-eventlet uwsgi-core uwsgi-plugin-python3 junit5 python3-pip
     libpostgresql-jdbc-java golang-github-lib-pq-dev
 )
 frameworks=("${clients[@]}" maven)

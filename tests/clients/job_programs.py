@@ -28,6 +28,7 @@ beginning with `ready`. SIGTERM closes the jobs and the election, and it then ex
     constructed LIMIT ACTION                    like `step`, in the background and on a constructed lease
     skew OFFSET                                 change the option
     open                                        end the current and future actions `gate`, `deaf`, `unaware` and `fenced`
+    end JOB ENDING                              end the job's current or next action `obeys` or `ignores`
 
 A function named `perform` carries out the actions, and the tests look for it in the stacks. The actions are:
 
@@ -43,6 +44,12 @@ Two more actions are only for jobs. Both wait for `open` in short sleeps, and th
 
     unaware                 Go and Java add it as a function without a lease, and an interrupt fails it. The others read only last_success
     fenced                  read only the fencing token
+
+The last two are also for jobs, and wait for `end`. With the ending `return`, they print completed. Otherwise they print stopped {job, at}.
+`fail` then fails, and `defer` returns a generator, or fails in a language whose jobs cannot return one.
+
+    obeys                   on a cancellation, print stopped and return normally
+    ignores                 do not use the lease. Go adds it with Add, Java with addPlain, and asyncio as a coroutine that is not cancelable
 """
 import itertools
 import json

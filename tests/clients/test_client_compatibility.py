@@ -8,7 +8,7 @@ import job_programs
 from harness import sdk
 from harness.agent import wait_for
 from harness.electctl import Electctl
-from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, extract_release, released, released_file
+from harness.previous import BUILD_3, BUILD_4, RELEASE_0_2, RELEASE_0_3, RELEASE_0_4, extract_release, released, released_file
 from harness.shard_workers import SOURCES, VARIANTS, Group
 from harness.version import VERSION
 from job_programs import Replica, Slot, checkpoint
@@ -132,18 +132,20 @@ def replica_path(language):
     return f"jobs/replica/{job_programs.source('replica', language).name}"
 
 
-def test_the_released_service_with_jobs_works(bare_rig, language, tmp_path):
-    replica = Replica(released_program(RELEASE_0_3, replica_path(language), language, tmp_path), bare_rig.agent.url, name="old")
+@pytest.mark.parametrize("release", [RELEASE_0_3, RELEASE_0_4])
+def test_the_released_service_with_jobs_works(bare_rig, language, release, tmp_path):
+    replica = Replica(released_program(release, replica_path(language), language, tmp_path), bare_rig.agent.url, name="old")
     bare_rig.programs.append(replica)
     replica.add("report", "@every 1s", "checkpoint", attempts=2, timeout=60000).supervise().expect("after_run")
     assert replica.ask("status")["store_reached"] and completions([replica]) and replica.messages == []
     has_result(bare_rig.agent, "succeeded", 0, 1, "old")
 
 
-def test_released_and_current_libraries_share_jobs(bare_rig, language, start, tmp_path):
+@pytest.mark.parametrize("release", [RELEASE_0_3, RELEASE_0_4])
+def test_released_and_current_libraries_share_jobs(bare_rig, language, release, start, tmp_path):
     """An upgrade and its rollback."""
     agent, later = bare_rig.agent, Slot(3600)
-    (command,) = programs_with_released_library(RELEASE_0_3, language, tmp_path, replica_path(language))
+    (command,) = programs_with_released_library(release, language, tmp_path, replica_path(language))
     old, rolled_back = (Replica(command, agent.url, name="old") for _ in range(2))
     bare_rig.programs += [old, rolled_back]
     new = start("new")
@@ -151,8 +153,9 @@ def test_released_and_current_libraries_share_jobs(bare_rig, language, start, tm
         replica.add("report", "@every 1s").add("later", later.schedule)
     old.supervise().expect("completed")
     wait_for(lambda: checkpoint(agent, "later"), "the registration")
-    status, _, error = Electctl(agent).run("jobs", "run", "later")
-    assert status != 0 and "upgrade" in error
+    if release == RELEASE_0_3:
+        status, _, error = Electctl(agent).run("jobs", "run", "later")
+        assert status != 0 and "upgrade" in error
 
     new.supervise()
     shared_until = time.time() + 3

@@ -62,3 +62,12 @@ def test_a_lost_campaign_does_not_end_the_run_of_a_process_with_the_same_name(ba
         assert second.times("started") == []
     finally:
         proxy.kill()
+
+
+def test_the_log_names_add_plain_if_a_task_returns_after_a_cancellation(bare_rig):
+    slot = Slot(-10)
+    store_checkpoint(bare_rig.agent, "report", slot.record())
+    replica = start_replica(bare_rig, "java", "a").add("report", slot.schedule, "gate").supervise()
+    replica.expect("started")
+    replica.ask("close 0", "closed")
+    assert [line for line in replica.messages if "result=aborted" in line and "use addPlain" in line]

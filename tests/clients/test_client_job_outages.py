@@ -29,7 +29,7 @@ def takes_back(agent, job, old):
 
 @with_asyncio
 def test_only_a_function_that_cannot_know_of_a_lost_lease_succeeds(bare_rig, start):
-    agent, results = bare_rig.agent, {"unaware": "succeeded", "fenced": "aborted", "deaf": "aborted"}
+    agent, results = bare_rig.agent, {"unaware": "succeeded", "ignores": "succeeded", "fenced": "aborted", "deaf": "aborted"}
     slot, replica = owed(agent, *results), start("a", bare_rig.proxy.url, term=TERM)
     for job in results:
         replica.add(job, slot.schedule, job, attempts=1)
@@ -40,6 +40,7 @@ def test_only_a_function_that_cannot_know_of_a_lost_lease_succeeds(bare_rig, sta
     for job in results:
         takes_back(agent, job, leases[job])
     replica.send("open")
+    replica.send("end ignores return")
     for job, result in results.items():
         has_result(agent, result, job=job)
     assert completions([replica], "deaf") == [], "the function's own lease became valid again"

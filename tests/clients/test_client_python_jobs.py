@@ -1,6 +1,7 @@
 """The behavior of Jobs and the watchdog that only Python has."""
 import pytest
 
+from harness import sdk
 from job_programs import Slot, last_attempt, start_replica, store_checkpoint
 from job_scenario import has_result, owed
 from scenario import python_program
@@ -235,3 +236,78 @@ def test_a_blocked_event_loop_leaves_a_coroutine_to_another_replica(bare_rig):
     has_result(bare_rig.agent, "succeeded", 0, 1, "healthy")
     (bare_rig.directory / "unblock").touch()
     assert blocked.ended(60) == 0 and blocked.output == ""
+
+
+@pytest.mark.parametrize("cause, result", [("timeout", "timeout"), ("close", "aborted"), ("loop", "aborted")])
+def test_a_coroutine_that_is_not_cancelable_outlasts_its_lease_but_not_a_timeout(bare_rig, cause, result):
+    output = run(bare_rig, f"""
+        async def main():
+            continued = asyncio.Event()
+            async def report(lease, at):
+                lease.cancel()
+                try:
+                    await asyncio.sleep(0.05)
+                    continued.set()
+                    await asyncio.sleep(600)
+                finally:
+                    print("canceled after it continued:", continued.is_set())
+            jobs = AsyncJobs(term=600, after_run=lambda: jobs.close())
+            jobs.add("report", "{owed(bare_rig.agent).schedule}", report, cancelable=False, timeout={2 if cause == "timeout" else None})
+            jobs.supervise()
+            await continued.wait()
+            if "{cause}" != "loop":
+                await jobs.close({0 if cause == "close" else None})
+        asyncio.run(main())
+    """)
+    assert "canceled after it continued: True" in output and last_attempt(bare_rig.agent)[0] == result
+
+
+def test_work_that_never_ran_is_not_a_success(bare_rig):
+    kinds = {"generator": "a generator", "async_generator": "a generator", "wrapped": "a generator", "forgotten": "a coroutine",
+             "observable": "an Observable", "subscriber": None}
+    output = run(bare_rig, f"""
+        class Subscriber:
+            subscribe = print
+        class Observable(Subscriber):
+            pipe = print
+        def generator(lease, at):
+            yield
+        async def async_generator(lease, at):
+            yield
+        async def wrapped(lease, at):
+            return generator(lease, at)
+        async def forgotten(lease, at):
+            return wrapped(lease, at)
+        observable, subscriber = lambda *_: Observable(), lambda *_: Subscriber()
+        async def main():
+            ended = asyncio.Queue()
+            async with AsyncJobs(after_run=lambda: ended.put(None)) as jobs:
+                for name in {list(kinds)}:
+                    jobs.add(name, "{owed(bare_rig.agent, *kinds).schedule}", globals()[name], attempts=1)
+                jobs.supervise()
+                for _ in range({len(kinds)}):
+                    await ended.get()
+            for name, job in jobs.status().jobs.items():
+                print(f"{{name}}: {{job.last_error}}")
+        asyncio.run(main())
+    """)
+    for job, kind in kinds.items():
+        assert last_attempt(bare_rig.agent, job)[0] == ("failed" if kind else "succeeded")
+        assert (f"{job}: the function returned {kind}" if kind else f"{job}: None") in output
+
+
+@pytest.mark.thorough
+@pytest.mark.parametrize("prelude, library", [
+    ("from gevent import monkey; monkey.patch_all()", "gevent"), ("from gevent import monkey; monkey.patch_all(thread=False)", None),
+    ("import eventlet; eventlet.monkey_patch()", "eventlet"), ("import eventlet", None)])
+def test_green_threads_cause_one_warning(bare_rig, prelude, library):
+    code = f"""{prelude}
+from election_agent import Jobs
+jobs = Jobs(after_run=lambda: jobs.close())
+jobs.add("report", "{owed(bare_rig.agent).schedule}", print)
+jobs.run()
+"""
+    program = bare_rig.spawn("/usr/bin/python3", "-c", code, PYTHONPATH=sdk.library("python"), ELECTION_ENDPOINTS=bare_rig.agent.url)
+    assert program.ended(60) == 0 and last_attempt(bare_rig.agent)[0] == "succeeded", program.output
+    warnings = [line for line in program.log if "threads are monkey-patched" in line]
+    assert [library in line and "separate process" in line for line in warnings] == ([True] if library else [])

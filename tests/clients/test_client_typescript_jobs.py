@@ -6,18 +6,34 @@ import shutil
 import signal
 import socket
 import subprocess
+import threading
+import time
 
 import pytest
 
-from fault_proxy import forward, replace, unavailable
+from fault_proxy import forward, held_until, replace, unavailable
 from harness import sdk
 from harness.program import BUILD, Program
-from job_programs import last_attempt
+from job_programs import checkpoint, last_attempt, store_checkpoint
+from job_scenario import is_vacant, owed, revoke, sent, stored, timestamp, with_members
 
 pytestmark = pytest.mark.timed
 
 SOURCE = pathlib.Path(__file__).parent / "jobs/blocking.mjs"
 TERM = 6
+# The process is a term old when its job blocks for longer than a term.
+OLD_PROCESS = """
+import { setTimeout as sleep } from 'node:timers/promises'
+import { Jobs } from 'election-agent-client'
+const [name, schedule, termMs] = process.argv.slice(2)
+const jobs = new Jobs({ termMs: Number(termMs), afterRun: () => jobs.close() })
+jobs.add(name, schedule, (lease) => {
+  Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1.2 * termMs)
+  console.log(`valid: ${lease.isValid()}`)
+})
+await sleep(Number(termMs))
+await jobs.run()
+"""
 
 
 @pytest.fixture
@@ -146,6 +162,36 @@ def test_the_thread_takes_the_lease_back(bare_rig, start, exact):
     proxy.faults["PATCH"].extend([unavailable] * 2)  # the main thread must keep a lease that it cannot confirm yet
     assert finish(program)["starts"] == 1 and last_attempt(agent) == ("succeeded", 0, 1, "a")
     assert [one.body["token"] for one in proxy.requests if one.method == "PUT"][-1] == second
+
+
+@pytest.mark.thorough
+def test_the_thread_resigns_if_its_run_was_replaced(bare_rig, start):
+    agent, proxy, replaced = bare_rig.agent, bare_rig.proxy, threading.Event()
+    program = start(proxy.url, unaware=True)
+    proxy.faults["POST"] += held_until(replaced)
+    proxy.faults["GET"] += [unavailable]
+    revoke(agent)
+    attempt = {**stored(agent)["attempt"], "result": "failed", "number": 2, "host": "other", "started_at": timestamp(time.time())}
+    store_checkpoint(agent, "report", with_members(checkpoint(agent), attempt=attempt))
+    resignations = sent(proxy, "DELETE", "report")
+    replaced.set()
+    program.wait_for(lambda: sent(proxy, "DELETE", "report") > resignations and is_vacant(agent), "the resignation", 60)
+    campaigns = sent(proxy, "POST", "report")
+    program.write_line("term")
+    program.wait_for(lambda: "term" in program.log, "a term to pass", 60)
+    assert sent(proxy, "POST", "report") == campaigns and is_vacant(agent)
+    assert finish(program)["successes"] == 1
+
+
+@pytest.mark.thorough
+def test_the_thread_renews_under_bun_and_deno(bare_rig):
+    agent, slot = bare_rig.agent, owed(bare_rig.agent, "bun", "deno")
+    sdk.install_typescript(bare_rig.directory)
+    (bare_rig.directory / "old.mjs").write_text(OLD_PROCESS)
+    programs = {name: bare_rig.spawn(*sdk.javascript_runtime(name), "old.mjs", name, slot.schedule, TERM * 1000, ELECTION_ENDPOINTS=agent.url)
+                for name in ("bun", "deno")}
+    for name, program in programs.items():
+        assert (program.ended(60), program.log, last_attempt(agent, name)[:3]) == (0, ["valid: true"], ("succeeded", 0, 1)), name
 
 
 @pytest.mark.thorough

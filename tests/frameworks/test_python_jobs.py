@@ -1,4 +1,5 @@
 """The recipes for `Jobs` in docs/clients/python.md, with their commands. The first run in each process starts child processes."""
+import functools
 import re
 
 import pytest
@@ -10,6 +11,7 @@ import recipes
 from harness import sdk
 from harness.postgres import PASSWORD, Postgres
 from job_recipes import runs, runs_each_time_once_and_finishes_its_run_after_sigterm
+from job_restarts import UTC, Restart
 
 # With --preload, this creates the jobs in the master, as an application that reports their status does.
 FLASK_APP = "import background, flask\napp = flask.Flask(__name__)\n"
@@ -85,6 +87,16 @@ def test_fastapi(bare_rig):
     job_recipes.write(bare_rig.directory, "asgi.py")
     write_reports(bare_rig, WRITE_ASYNC)
     runs_each_time_once_and_finishes_its_run_after_sigterm(bare_rig, pypi.spawn(bare_rig, python_programs.command("uvicorn")))
+
+
+def test_each_recipe_completes_once_through_a_restart_of_the_database(bare_rig):
+    python_programs.write(bare_rig.directory, "background.py", "gunicorn_jobs.py", "beat.py", "asgi.py")
+    for name, text in {"reports.py": job_recipes.REPORTS + WRITE_ASYNC, "wsgi.py": FLASK_APP, "tasks.py": TASKS}.items():
+        (bare_rig.directory / name).write_text(text)
+    with Restart(bare_rig) as restart:
+        for name, word in {"gunicorn": "gunicorn_jobs", "celery": "beat.py", "fastapi": "uvicorn"}.items():
+            restart.add(name, UTC, functools.partial(pypi.spawn, bare_rig, python_programs.command(word)))
+        restart.check_each_completes_once()
 
 
 def test_a_timeout_ends_only_the_gunicorn_worker_that_hangs(bare_rig, clock):

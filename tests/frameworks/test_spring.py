@@ -15,6 +15,7 @@ from harness import sdk
 from harness.postgres import PASSWORD, Postgres
 from harness.program import BUILD, wait_for
 from job_programs import checkpoint, last_attempt
+from job_restarts import UTC, Restart
 
 pytestmark = pytest.mark.xdist_group("spring")
 
@@ -51,9 +52,9 @@ class Shop:
     def __init__(self, rig, project, database):
         self.rig, self.project, self.database, self.sql = rig, project, database, database.sql
 
-    def start(self, schedule, **variables):
+    def start(self, schedule, command=block("sh", "election-agent exec"), **variables):
         replica = self.rig.spawn(
-            "bash", "-c", block("sh", "election-agent exec"), cwd=self.project, PATH=f"{BUILD}:{os.environ['PATH']}", SCHEDULE=schedule,
+            "bash", "-c", command, cwd=self.project, PATH=f"{BUILD}:{os.environ['PATH']}", SCHEDULE=schedule,
             SPRING_DATASOURCE_URL=f"jdbc:postgresql://127.0.0.1:{self.database.port}/app?reWriteBatchedInserts=true",
             SPRING_DATASOURCE_USERNAME="app", SPRING_DATASOURCE_PASSWORD=PASSWORD, JDK_JAVA_OPTIONS=" ".join(sdk.JVM), **variables)
         prints(replica, "shop is ready")
@@ -107,7 +108,7 @@ def test_canceled_work_is_rolled_back_and_resumes_on_another_replica(shop):
     shop.has("SELECT max(archived) FROM reports", "3")
 
 
-def test_a_job_completes_through_a_shutdown_unless_it_loses_its_lease(shop):
+def test_a_job_completes_through_a_shutdown_even_if_it_loses_its_lease(shop):
     agent, first = shop.observer(), shop.start("@every 1s")
 
     def shut_down(replica):
@@ -136,5 +137,19 @@ def test_a_job_completes_through_a_shutdown_unless_it_loses_its_lease(shop):
         assert agent.json("DELETE", "/election/default/report", {"leader": leader})[0] == 200
         prints(second, "WARNING: stepping down")  # although Logback's bridge has been removed
     has_stopped(second)
-    assert recorded_runs() == "0" and shop.sql("SELECT count(*) - count(DISTINCT scheduled_at) FROM reports") == "0"
+    assert last_attempt(agent)[:3] == ("succeeded", 0, 1) and recorded_runs() == "1"
     agent.stop()
+
+
+def test_a_job_completes_once_through_a_restart_of_the_store(shop):
+    """The store is another database here. A restart of the application's own would fail the transaction, and so the attempt."""
+    migrating = shop.start("@yearly")
+    migrating.signal(signal.SIGTERM)
+    has_stopped(migrating)
+    with Restart(shop.rig) as restart:
+        with shop.blocked("reports") as wait_for_write:
+            restart.add("spring", UTC, lambda **variables: shop.start(UTC, "exec java -jar target/shop.jar", **variables))
+            wait_for_write()
+            restart.interrupt()
+        restart.check_first_attempts_succeed()
+    assert shop.sql("SELECT count(*) FROM reports") == "1"

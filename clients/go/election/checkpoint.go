@@ -14,6 +14,7 @@ const checkpointTimeout = 5 * time.Second
 // ReadCheckpoint requests the text that this or an earlier leader last stored. It returns an empty
 // string if there is none. It waits out an outage for as long as the lease survives it.
 func (l *Lease) ReadCheckpoint(ctx context.Context) (string, error) {
+	l = l.use()
 	if l.client == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -33,6 +34,7 @@ func (l *Lease) ReadCheckpoint(ctx context.Context) (string, error) {
 // If the lease has ended, WriteCheckpoint cancels it and returns [ErrLost]. An empty or longer value
 // causes [ErrConfig], as does the lease of a job. After any other error, the value may have been stored.
 func (l *Lease) WriteCheckpoint(ctx context.Context, value string) error {
+	l = l.use()
 	if l.client == nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()

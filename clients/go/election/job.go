@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math/rand"
+	"sync"
 	"sync/atomic"
 	"time"
 )
@@ -16,14 +17,14 @@ var errSharedName = errors.New("its lease is held but it has no record; another 
 // is in progress at a time.
 type job struct {
 	jobSession
-	owner        *Jobs
-	plan         *plan
-	function     JobFunc
-	timeout      time.Duration
-	ignoresLease bool // the function cannot notice a cancellation
+	owner    *Jobs
+	plan     *plan
+	function JobFunc
+	timeout  time.Duration
 
 	running   atomic.Bool   // until AfterRun has returned
 	cleanedUp chan struct{} // closed when AfterRun has returned
+	freeSlot  func()        // of the current check; may be called more than once
 
 	checking             bool // belongs to the timer
 	stale                bool // likewise; a command may have changed the record
@@ -60,6 +61,7 @@ func (j *job) check(ctx context.Context) {
 func (j *job) tryCheck(ctx context.Context) (millis, error) {
 	exists, d, err := j.read()
 	mayRun := d.action == actionRun
+	j.freeSlot = func() {}
 	if slots := j.owner.slots; mayRun && slots != nil {
 		select {
 		case slots <- struct{}{}:
@@ -71,7 +73,8 @@ func (j *job) tryCheck(ctx context.Context) (millis, error) {
 			}
 			exists, d, err = j.read() // another process has probably run the job, and a read costs less
 		}
-		defer func() { <-slots }()
+		j.freeSlot = sync.OnceFunc(func() { <-slots })
+		defer j.freeSlot()
 	}
 	if err != nil || d.action == actionWait {
 		return d.until, err

@@ -26,6 +26,7 @@ type decisionCase struct {
 		Now, Wait                       time.Time
 		Record, Register, Run, Finished json.RawMessage
 		Leader, Disrupted               bool
+		Replaced                        *bool
 		Result, Error, Message          string
 		Pause                           int64
 		Duration                        int64 `json:"duration_ms"`
@@ -95,6 +96,8 @@ func (table decisionTable) check(t *testing.T, c decisionCase) {
 			p.disrupted(now)
 		case step.Pause != 0:
 			expect(p.pause(now), millis(step.Pause))
+		case step.Replaced != nil:
+			expect(isReplaced(run, parsed), *step.Replaced)
 		case step.Finished != nil:
 			if step.Record == nil {
 				parsed = run

@@ -128,7 +128,7 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 	switch last := r.attempt; {
 	case r.isFinished(own.period):
 		return record{}, false
-	case last.host == own.host && last.startedAt == own.startedAt:
+	case last.isSame(own):
 		if !succeeded {
 			own.number = last.number // 0 if an operator has requested a retry
 		}
@@ -152,6 +152,20 @@ func (p *plan) finish(run, stored record, o outcome, candidate string, now milli
 		r.pausedUntil = 0
 	}
 	return r, true
+}
+
+// isReplaced reports whether another attempt has followed the run, which must then hold no lease.
+func isReplaced(run, stored record) bool {
+	own, last := run.attempt, stored.attempt
+	if stored.isFinished(own.period) {
+		return true
+	}
+	// A store that has lost the attempt has an earlier time, or the attempt before a retry.
+	return last.period == own.period && !last.isSame(own) && !last.isSame(run.lastFailure)
+}
+
+func (a attempt) isSame(other attempt) bool {
+	return a.host == other.host && a.startedAt == other.startedAt
 }
 
 // pause returns the time to wait after a lost campaign or an error.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync"
 	"time"
@@ -12,6 +13,7 @@ import (
 var (
 	errAborted      = errors.New("the run was canceled before it completed")
 	errNotReclaimed = errors.New("the lease has ended, and could not be taken back")
+	errReplaced     = errors.New("run was replaced but has not returned; it may overlap with later runs")
 	errSlowAfterRun = errors.New("after_run has not returned within one term; leaving the job to others")
 )
 
@@ -22,6 +24,7 @@ type jobRun struct {
 	lease    *Lease // the function's, which stays canceled if the job's lease is replaced
 	elapsed  stopwatch
 	failures failureLog // the session's log belongs to the renewer
+	replaced bool       // another process has started the job between two leases
 
 	returned chan struct{} // closed when the fields below are set
 	outcome  outcome
@@ -40,7 +43,13 @@ func (j *job) run(started record) (record, bool) {
 	}
 	j.running.Store(true)
 	j.cleanedUp = make(chan struct{})
-	cleanUp := sync.OnceFunc(func() { go r.cleanUp() })
+	freeSlot := j.freeSlot
+	cleanUp := sync.OnceFunc(func() {
+		go func() {
+			defer freeSlot() // a result that waits for the store needs no slot
+			r.cleanUp()
+		}()
+	})
 
 	go r.call()
 	r.holdDuringCall()
@@ -59,11 +68,12 @@ func (j *job) run(started record) (record, bool) {
 func (r *jobRun) call() {
 	defer close(r.returned)
 	j, lease, called := r.job, r.lease, false
+	view := &Lease{viewOf: lease, lastSuccess: lease.lastSuccess}
 	step := func(ctx context.Context) error {
 		if called = lease.IsValid(); !called {
 			return nil
 		}
-		return j.function(ctx, lease, j.time(r.started.attempt.period))
+		return j.function(viewContext{ctx, view}, view, j.time(r.started.attempt.period))
 	}
 	err := catchPanic(func() error {
 		if j.timeout > 0 {
@@ -80,7 +90,7 @@ func (r *jobRun) call() {
 		r.outcome.result = "failed"
 	case err != nil:
 		r.outcome.result = "aborted"
-	case isValid || (called && j.ignoresLease):
+	case isValid || (called && !view.used.Load()):
 		r.outcome.result = "succeeded"
 	default: // work that stops early can also return nil
 		r.outcome.result, r.failure = "aborted", errAborted
@@ -95,10 +105,21 @@ func (r *jobRun) holdDuringCall() {
 	case <-r.returned:
 	case <-r.lease.ctx.Done():
 	}
-	for timeoutStored := false; !isClosed(r.returned); {
+	for timeoutStored, mustRead := false, false; !isClosed(r.returned); {
 		next := nextTry()
-		err := r.job.reclaim()
-		if r.job.isHeld() && r.lease.timedOut() != nil && !timeoutStored { // the process may exit soon
+		var err error
+		if !r.job.isHeld() {
+			mustRead, err = true, r.job.reclaim()
+		}
+		if mustRead && err == nil {
+			var stored record
+			if stored, err = r.job.readRecord(context.Background(), noRetries); err == nil && isReplaced(r.started, stored) {
+				r.stepAside()
+				return
+			}
+			mustRead = err != nil
+		}
+		if !mustRead && r.job.isHeld() && r.lease.timedOut() != nil && !timeoutStored { // the process may exit soon
 			_, _, err = r.store(outcome{result: "timeout", duration: r.duration()}, r.job.owner.now())
 			timeoutStored = err == nil
 		}
@@ -112,6 +133,17 @@ func (r *jobRun) holdDuringCall() {
 	}
 }
 
+// stepAside waits for the function without a lease.
+func (r *jobRun) stepAside() {
+	r.replaced = true
+	r.failures.succeeded()
+	r.job.health.recordError(errReplaced)
+	r.logger().Error(errReplaced.Error())
+	r.job.giveUp(r.job.owner.closed)
+	r.job.beginCampaign() // for reclaim
+	<-r.returned
+}
+
 // storeResult retries through an outage of any length, or for one term after Close.
 func (r *jobRun) storeResult(cleanUp func()) (stored record, ok bool) {
 	j := r.job
@@ -122,18 +154,14 @@ func (r *jobRun) storeResult(cleanUp func()) (stored record, ok bool) {
 			closing = j.opts.Clock.start()
 		}
 		next := nextTry()
-		if err = j.reclaim(); j.isHeld() {
-			if stored, ok, err = r.store(r.outcome, r.endedAt); err == nil {
-				r.failures.succeeded()
-				return stored, ok
-			}
+		if stored, ok, err = r.tryStoreResult(); err == nil {
+			r.failures.succeeded()
+			return stored, ok
 		}
 		if errors.Is(err, ErrConfig) || errors.Is(err, errNotARecord) {
 			break
 		}
-		if err == nil {
-			err = errNotReclaimed
-		} else {
+		if !errors.Is(err, errNotReclaimed) {
 			r.failed(err)
 		}
 		cleanUp() // the application's connections must not wait for the store
@@ -142,6 +170,37 @@ func (r *jobRun) storeResult(cleanUp func()) (stored record, ok bool) {
 	j.health.recordError(err)
 	j.opts.Logger.Error("cannot record the result of the job; the run may be repeated", "result", r.outcome.result, "error", err)
 	return record{}, false
+}
+
+// tryStoreResult returns false without an error if the result is obsolete.
+func (r *jobRun) tryStoreResult() (record, bool, error) {
+	if r.replaced {
+		if obsolete, err := r.isObsolete(); obsolete || err != nil {
+			return record{}, false, err
+		}
+	}
+	if err := r.job.reclaim(); err != nil {
+		return record{}, false, err
+	}
+	if r.job.isHeld() {
+		return r.store(r.outcome, r.endedAt)
+	}
+	if !r.replaced {
+		if obsolete, err := r.isObsolete(); obsolete || err != nil {
+			return record{}, false, err
+		}
+	}
+	return record{}, false, errNotReclaimed
+}
+
+// isObsolete needs no lease.
+func (r *jobRun) isObsolete() (bool, error) {
+	stored, err := r.job.readRecord(context.Background(), noRetries)
+	if err != nil {
+		return false, err
+	}
+	_, ok := r.job.plan.finish(r.started, stored, r.outcome, "", r.endedAt)
+	return !ok, nil
 }
 
 // store returns false if the outcome is obsolete.
@@ -164,11 +223,15 @@ func (r *jobRun) failed(err error) {
 	r.failures.failed(err)
 }
 
+func (r *jobRun) logger() *slog.Logger {
+	return r.job.opts.Logger.With("scheduled_at", r.started.attempt.period.format(), "attempt", r.started.attempt.number)
+}
+
 // cleanUp logs the result, and calls AfterRun.
 func (r *jobRun) cleanUp() {
 	j, own := r.job, r.started.attempt
 	defer close(j.cleanedUp)
-	logger := j.opts.Logger.With("scheduled_at", own.period.format(), "attempt", own.number)
+	logger := r.logger()
 	if r.failure == nil {
 		logger.Debug("job succeeded")
 	} else {

@@ -18,6 +18,9 @@ const (
 
 // JobFunc performs one run of a job. It must return once ctx is canceled. It must return an error
 // if it stops early for a reason of its own, because nil counts as a success.
+//
+// After a cancellation, nil is a success only if the function could not notice it: if it has called
+// no method of ctx but Deadline, and no method of the lease but [Lease.LastSuccess].
 type JobFunc func(ctx context.Context, lease *Lease, scheduledAt time.Time) error
 
 // JobsOptions configures [Jobs]. Every field is optional.
@@ -139,20 +142,6 @@ func (j *Jobs) configure(change func()) error {
 // Add returns [ErrConfig] for an invalid argument or a repeated name, and [ErrRunning] after Run or
 // Supervise.
 func (j *Jobs) Add(name, schedule string, function JobFunc, opts JobOptions) error {
-	return j.add(name, schedule, function, opts, false)
-}
-
-// AddFunc is like [Jobs.Add], for a function that cannot be canceled. Such a function has succeeded
-// when it returns nil, even if its lease has ended meanwhile. lastSuccess is as [Lease.LastSuccess].
-func (j *Jobs) AddFunc(name, schedule string, function func(scheduledAt, lastSuccess time.Time) error, opts JobOptions) error {
-	var call JobFunc
-	if function != nil {
-		call = func(_ context.Context, lease *Lease, at time.Time) error { return function(at, lease.LastSuccess()) }
-	}
-	return j.add(name, schedule, call, opts, true)
-}
-
-func (j *Jobs) add(name, schedule string, function JobFunc, opts JobOptions, ignoresLease bool) error {
 	setDefault(&opts.Attempts, defaultAttempts)
 	now := j.now()
 	parsed, err := parseSchedule(schedule, opts.Zone, int64(now/second))
@@ -178,10 +167,20 @@ func (j *Jobs) add(name, schedule string, function JobFunc, opts JobOptions, ign
 	if j.jobs[name] != nil {
 		return fmt.Errorf("%w: job %q has already been added", ErrConfig, name)
 	}
-	one := &job{owner: j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout, ignoresLease: ignoresLease}
+	one := &job{owner: j, plan: newPlan(parsed, e.opts.Name, opts.Attempts, now), function: function, timeout: opts.Timeout}
 	one.session = &session{opts: &e.opts, client: e.client, health: &e.health, failures: failureLog{opts: &e.opts}, forJob: true, onFailure: j.requestFailed}
 	j.jobs[name] = one
 	return nil
+}
+
+// AddFunc is like [Jobs.Add], for a function that cannot be canceled. Such a function has succeeded
+// when it returns nil, even if its lease has ended meanwhile. lastSuccess is as [Lease.LastSuccess].
+func (j *Jobs) AddFunc(name, schedule string, function func(scheduledAt, lastSuccess time.Time) error, opts JobOptions) error {
+	var call JobFunc
+	if function != nil {
+		call = func(_ context.Context, lease *Lease, at time.Time) error { return function(at, lease.LastSuccess()) }
+	}
+	return j.Add(name, schedule, call, opts)
 }
 
 // Supervise runs the jobs in the background until [Jobs.Close]. Failures are logged and retried. An

@@ -120,3 +120,38 @@ func TestTheCountdownOfAHoldOffIsLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestAfterACancellationOnlyAFunctionThatCannotNoticeItSucceeds(t *testing.T) {
+	background := context.Background()
+	for name, row := range map[string]struct {
+		use  func(context.Context, *Lease)
+		want string
+	}{
+		"nothing":         {func(context.Context, *Lease) {}, "succeeded"},
+		"Deadline":        {func(ctx context.Context, _ *Lease) { ctx.Deadline() }, "succeeded"},
+		"LastSuccess":     {func(_ context.Context, l *Lease) { l.LastSuccess() }, "succeeded"},
+		"Done":            {func(ctx context.Context, _ *Lease) { ctx.Done() }, "aborted"},
+		"Err":             {func(ctx context.Context, _ *Lease) { _ = ctx.Err() }, "aborted"},
+		"Value":           {func(ctx context.Context, _ *Lease) { ctx.Value(runKey{}) }, "aborted"},
+		"FencingToken":    {func(_ context.Context, l *Lease) { l.FencingToken() }, "aborted"},
+		"IsValid":         {func(_ context.Context, l *Lease) { l.IsValid() }, "aborted"},
+		"Remaining":       {func(_ context.Context, l *Lease) { l.Remaining() }, "aborted"},
+		"ReadCheckpoint":  {func(_ context.Context, l *Lease) { _, _ = l.ReadCheckpoint(background) }, "aborted"},
+		"WriteCheckpoint": {func(_ context.Context, l *Lease) { _ = l.WriteCheckpoint(background, "x") }, "aborted"},
+		"Watchdog":        {func(_ context.Context, l *Lease) { _ = l.Watchdog(background, 0, nil) }, "aborted"},
+	} {
+		for _, timeout := range []time.Duration{0, time.Hour} {
+			lease := NewLease(background, 1)
+			one := everySecond(t, func(ctx context.Context, view *Lease, _ time.Time) error {
+				row.use(ctx, view)
+				lease.cancel(ErrLost)
+				return nil
+			}).jobs[t.Name()]
+			one.timeout = timeout
+			run := jobRun{job: one, lease: lease, elapsed: systemClock().start(), returned: make(chan struct{})}
+			if run.call(); run.outcome.result != row.want {
+				t.Errorf("%s with the timeout %v: got %q, want %q", name, timeout, run.outcome.result, row.want)
+			}
+		}
+	}
+}

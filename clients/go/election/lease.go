@@ -37,6 +37,10 @@ type Lease struct {
 
 	lastSuccess time.Time // set before a job's function is called
 
+	// A job's function gets a view, whose exported methods forward to the lease.
+	viewOf *Lease
+	used   atomic.Bool // the function can notice a cancellation
+
 	mu         sync.Mutex
 	sent       stopwatch // started before the last successful renewal was sent
 	validity   time.Duration
@@ -53,7 +57,7 @@ func NewLease(ctx context.Context, fencingToken int64) *Lease {
 }
 
 // FencingToken returns a number that is greater than the token of every earlier leader.
-func (l *Lease) FencingToken() int64 { return l.token }
+func (l *Lease) FencingToken() int64 { return l.use().token }
 
 // LastSuccess returns the scheduled time of the job's last success. It is the zero time before the
 // first success, and outside a job.
@@ -61,6 +65,7 @@ func (l *Lease) LastSuccess() time.Time { return l.lastSuccess }
 
 // IsValid reports whether the work may continue. It reads the clock on every call.
 func (l *Lease) IsValid() bool {
+	l = l.use()
 	if l.Remaining() <= l.grace {
 		l.cancel(ErrExpiring)
 	}
@@ -69,6 +74,7 @@ func (l *Lease) IsValid() bool {
 
 // Remaining returns the time until the lease expires, including the grace period.
 func (l *Lease) Remaining() time.Duration {
+	l = l.use()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return max(0, l.validity-l.sent())
@@ -102,4 +108,35 @@ func (l *Lease) wait() error {
 		sleep(l.ctx.Done(), min(tick, l.Remaining()-l.grace))
 	}
 	return context.Cause(l.ctx)
+}
+
+// use returns the lease behind a view, and records that use.
+func (l *Lease) use() *Lease {
+	if l.viewOf == nil {
+		return l
+	}
+	l.used.Store(true)
+	return l.viewOf
+}
+
+// A viewContext records the calls that can reveal a cancellation as a use of the view.
+type viewContext struct {
+	context.Context
+	view *Lease
+}
+
+func (c viewContext) Done() <-chan struct{} {
+	c.view.use()
+	return c.Context.Done()
+}
+
+func (c viewContext) Err() error {
+	c.view.use()
+	return c.Context.Err()
+}
+
+// Value counts because [context.Cause] calls it.
+func (c viewContext) Value(key any) any {
+	c.view.use()
+	return c.Context.Value(key)
 }

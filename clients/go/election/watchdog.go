@@ -26,6 +26,7 @@ var ErrWatchdog = errors.New("election: work exceeded its watchdog limit")
 // Watchdog returns [ErrWatchdog], and the work has failed whatever it returns. Otherwise the process
 // exits with status 70. It never exits on local://, or with a lease from [NewLease].
 func (l *Lease) Watchdog(ctx context.Context, limit time.Duration, step func(context.Context) error) (err error) {
+	l = l.use()
 	if limit <= 0 {
 		return fmt.Errorf("%w: watchdog: the limit must be positive, got %v", ErrConfig, limit)
 	}

@@ -4,7 +4,7 @@ A step's record is a name in "records", an object or a text, or else that of the
 A time such as "@2 02:00:00" is on that day of March 2025, in UTC.
 With "leader", the decision is made under the lease. "disrupted" reports a failed request.
 "finished" ends the last run with the error in "message", over the run's own record unless the step
-has one. It is null if nothing may be stored.
+has one. It is null if nothing may be stored. "replaced" is whether the record replaces that run.
 """
 
 import json
@@ -57,6 +57,9 @@ def test_decisions(title: str) -> None:
                 parse_record(stored if isinstance(stored, str) else json.dumps(stored))
         elif "wait" in step:
             assert decide(parse(stored), now) == Wait(milliseconds(step["wait"])), step
+        elif "replaced" in step:
+            assert run
+            assert plan.is_replaced(run, parse(stored)) == step["replaced"], step
         elif "finished" in step:
             assert run
             outcome = Outcome(step["result"], step["duration_ms"], step.get("message", ""))

@@ -160,3 +160,17 @@ def test_a_lease_that_cannot_be_resigned_expires() -> None:
         loop.close()
         print(Election("job").run(lambda lease: "elected again"))
     """)
+
+
+def test_a_patched_clock_does_not_end_a_lease(monkeypatch: pytest.MonkeyPatch) -> None:
+    def work(lease: Lease) -> Lease:
+        later = time.monotonic() + 3600
+        with monkeypatch.context() as patch:
+            patch.setattr(time, "monotonic", lambda: later)
+            assert lease.is_valid()
+            assert 0 < lease.remaining() <= 15
+        return lease
+
+    lease = Election("patched-clock").run(work)
+    assert lease
+    assert lease.remaining() == 0

@@ -1,4 +1,6 @@
 // One call of a job's function, and the result that it has earned.
+import { types } from 'node:util'
+
 import { ConfigError, messageOf } from './errors.js'
 import type { Result } from './job-plan.js'
 import type { Lease } from './lease.js'
@@ -35,7 +37,7 @@ export async function call(
     )
   let thrown
   try {
-    await (timeoutMs ? lease.watchdog(timeoutMs, step) : step())
+    rejectDeferred(await (timeoutMs ? lease.watchdog(timeoutMs, step) : step()))
   } catch (error) {
     thrown = { error }
   }
@@ -43,6 +45,17 @@ export async function call(
   // Work that stops early also returns normally, but only if it can notice a cancellation.
   if (!lease.isValid() && (used || thrown)) return { result: 'aborted', thrown }
   return { result: thrown ? 'failed' : 'succeeded', thrown }
+}
+
+/** Throws if a function has returned work that runs only when something consumes it. */
+function rejectDeferred(result: unknown): void {
+  const reject = (kind: string, remedy: string) => {
+    throw new TypeError(`the function returned ${kind}, whose work has not run; ${remedy}`)
+  }
+  if (types.isGeneratorObject(result)) reject('a generator', 'iterate over it in the job')
+  if (typeof (result as { subscribe?: unknown } | undefined)?.subscribe === 'function') {
+    reject('an Observable', 'await it in the job, for example with lastValueFrom')
+  }
 }
 
 /** Returns the function's view of the lease, which reports the use of any other member. */

@@ -124,7 +124,7 @@ export class Plan {
     if (isFinished(record, period)) return undefined
     if (!last || last.period < period) {
       record = withAttempt(record, attempt) // the store has lost the attempt
-    } else if (last.host === host && last.startedAt === startedAt) {
+    } else if (isSame(last, attempt)) {
       if (!succeeded) attempt.number = last.number // 0 if an operator has requested a retry
     } else if (succeeded) {
       record = withAttempt(record, attempt)
@@ -142,6 +142,15 @@ export class Plan {
       requestedAt: record.requestedAt > period ? record.requestedAt : 0,
       pausedUntil: record.pausedUntil > startedAt ? record.pausedUntil : 0,
     }
+  }
+
+  /** Whether another attempt has followed the run, which must then hold no lease. */
+  isReplaced(run: Running, stored: JobRecord | undefined): boolean {
+    const { period } = run.attempt
+    if (stored && isFinished(stored, period)) return true
+    const last = stored?.attempt
+    // A store that has lost the attempt has an earlier time, or the attempt before a retry.
+    return last?.period === period && !isSame(last, run.attempt) && !isSame(last, run.lastFailure)
   }
 
   /** Returns the time to wait after a lost campaign or an error. */
@@ -238,6 +247,10 @@ function withoutFuture({ success, attempt, ...rest }: JobRecord, now: number): J
     success: success && success.invokedAt <= limit ? success : undefined,
     attempt: attempt && attempt.period <= limit ? attempt : undefined,
   }
+}
+
+function isSame(attempt: Attempt, other: Attempt | undefined): boolean {
+  return attempt.host === other?.host && attempt.startedAt === other.startedAt
 }
 
 function isFinished({ success, attempt }: JobRecord, scheduled: number): boolean {

@@ -36,6 +36,7 @@ export class Run {
   /** Resolves once `afterRun` has settled, which can be later than `perform`. */
   cleanup?: Promise<void>
   readonly #elapsed = startStopwatch()
+  #isReplaced = false // another process has started the job between two leases
 
   constructor(
     private readonly job: Owner,
@@ -43,8 +44,12 @@ export class Run {
     private readonly lease: Lease,
   ) {}
 
-  /** Resolves to the record with the result, if it was stored. */
-  async perform(): Promise<JobRecord | undefined> {
+  /**
+   * Resolves to the record with the result, if it was stored.
+   *
+   * @param onCleanedUp Called once `afterRun` has settled, even if the result waits for the store.
+   */
+  async perform(onCleanedUp?: () => void): Promise<JobRecord | undefined> {
     const { config, task, session, monitor, runtime } = this.job
     const { attempt, success } = this.record
     const { timeoutMs } = task
@@ -59,7 +64,7 @@ export class Run {
     const outcome = { result: ending.result, durationMs: Math.floor(this.#elapsed()), error }
     const endedAt = Date.now()
     await holding
-    const cleanUp = () => (this.cleanup ??= this.#cleanUp(ending))
+    const cleanUp = () => (this.cleanup ??= this.#cleanUp(ending).then(onCleanedUp))
     const stored = await this.#storeResult(outcome, endedAt, cleanUp)
     if (!(await settlesWithin(cleanUp(), config.termMs))) {
       const message = 'after_run has not returned within one term; leaving the job to others'
@@ -80,12 +85,17 @@ export class Run {
     await new Promise<void>((resolve) => {
       for (const signal of [returned, lease.signal]) onAbort(signal, () => resolve())
     })
-    for (let timeoutStored = false; !returned.aborted;) {
+    for (let timeoutStored = false, mustRead = false; !returned.aborted;) {
       const began = startStopwatch()
       try {
         const wasHeld = job.session.isHeld()
         if (!wasHeld) harmless.abort()
+        mustRead ||= !wasHeld
         const isHeld = wasHeld || (await job.session.reclaim())
+        if (mustRead && job.plan.isReplaced(this.record, await job.session.readRecord())) {
+          return await this.#stepAside()
+        }
+        mustRead = false
         if (isHeld && lease.timedOut() && !timeoutStored) {
           // The watchdog may end the process before the function returns.
           const durationMs = Math.floor(this.#elapsed())
@@ -100,16 +110,29 @@ export class Run {
     }
   }
 
+  async #stepAside(): Promise<void> {
+    const { config, monitor, session } = this.job
+    const message = 'run was replaced but has not returned; it may overlap with later runs'
+    this.#isReplaced = true
+    monitor.record(new ElectionError(message))
+    config.log('error', message, this.#fields())
+    await session.release()
+  }
+
   /** Retries through an outage of any length, or for one term after `close`. */
   async #storeResult(outcome: Outcome, endedAt: number, cleanUp: () => unknown) {
-    const { config, session, monitor, runtime } = this.job
+    const { config, plan, session, monitor, runtime } = this.job
+    const isObsolete = async () =>
+      !plan.finish(this.record, await session.readRecord(), outcome, '', endedAt)
     let failure: unknown
     for (let closing: Stopwatch | undefined; !closing || closing() < config.termMs;) {
       const began = startStopwatch()
       if (runtime.closed.aborted) closing ??= began
       try {
+        if (this.#isReplaced && (await isObsolete())) return undefined
         const isHeld = session.isHeld() || (await session.reclaim())
         if (isHeld) return await this.#store(outcome, endedAt)
+        if (!this.#isReplaced && (await isObsolete())) return undefined
         failure = new ElectionError('the lease has ended, and could not be taken back')
       } catch (error) {
         failure = error
@@ -146,13 +169,18 @@ export class Run {
 
   #reportFailure({ result, thrown }: Ending): void {
     const { config, plan, monitor } = this.job
-    const { period, number } = this.record.attempt
+    const { number } = this.record.attempt
     const { error } = thrown ?? {
       error: new ElectionError('the run was canceled before it completed'),
     }
     monitor.record(error)
     const outlook = number < plan.attempts ? 'it will be retried' : 'no attempts left'
-    const fields = { result, scheduled_at: formatTime(period), attempt: number }
-    config.log('error', `job failed; ${outlook}`, { ...fields, error: messageOf(error) }, error)
+    const fields = { result, ...this.#fields(), error: messageOf(error) }
+    config.log('error', `job failed; ${outlook}`, fields, error)
+  }
+
+  #fields() {
+    const { period, number } = this.record.attempt
+    return { scheduled_at: formatTime(period), attempt: number }
   }
 }

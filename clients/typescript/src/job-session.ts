@@ -2,6 +2,7 @@
 import { checkpointOf } from './checkpoint.js'
 import type { Client } from './client.js'
 import { NotLeaderError } from './errors.js'
+import type { Running } from './job-plan.js'
 import { formatRecord, type JobRecord, parseRecord } from './job-record.js'
 import { type Backup, type Lease, LeaseCanceledError } from './lease.js'
 import type { Monitor } from './monitor.js'
@@ -15,6 +16,7 @@ export class JobSession {
   #held?: { lease: Lease; done: AbortController; renewals?: Promise<void> }
   #expired?: object // resigns a lease that the store may still have
   #backup?: Backup
+  #run?: Running // for which the lease is protected
   #untilTimeout?: () => number
 
   constructor(
@@ -50,12 +52,14 @@ export class JobSession {
   }
 
   /** Keeps the job from other processes until `release`, even while the event loop is blocked. */
-  protect(lease: Lease): void {
+  protect(lease: Lease, run = this.#run): void {
     const previous = this.#backup
-    this.#backup = startBackup(this.config, this.client, {
+    const bodies = {
       renewal: this.#session.renewalOf(lease),
       campaign: this.#session.reserveCampaign(lease),
-    })
+    }
+    this.#run = run
+    this.#backup = startBackup(this.config, this.client, { bodies, run })
     lease.withBackup(this.#backup)
     this.limitProtection(this.#untilTimeout)
     previous?.stop?.()

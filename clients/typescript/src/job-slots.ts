@@ -6,18 +6,28 @@ export class Slots {
 
   constructor(private readonly limit: number) {}
 
-  /** Calls `use` with a slot, or resolves to undefined once `stop` is aborted. */
-  async take<T>(stop: AbortSignal, use: (waited: boolean) => Promise<T>): Promise<T | undefined> {
+  /**
+   * Calls `use` with a slot, or resolves to undefined once `stop` is aborted. The slot is free
+   * again when `use` calls `free` or settles.
+   */
+  async take<T>(
+    stop: AbortSignal,
+    use: (waited: boolean, free: () => void) => Promise<T>,
+  ): Promise<T | undefined> {
     const turn = new AbortController()
+    const free = () => {
+      if (!this.#queue.includes(turn)) return
+      this.#queue.splice(this.#queue.indexOf(turn), 1)
+      this.#queue.at(this.limit - 1)?.abort()
+    }
     const waits = this.#queue.push(turn) > this.limit
     const unsubscribe = onAbort(stop, () => turn.abort())
     try {
       if (waits) await new Promise<void>((resolve) => onAbort(turn.signal, () => resolve()))
-      return stop.aborted ? undefined : await use(waits)
+      return stop.aborted ? undefined : await use(waits, free)
     } finally {
       unsubscribe()
-      this.#queue.splice(this.#queue.indexOf(turn), 1)
-      this.#queue.at(this.limit - 1)?.abort()
+      free()
     }
   }
 }

@@ -41,6 +41,7 @@ export class Job {
   /** The current run, until `afterRun` has settled. */
   run?: Run
   #lease?: Lease // the first one of the current check
+  #freeSlot?: () => void
   #wait = { since: 0, until: 0 } // from the end of the last check to the next one
   #unregistered?: Stopwatch // since a campaign to register the job was lost
   #reported = '' // the last problem, which is logged only once
@@ -88,7 +89,8 @@ export class Job {
     const first = await this.#read()
     if (first.decision.action === 'wait') return first.decision.until
     if (first.decision.action === 'register') return this.#campaign(first.record, false)
-    return this.runtime.slots.take(this.runtime.closed, async (waited) => {
+    return this.runtime.slots.take(this.runtime.closed, async (waited, free) => {
+      this.#freeSlot = free
       // After a wait, another process has probably run the job, and a read costs less.
       const { record, decision } = waited ? await this.#read() : first
       return decision.action === 'wait' ? decision.until : this.#campaign(record, true)
@@ -135,11 +137,12 @@ export class Job {
     if (this.runtime.closed.aborted || !lease.isValid()) return undefined
     if (decision.action === 'run') {
       if (!mayRun) return Date.now()
-      session.protect(lease) // another job can block the event loop during the write
+      // Another job can block the event loop during the write.
+      session.protect(lease, decision.record)
     }
     await session.writeRecord(decision.record, lease.remaining)
     if (decision.action === 'run') this.run = new Run(this, decision.record, lease)
-    const stored = this.run ? await this.run.perform() : decision.record
+    const stored = this.run ? await this.run.perform(this.#freeSlot) : decision.record
     if (!stored) return undefined
     const next = plan.decide(stored, Date.now())
     return next.action === 'wait' ? next.until : Date.now()

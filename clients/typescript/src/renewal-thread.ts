@@ -13,7 +13,7 @@ const HEARTBEAT_MS = 250
 /** Without a timeout, an endless loop would keep a job from every other process. */
 export const limits = { maxBlockedMs: 10 * 60_000 }
 
-const now = () => Number(process.hrtime.bigint() / 1_000_000n) // the same clock on every thread
+const now = () => Number(process.hrtime.bigint() / 1_000_000n)
 const share = (length: number) => new BigInt64Array(new SharedArrayBuffer(8 * length))
 const load = (slots: BigInt64Array, slot: number) => Number(Atomics.load(slots, slot))
 
@@ -40,7 +40,11 @@ class Thread {
   #lastId = 0
 
   constructor(config: Config) {
-    const workerData: WorkerData = { heartbeat: share(1), ...limits }
+    const workerData: WorkerData = {
+      heartbeat: share(1),
+      created: { monotonic: now(), wall: Date.now() },
+      ...limits,
+    }
     const beat = () => store(workerData.heartbeat, 0, now())
     beat()
     this.#worker = new threads.Worker(SOURCE, {
@@ -98,13 +102,17 @@ class Thread {
 }
 
 /** Starts the renewals of one lease. The caller may block immediately afterward. */
-export function startBackup(config: Config, client: Client, bodies: Renewal['bodies']): Backup {
+export function startBackup(
+  config: Config,
+  client: Client,
+  job: Pick<Renewal, 'bodies' | 'run'>,
+): Backup {
   if (config.local) return { remaining: () => config.termMs } // such a lease never expires
   try {
     const slots = share(Object.keys(SLOTS).length)
     const { bearer, index } = client
     current ??= new Thread(config)
-    const stop = current.keep(config, { path: config.path, bodies, bearer, index, slots })
+    const stop = current.keep(config, { ...job, path: config.path, bearer, index, slots })
     return {
       stop,
       remaining: () =>

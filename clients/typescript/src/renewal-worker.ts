@@ -4,7 +4,9 @@
 // coverage tool can make the source of a function depend on its module.
 import type { ConnectionOptions } from 'node:tls'
 
-/** The indexes of a lease's shared BigInt64Array. Times are milliseconds of `process.hrtime`. */
+import type { Running } from './job-plan.js'
+
+/** The indexes of a lease's shared BigInt64Array. Times are the main thread's, in milliseconds. */
 export const SLOTS = {
   EXPIRES: 0,
   /** The same deadline by the boot clock, which also runs during suspend. */
@@ -22,6 +24,8 @@ export const SLOTS = {
 export interface WorkerData {
   /** Holds the time at which the main thread's event loop last ran. */
   heartbeat: BigInt64Array
+  /** The main thread's clocks when it created the thread. */
+  created: { monotonic: number; wall: number }
   maxBlockedMs: number
 }
 
@@ -38,6 +42,8 @@ export interface Renewal {
   path: string
   /** The requests that renew the lease, and that replace it once it has ended. */
   bodies: { renewal: object; campaign: object }
+  /** The record with the attempt for which the lease is held. */
+  run?: Running
   bearer: string
   /** The endpoint that works. */
   index: number
@@ -62,7 +68,12 @@ const MAX_RETRY_MS = 800
 const MAX_SOCKETS = 16
 const MAX_RESPONSE_LENGTH = 64 * 1024
 
-const now = () => Number(process.hrtime.bigint() / 1000000n)
+// In Bun and Deno, process.hrtime starts at 0 in each thread. The wall clock then gives the offset.
+const { created } = workerData
+const ownTime = () => Number(process.hrtime.bigint() / 1000000n)
+const isShared = ownTime() >= created.monotonic
+const offset = isShared ? 0 : created.monotonic + Math.max(0, Date.now() - created.wall) - ownTime()
+const now = () => ownTime() + offset
 const load = (slots, slot) => Number(Atomics.load(slots, slot))
 const store = (slots, slot, value) => Atomics.store(slots, slot, BigInt(Math.floor(value)))
 
@@ -111,6 +122,7 @@ class Endpoint {
   send(method, { path, bearer }, body, callback) {
     const secure = this.url.protocol === 'https:'
     const { Agent, request } = require(secure ? 'node:https' : 'node:http')
+    if (method === 'GET') path = path.replace('/election/', '/elections/') + '/checkpoint'
     const pathname = this.url.pathname.replace(/\/+$/, '') + path
     const sent = request(this.url, {
       lookup: this.lookup,
@@ -140,7 +152,7 @@ class Endpoint {
         callback(statusCode, parse(text))
       })
     })
-    return sent.end(JSON.stringify(body))
+    return sent.end(body && JSON.stringify(body))
   }
 }
 
@@ -154,6 +166,16 @@ function parse(text) {
 
 // A status without a code may come from a proxy, and implies nothing about the lease.
 const hasEnded = (reply) => ['HELD', 'NOT_FOUND'].includes(reply.code)
+
+// As Plan.isReplaced, for the text of a record.
+function isReplaced(run, text) {
+  const { invoked_at, job } = parse(text)
+  const last = job?.attempt
+  const [own, period] = [run.attempt.period, Date.parse(last?.period)]
+  const isLast = (one) => one?.startedAt === Date.parse(last.started_at) && one.host === last.host
+  if (Date.parse(invoked_at) >= own || period > own) return true
+  return period === own && !isLast(run.attempt) && !isLast(run.lastFailure)
+}
 
 class Keeper {
   requests = new Set()
@@ -194,12 +216,17 @@ class Keeper {
     return now() - renewed >= LATE * this.termMs
   }
 
-  // Holds a new lease after an outage, until the main thread adopts it.
+  // Holds a new lease after an outage, until the main thread adopts it. A replaced run resigns it.
   reclaim() {
     const { renewal, campaign } = this.bodies
     const { grant } = this
     const sent = now()
-    if (!grant) {
+    if (this.unwanted) {
+      this.send('DELETE', this.unwanted, (status, reply) => {
+        if (status === 200 || hasEnded(reply)) this.stop()
+        return false
+      })
+    } else if (!grant) {
       this.send('POST', campaign, (status, reply) => {
         if (reply.elected !== true || !Number.isSafeInteger(+reply.token)) return false
         this.grant = { token: Number(reply.token), renewed: -Infinity }
@@ -212,6 +239,15 @@ class Keeper {
         if (hasEnded(reply)) this.grant = undefined
         if (status !== 200 || !(reply.expires_in > 0)) return false
         grant.renewed = sent
+        return true
+      })
+    } else if (!grant.isChecked) {
+      this.send('GET', undefined, (status, reply) => {
+        if (status !== 200 && reply.code !== 'NOT_FOUND') return false
+        grant.isChecked = true
+        if (!isReplaced(this.run, reply.value)) return true
+        this.unwanted = { leader: campaign.candidate, token: grant.token }
+        store(this.slots, GRANT, 0)
         return true
       })
     }

@@ -109,10 +109,11 @@ export class Session {
   }
 
   /**
-   * Like `campaignOnce`, after `retire`, and also once stopped. A failed campaign is not withdrawn,
-   * because that would delay the next one, which recovers its grant.
+   * Like `campaignOnce`, after `retire` or `resign`, and also once stopped. A failed campaign is
+   * not withdrawn, because that would delay the next one, which recovers its grant.
    */
   async campaignAgain(): Promise<Lease | undefined> {
+    if (!this.#name) this.#beginCampaign() // after a resignation
     const mayHaveWon = this.#unanswered
     this.#unanswered = true
     const lease = await this.#tryCampaign(RECLAIM_MARGIN_MS)
@@ -223,6 +224,8 @@ export class Session {
   /** Returns the unconfirmed lease for a grant to this candidate. */
   newLease(token: number): Lease {
     const lease = new Lease(token).withConfig(this.config)
+    // On local://, a lease never expires, even if a test moves the clock.
+    if (this.config.local) lease.withBackup({ remaining: () => this.config.termMs })
     return lease.withCheckpoint(checkpointOf(this.config, this.client, this.#name, lease))
   }
 

@@ -233,3 +233,33 @@ test('commands are found in an event stream, however it is split', () => {
     assert.throws(() => parse('x'.repeat(70_000)), /too large/)
   }
 })
+
+test('work that never ran is not a success', async () => {
+  const observable = { subscribe: assert.fail }
+  for (const [work, expected] of [
+    [function* () {}, /returned a generator/],
+    [async function* () {}, /returned a generator/],
+    [() => observable, /returned an Observable/],
+    [async () => observable, /returned an Observable/],
+    [() => Object.assign(Promise.resolve(), observable)],
+    [() => ({ subscribe: true })],
+    [() => [1].values()],
+    [() => null],
+  ]) {
+    const { result, thrown } = await call({ work }, new Lease(1), new Date())
+    assert.equal(result, expected ? 'failed' : 'succeeded', String(work))
+    if (expected) assert.match(thrown.error.message, expected)
+  }
+})
+
+test('fake timers do not end a lease on local://', async ({ t, options, own }) => {
+  const election = own(new Election('scheduler', options))
+  const lease = await new Promise((resolve) => election.supervise(resolve))
+  const later = performance.now() + 3_600_000
+  t.mock.method(performance, 'now', () => later)
+  const state = [election.isLeader(), lease.isValid(), lease.remaining()]
+  t.mock.restoreAll()
+  assert.deepEqual(state, [true, true, 15_000])
+  await election.close()
+  assert.equal(lease.remaining(), 0)
+})

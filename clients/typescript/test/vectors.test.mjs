@@ -4,11 +4,13 @@ import { createHash } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import os from 'node:os'
 import { test } from 'node:test'
+import { runInNewContext } from 'node:vm'
 
 import { ConfigError, ElectionError, shardOf } from 'election-agent-client'
 import { WorkFailures } from '../dist/failures.js'
 import { Plan } from '../dist/job-plan.js'
 import { formatRecord, parseRecord } from '../dist/job-record.js'
+import { SOURCE } from '../dist/renewal-worker.js'
 import { Schedule } from '../dist/schedule.js'
 
 process.env.TZ = 'Asia/Tokyo' // the zone of the process must not matter
@@ -91,6 +93,10 @@ const recordOf = (value) => (typeof value === 'string' && decisions.records[valu
 const parse = (value) =>
   value ? parseRecord(typeof value === 'string' ? value : JSON.stringify(value)) : undefined
 
+// The renewal thread has its own copy of this decision.
+const workerFunctions = SOURCE.match(/^function (parse|isReplaced)\(.*?^}/gms).join('\n')
+const isReplacedInWorker = runInNewContext(`${workerFunctions}; isReplaced`)
+
 for (const [title, job] of Object.entries(decisions.cases)) {
   test(`job decisions: ${title}`, () => {
     const { schedule = '0 2 * * *', host = 'a', attempts = 7 } = job
@@ -113,6 +119,9 @@ for (const [title, job] of Object.entries(decisions.cases)) {
       } else if ('wait' in step) {
         const until = Date.parse(step.wait)
         assert.deepEqual(decide(), { action: 'wait', until })
+      } else if ('replaced' in step) {
+        assert.equal(plan.isReplaced(run, parse(stored)), step.replaced)
+        assert.equal(isReplacedInWorker(run, JSON.stringify(stored)), step.replaced)
       } else if ('finished' in step) {
         const outcome = { result: step.result, durationMs: step.duration_ms, error: step.message }
         const current = 'record' in step ? parse(stored) : run

@@ -119,11 +119,27 @@ def has_jdk():
 
 
 def node_tools():
-    """Returns the node_modules directory with esbuild, Next.js and PM2."""
+    """Returns the node_modules directory with Bun, Deno, esbuild, Next.js and PM2."""
     modules = ROOT / "tests/clients/js/node_modules"
     if not modules.exists():
         pytest.skip("the npm packages in tests/clients/js are not installed; run tools/deps.sh all")
     return modules
+
+
+def javascript_runtime(name):
+    """Returns the command that runs a script under "node", "bun" or "deno". Deno gets the permissions that the manual lists."""
+    if name == "node":
+        return ["node"]
+    if name == "bun":
+        return [node_tools() / ".bin/bun", "--no-install"]
+    permissions = re.search(r"`(--allow-[^`]+)`", (ROOT / "docs/clients/typescript.md").read_text())[1]
+    return ["env", "DENO_NO_UPDATE_CHECK=1", node_tools() / ".bin/deno", "run", *permissions.split()]
+
+
+def install_typescript(directory):
+    """Makes the directory a project in which the package is installed."""
+    (directory / "package.json").write_text('{"dependencies": {"election-agent-client": "*"}}')
+    shutil.copytree(project("typescript") / "node_modules", directory / "node_modules")
 
 
 def make_venv(directory):

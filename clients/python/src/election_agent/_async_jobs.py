@@ -7,7 +7,7 @@ from collections.abc import Awaitable
 from contextvars import ContextVar
 
 from ._asyncio import _Bridge, _Call
-from ._job_call import Executor
+from ._job_call import Executor, reject_deferred
 from ._jobs import BaseJobs
 from ._lease import Lease
 from ._timing import Flag
@@ -19,8 +19,9 @@ _run_thread: ContextVar[threading.Thread] = ContextVar("run_thread")
 class AsyncJobs(BaseJobs):
     """Jobs for asyncio. Closes at the end of an `async with` block.
 
-    A coroutine function runs as a task on the event loop, and is canceled when its lease is. A
-    plain function runs on a thread. The same applies to `after_run`, which is never canceled.
+    A coroutine function runs as a task on the event loop, and is canceled when its lease is, unless
+    it was added with `cancelable=False`. A plain function runs on a thread. `after_run` can be
+    either, and is never canceled.
     """
 
     _result: asyncio.Future[None] | None = None
@@ -71,7 +72,9 @@ class _LoopExecutor(Executor):
         self._loop = asyncio.get_running_loop()
 
     def complete(self, result: object, lease: Lease) -> bool:
-        return inspect.isawaitable(result) and _await_on_loop(self._bridge, result, lease)
+        if inspect.isawaitable(result):
+            return _await_on_loop(self._bridge, result, lease)
+        return super().complete(result, lease)
 
     def is_responsive(self, limit: float) -> bool:
         return self._bridge.is_responsive(limit)
@@ -91,7 +94,7 @@ def _await_on_loop(bridge: _Bridge, awaitable: Awaitable[object], lease: Lease) 
 
     async def wait(_: Lease) -> None:
         _run_thread.set(thread)
-        await awaitable
+        reject_deferred(await awaitable)
 
     call = bridge.run(lambda: _Call(wait, lease))
     if inspect.iscoroutine(awaitable):

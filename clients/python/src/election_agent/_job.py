@@ -25,6 +25,7 @@ from ._timing import Flag, Stopwatch
 
 _MAX_JITTER_MS = 250
 _MAX_BLOCKING = 600.0  # of the event loop, for a job without a timeout
+_REPLACED = "run was replaced but has not returned; it may overlap with later runs"
 
 
 def now_ms() -> int:
@@ -33,6 +34,10 @@ def now_ms() -> int:
 
 def _retry_delay(since_last_try: Stopwatch) -> float:
     return random.uniform(MAX_RENEWAL_BACKOFF / 2, MAX_RENEWAL_BACKOFF) - since_last_try.elapsed()
+
+
+def _describe(run: Run) -> dict[str, object]:
+    return {"scheduled_at": format_time(run.attempt.period), "attempt": run.attempt.number}
 
 
 @dataclass
@@ -111,7 +116,8 @@ class Job:
             return decision.until
         if isinstance(decision, Register):
             return self._campaign(record, may_run=False)
-        with self._runtime.slots.take(self._runtime.closed) as waited:
+        self._cleaned_up = Flag()  # a result that waits for the store needs no slot
+        with self._runtime.slots.take(self._runtime.closed, self._cleaned_up) as waited:
             self._runtime.executor.wait_until_ready(self._work.function, self._runtime.closed)
             if self._runtime.closed.is_set:
                 return None
@@ -170,8 +176,10 @@ class Job:
         self.call = call = Call(self._work, executor, lease, scheduled_at, last_success)
         call.thread.start()
         try:
-            self._hold_during(run, call, lease)
-            return self._store_result(run, call, lease)
+            with self._runtime.canceled.on_set(call.cancel):
+                is_replaced = self._hold_during(run, call, lease)
+            with call.cleaned_up.on_set(self._cleaned_up.set):
+                return self._store_result(run, call, lease, is_replaced)
         finally:
             self._clean_up(run, call)
             if not call.cleaned_up.wait(self._config.term):
@@ -179,12 +187,16 @@ class Job:
                 self.health.record(ElectionError(message))
                 self.log.write(logging.ERROR, message)
 
-    def _hold_during(self, run: Run, call: Call, lease: Lease) -> None:
-        """Keep other processes from starting the job until the function has returned."""
-        session, timeout_stored = self._session, False
+    def _hold_during(self, run: Run, call: Call, lease: Lease) -> bool:
+        """Keep other processes from starting the job until the function has returned.
+
+        Return whether one of them has started it nevertheless, between two leases.
+        """
+        session, timeout_stored, must_read = self._session, False, False
 
         def idle_for() -> float:
-            return 0 if call.timed_out and not timeout_stored else session.remaining()
+            has_work = must_read or (call.timed_out and not timeout_stored)
+            return 0 if has_work else session.remaining()
 
         ended = Flag()  # nothing needs attention while the first lease is valid
         with call.returned.on_set(ended.set), lease._canceled.on_set(ended.set):
@@ -192,25 +204,45 @@ class Job:
         while not call.returned.wait_until(idle_for):
             began = Stopwatch()
             try:
-                is_held = session.remaining() > 0 or (session.may_renew() and session.reclaim())
+                if not (is_held := session.remaining() > 0):
+                    is_held, must_read = session.may_renew() and session.reclaim(), True
+                if must_read and self.plan.is_replaced(run, session.read_record()):
+                    self._step_aside(run)
+                    call.returned.wait()
+                    return True
+                must_read = False
                 if is_held and call.timed_out and not timeout_stored:  # the process may exit soon
                     self._store(run, lease, Outcome("timeout", call.duration_ms()), now_ms())
                     timeout_stored = True
             except ElectionError as error:
                 self._failed(error)
             call.returned.wait(_retry_delay(began))
+        return False
 
-    def _store_result(self, run: Run, call: Call, lease: Lease) -> Record | None:
+    def _step_aside(self, run: Run) -> None:
+        self.health.record(ElectionError(_REPLACED))
+        self.log.write(logging.ERROR, _REPLACED, None, **_describe(run))
+        self._session.release(self._runtime.closed)
+
+    def _store_result(self, run: Run, call: Call, lease: Lease, is_replaced: bool) -> Record | None:
         """Retry through an outage of any length, or for one term after close()."""
         outcome = Outcome(call.result, call.duration_ms(), self._describe_error(call))
         session, ended_at = self._session, now_ms()
         closing: Stopwatch | None = None
+
+        def is_obsolete() -> bool:
+            return not self.plan.finish(run, session.read_record(), outcome, "", ended_at)
+
         while not closing or closing.elapsed() < self._config.term:
             began = Stopwatch()
             closing = closing or (began if self._runtime.closed.is_set else None)
             try:
+                if is_replaced and is_obsolete():
+                    return None
                 if session.remaining() > 0 or session.reclaim():
                     return self._store(run, lease, outcome, ended_at)
+                if not is_replaced and is_obsolete():
+                    return None
                 failure = ElectionError("the lease has ended, and could not be taken back")
             except ElectionError as error:
                 failure = error
@@ -246,8 +278,7 @@ class Job:
             call.may_clean_up.set()
 
     def _report_result(self, run: Run, result: str, error: BaseException | None) -> None:
-        attempt = run.attempt
-        fields = {"scheduled_at": format_time(attempt.period), "attempt": attempt.number}
+        attempt, fields = run.attempt, _describe(run)
         if result == "succeeded":
             self.log.write(logging.DEBUG, "job succeeded", None, **fields)
             return

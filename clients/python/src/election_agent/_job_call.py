@@ -19,6 +19,19 @@ from ._lease import CancelReason, Lease
 from ._timing import Flag, Stopwatch
 
 
+def reject_deferred(result: object) -> None:
+    """Raise if a function has returned work that runs only when something consumes it."""
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        kind, remedy = "a generator", "iterate over it"
+    elif inspect.iscoroutine(result):
+        kind, remedy = "a coroutine", "await it"
+    elif hasattr(type(result), "subscribe") and hasattr(type(result), "pipe"):
+        kind, remedy = "an Observable", "wait for it"
+    else:
+        return
+    raise TypeError(f"the function returned {kind}, whose work has not run; {remedy} in the job")
+
+
 class Executor:
     """Completes the application's functions. AsyncJobs overrides this to use its event loop."""
 
@@ -26,6 +39,7 @@ class Executor:
         """Await a function's result if necessary, and return whether its task was canceled."""
         if inspect.isawaitable(result):  # a coroutine that never runs must not count as a success
             raise TypeError("the function returned an awaitable; use AsyncJobs")
+        reject_deferred(result)
         return False
 
     def is_responsive(self, limit: float) -> bool:
@@ -43,6 +57,7 @@ class Work:
     function: Callable[[Lease, datetime], object]
     timeout: float | None
     after_run: Callable[[], object] | None
+    cancelable: bool  # whether the loss of the lease cancels a coroutine
 
 
 class Call:
@@ -65,6 +80,7 @@ class Call:
         self._work = work
         self._complete = executor.complete
         self._lease = lease
+        self._task_lease = lease if work.cancelable else Lease(0)  # cancels a coroutine
         self._view = _RunLease(lease, last_success)
         self._scheduled_at = scheduled_at
         self._began = Stopwatch()
@@ -73,6 +89,11 @@ class Call:
     @property
     def timed_out(self) -> bool:
         return self._lease._timeout is not None
+
+    def cancel(self) -> None:
+        """Cancel the function, even if it is not cancelable by the loss of its lease."""
+        self._lease.cancel()
+        self._task_lease.cancel()
 
     def duration_ms(self) -> int:
         return int(1000 * (self._began.elapsed() if self._duration is None else self._duration))
@@ -95,12 +116,16 @@ class Call:
             return "aborted", None
         error, task_canceled = None, False
         try:
-            with lease.watchdog(work.timeout) if work.timeout else nullcontext():
-                task_canceled = self._complete(work.function(self._view, self._scheduled_at), lease)
+            watchdog = lease.watchdog(work.timeout) if work.timeout else nullcontext()
+            with lease._timed_out.on_set(self.cancel), watchdog:
+                result = work.function(self._view, self._scheduled_at)
+                task_canceled = self._complete(result, self._task_lease)
         except BaseException as raised:  # on this thread, SystemExit would not end the process
             error = raised
         if pid != os.getpid():
             _exit_child(error)
+        if not self._task_lease.is_valid():  # as when the event loop shuts down
+            lease.cancel()
         if lease._timeout:
             return "timeout", lease._timeout
         # Work that stops early also returns normally, but only if it can notice a cancellation.

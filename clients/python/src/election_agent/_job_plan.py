@@ -126,7 +126,7 @@ class Plan:
             return None
         if not last or last.period < own.period:  # the store has lost the attempt
             record = _with_attempt(record, own)
-        elif (last.host, last.started_at) == (own.host, own.started_at):
+        elif _is_same(last, own):
             # The number is 0 if an operator has requested a retry.
             own = own if succeeded else replace(own, number=last.number)
         elif succeeded:
@@ -151,6 +151,17 @@ class Plan:
             requested_at=record.requested_at if record.requested_at > own.period else 0,
             paused_until=record.paused_until if record.paused_until > own.started_at else 0,
         )
+
+    def is_replaced(self, run: Run, stored: Record | None) -> bool:
+        """Return whether another attempt has followed the run, which must then hold no lease."""
+        record, own = stored or run.record, run.attempt
+        last = record.attempt
+        if _is_finished(record, own.period):
+            return True
+        if not last or last.period < own.period:  # the store has lost the attempt
+            return False
+        # A store that has lost a retry still has the attempt before it.
+        return not _is_same(last, own) and not _is_same(last, run.record.last_failure)
 
     def pause(self, now: int) -> int:
         """Return the time to wait after a lost campaign or an error."""
@@ -242,6 +253,13 @@ def _without_future(record: Record, now: int) -> Record:
     if record.attempt and record.attempt.period > now + _MAX_CLOCK_AHEAD:
         record = replace(record, attempt=None)
     return record
+
+
+def _is_same(attempt: Attempt, other: Attempt | None) -> bool:
+    return other is not None and (attempt.host, attempt.started_at) == (
+        other.host,
+        other.started_at,
+    )
 
 
 def _is_finished(record: Record, scheduled: int) -> bool:

@@ -100,6 +100,7 @@ class JobSession(Session):
     def release(self, stop: Flag) -> None:
         if token := self._end_leadership():
             self.resign(token, stop)
+            self._begin_campaign()  # for reclaim()
 
     def read_record(self, left: Callable[[], float] = lambda: 0) -> Record | None:
         """Needs no lease. Retries for as long as `left` returns more than 0 seconds."""

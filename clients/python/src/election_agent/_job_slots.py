@@ -18,8 +18,11 @@ class Slots:
         self._queue: list[Flag] = []  # the first `limit` entries have a slot
 
     @contextmanager
-    def take(self, stop: Flag) -> Iterator[bool]:
-        """Wait for a slot or for `stop`, and yield whether it was necessary to wait."""
+    def take(self, stop: Flag, done: Flag) -> Iterator[bool]:
+        """Wait for a slot or for `stop`, and yield whether it was necessary to wait.
+
+        The slot is free again when `done` is set, or else at the end of the block.
+        """
         granted = Flag()
         with self._lock:
             self._queue.append(granted)
@@ -28,9 +31,14 @@ class Slots:
             if waits:
                 with stop.on_set(granted.set):
                     granted.wait()
-            yield waits
+            with done.on_set(lambda: self._leave(granted)):
+                yield waits
         finally:
-            with self._lock:
+            self._leave(granted)
+
+    def _leave(self, granted: Flag) -> None:
+        with self._lock:
+            if granted in self._queue:
                 self._queue.remove(granted)
                 if self._limit is not None and len(self._queue) >= self._limit:
                     self._queue[self._limit - 1].set()

@@ -4,6 +4,7 @@ import inspect
 import logging
 import os
 import ssl
+import sys
 import threading
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import Future
@@ -51,6 +52,14 @@ class JobsStatus:
     store_reached: bool
     """Whether the store has responded at least once, for a startup probe."""
     jobs: dict[str, JobStatus]
+
+
+def _green_thread_library() -> str | None:
+    """Return the library that has made all threads, including the renewer's, share one thread."""
+    gevent, eventlet = sys.modules.get("gevent.monkey"), sys.modules.get("eventlet.patcher")
+    if gevent and gevent.is_module_patched("threading"):
+        return "gevent"
+    return "eventlet" if eventlet and eventlet.is_monkey_patched("thread") else None
 
 
 class BaseJobs:
@@ -128,6 +137,7 @@ class BaseJobs:
         zone: str | None = None,
         attempts: int = 7,
         timeout: float | None = None,
+        cancelable: bool = True,
     ) -> None:
         """Add a job, which completes once per scheduled time across all processes.
 
@@ -138,6 +148,8 @@ class BaseJobs:
             zone: The time zone of the schedule, such as "Europe/Berlin". Default: UTC.
             attempts: How often the function is started for one scheduled time, at most.
             timeout: Can end the process. Runs the function under Lease.watchdog(timeout).
+            cancelable: False lets a coroutine continue when its lease is lost, as a plain function
+                does. `timeout` and the timeout of close() still cancel it.
 
         Raises:
             ConfigError: An argument is invalid, or the name is in use.
@@ -161,7 +173,9 @@ class BaseJobs:
                 raise RuntimeError("the jobs are already running; add every job before that")
             if name in self._jobs:
                 raise ConfigError(f'name: job "{name}" has already been added')
-            self._jobs[name] = Job(config, plan, Work(function, timeout, self._after_run))
+            self._jobs[name] = Job(
+                config, plan, Work(function, timeout, self._after_run, cancelable)
+            )
 
     def status(self) -> JobsStatus:
         """Return the state of the jobs in this process. Sends no request."""
@@ -208,6 +222,12 @@ class BaseJobs:
             self._finished.set()
             result.set_result(None)
             return result
+        if library := _green_thread_library():
+            message = (
+                "threads are monkey-patched; a run that blocks for a term loses its lease and may"
+                " be repeated; run the jobs in a separate process without the patch"
+            )
+            self._log.write(logging.WARNING, message, library=library)
         pool = _connections.pool
         runtime = Runtime(
             pool, self._closed, self._canceled, executor, self._slots, self._error_messages

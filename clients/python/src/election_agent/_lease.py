@@ -71,6 +71,7 @@ class Lease:
         self._value: str | None = None
         self._may_exit = False
         self._timeout: Exception | None = None  # set when a watchdog fires
+        self._timed_out = Flag()
 
     @property
     def fencing_token(self) -> int:
@@ -166,6 +167,7 @@ class Lease:
     def _time_out(self, error: Exception) -> None:
         self._timeout = error
         self.cancel()
+        self._timed_out.set()
 
     def _wait_until(self, left: Callable[[], float]) -> bool:
         while self.is_valid():
@@ -196,6 +198,12 @@ class RenewableLease(Lease):
         self._grace = config.grace
         self._may_exit = not config.local  # a breakpoint must not end a debugging session
         self._checkpoint = checkpoint
+        self._is_local = config.local
+
+    def remaining(self) -> float:
+        if self._is_local and self._pid == os.getpid():
+            return self._validity[1]  # it never expires, even if a test moves the clock
+        return super().remaining()
 
     def read_checkpoint(self) -> str | None:
         return self._checkpoint.read(self._until_grace, _task_canceled.get(Flag()))

@@ -25,6 +25,7 @@ import java.util.ResourceBundle;
 import java.util.StringJoiner;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.locks.LockSupport;
@@ -36,6 +37,7 @@ import java.util.concurrent.locks.LockSupport;
 final class Replica {
   private static final Map<String, String> options = new HashMap<>();
   private static final BlockingQueue<String[]> steps = new LinkedBlockingQueue<>();
+  private static final Map<String, String> endings = new ConcurrentHashMap<>(); // by job
   private static final Log log = new Log();
   private static volatile boolean opened;
   private static volatile long skew;
@@ -90,6 +92,7 @@ final class Replica {
       case "failures" -> emit("failures", ",\"count\":" + election.status().consecutiveFailures());
       case "constructed" -> inBackground(() -> step(new Lease(1), words));
       case "open" -> opened = true;
+      case "end" -> endings.put(words[1], words[2]);
       case "skew" -> skew = parseLong(words[1]);
       default -> throw new IllegalArgumentException(words[0]);
     }
@@ -99,6 +102,10 @@ final class Replica {
     Jobs.Task task =
         (lease, at) -> {
           String fields = started(words[1], at, lease.fencingToken(), lease.lastSuccess());
+          if (words[2].equals("obeys")) {
+            awaitEnd(words[1], fields);
+            return;
+          }
           perform(words[2], lease);
           if (words[2].equals("fenced") || lease.isValid()) {
             emit("completed", fields);
@@ -107,6 +114,10 @@ final class Replica {
     Jobs.PlainTask unaware =
         (at, lastSuccess) -> {
           String fields = started(words[1], at, null, lastSuccess);
+          if (words[2].equals("ignores")) {
+            awaitEnd(words[1], fields);
+            return;
+          }
           awaitOpen();
           emit("completed", fields);
         };
@@ -115,7 +126,7 @@ final class Replica {
       job = words[3].equals("0") ? job : job.attempts(Integer.parseInt(words[3]));
       job = words[4].equals("0") ? job : job.timeout(millis(words[4]));
       String schedule = String.join(" ", Arrays.copyOfRange(words, 5, words.length));
-      if (words[2].equals("unaware")) {
+      if (words[2].equals("unaware") || words[2].equals("ignores")) {
         jobs.addPlain(words[1], schedule, unaware, job);
       } else {
         jobs.add(words[1], schedule, task, job);
@@ -138,6 +149,17 @@ final class Replica {
   private static void awaitOpen() throws InterruptedException {
     while (!opened) {
       Thread.sleep(20);
+    }
+  }
+
+  private static void awaitEnd(String job, String fields) throws IOException {
+    while (!endings.containsKey(job) && !Thread.currentThread().isInterrupted()) {
+      LockSupport.parkNanos(50_000_000);
+    }
+    String ending = endings.remove(job);
+    emit("return".equals(ending) ? "completed" : "stopped", fields);
+    if (ending != null && !ending.equals("return")) {
+      throw new IOException("out of paper");
     }
   }
 

@@ -27,6 +27,7 @@ var (
 	skew         atomic.Int64
 	opened, open = context.WithCancel(context.Background())
 	steps        = make(chan []string, 16)
+	endings      sync.Map // by job
 	logOutput    lockedWriter
 	jobs         *election.Jobs
 	leader       *election.Election
@@ -97,6 +98,22 @@ func perform(ctx context.Context, action string, lease *election.Lease) error {
 	return nil
 }
 
+func awaitEnd(job string, at time.Time, mayContinue func() bool) error {
+	ending, found := endings.LoadAndDelete(job)
+	for ; !found && mayContinue(); ending, found = endings.LoadAndDelete(job) {
+		time.Sleep(50 * time.Millisecond)
+	}
+	if ending == "return" {
+		emit("completed", fields{"job": job, "at": at.Unix()})
+		return nil
+	}
+	emit("stopped", fields{"job": job, "at": at.Unix()})
+	if found {
+		return errors.New("out of paper")
+	}
+	return nil
+}
+
 func add(job, action, attempts, timeout string, schedule []string) {
 	started := func(at, lastSuccess time.Time, token any) {
 		var last any
@@ -112,6 +129,10 @@ func add(job, action, attempts, timeout string, schedule []string) {
 		return nil
 	}
 	function := func(ctx context.Context, lease *election.Lease, at time.Time) error {
+		if action == "obeys" || action == "ignores" {
+			started(at, lease.LastSuccess(), nil)
+			return awaitEnd(job, at, func() bool { return action == "ignores" || ctx.Err() == nil })
+		}
 		started(at, lease.LastSuccess(), lease.FencingToken())
 		err := perform(ctx, action, lease)
 		if action == "fenced" || (err == nil && lease.IsValid()) {
@@ -214,6 +235,8 @@ func execute(command string, words []string) {
 		}()
 	case "open":
 		open()
+	case "end":
+		endings.Store(words[0], words[1])
 	case "skew":
 		skew.Store(int64(duration(words[0])))
 	default:

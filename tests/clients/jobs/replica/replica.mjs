@@ -13,6 +13,7 @@ const options = Object.fromEntries(process.argv.slice(2).map((argument) => argum
 const realNow = Date.now
 Date.now = () => realNow() + Number(options.skew ?? 0)
 const steps = []
+const endings = new Map() // by job
 let opened = false
 let logFails = false
 
@@ -46,6 +47,15 @@ async function perform(action, lease) {
   }
 }
 
+async function awaitEnd(job, at, mayContinue) {
+  while (!endings.has(job) && mayContinue()) await sleep(50)
+  const ending = endings.get(job)
+  endings.delete(job)
+  emit(ending === 'return' ? 'completed' : 'stopped', { job, at })
+  if (ending === 'fail') throw new Error('out of paper')
+  return ending === 'defer' ? (function* () {})() : undefined
+}
+
 async function afterRun() {
   emit('after_run')
   if (options.after_run === 'fail') throw new Error('cannot clean up')
@@ -72,8 +82,9 @@ const commands = {
   add(job, action, attempts, timeout, ...schedule) {
     async function run(lease, scheduledAt) {
       const at = scheduledAt.getTime() / 1000
-      const token = action === 'unaware' ? null : lease.fencingToken
+      const token = action === 'unaware' || action === 'ignores' ? null : lease.fencingToken
       emit('started', { job, at, token, last_success: lease.lastSuccess ? lease.lastSuccess / 1000 : null })
+      if (action === 'obeys' || action === 'ignores') return awaitEnd(job, at, () => action === 'ignores' || lease.isValid())
       const unchecked = action === 'unaware' || action === 'fenced'
       while (unchecked && !opened) await sleep(20)
       await perform(action, lease)
@@ -102,6 +113,7 @@ const commands = {
   failures: () => emit('failures', { count: election.status().consecutiveFailures }),
   constructed: (...words) => step(new Lease(1), ...words),
   open: () => (opened = true),
+  end: (job, ending) => endings.set(job, ending),
   skew: (offset) => (options.skew = offset),
 }
 

@@ -1,6 +1,7 @@
 """A service with jobs, in Python. job_programs.py has the protocol. With asyncio=1, it uses AsyncJobs and AsyncElection."""
 import asyncio
 import atexit
+import contextlib
 import json
 import logging
 import os
@@ -18,6 +19,7 @@ ASYNC = "asyncio" in OPTIONS
 real_time = time.time
 time.time = lambda: real_time() + int(OPTIONS.get("skew", 0)) / 1000
 opened, steps, loop = threading.Event(), queue.Queue(), asyncio.new_event_loop()
+endings = {}  # by job
 
 
 def emit(event, **fields):
@@ -79,7 +81,7 @@ async def perform_async(action, lease):
 
 def job_function(job, action):
     def started(lease, at):
-        token, last = None if action == "unaware" else lease.fencing_token, lease.last_success
+        token, last = None if action in ("unaware", "ignores") else lease.fencing_token, lease.last_success
         emit("started", job=job, at=at.timestamp(), token=token, last_success=last and last.timestamp())
 
     def unchecked(lease, at):
@@ -99,6 +101,31 @@ def job_function(job, action):
         await perform_async(action, lease)
         emit("completed", job=job, at=at.timestamp())
 
+    def is_waiting(lease):
+        return job not in endings and (action == "ignores" or lease.is_valid())
+
+    def end(at):
+        ending = endings.pop(job, None)
+        emit("completed" if ending == "return" else "stopped", job=job, at=at.timestamp())
+        if ending == "fail":
+            raise OSError("out of paper")
+        return (page for page in range(3)) if ending == "defer" else None
+
+    def directed(lease, at):
+        started(lease, at)
+        while is_waiting(lease):
+            time.sleep(0.05)
+        return end(at)
+
+    async def directed_coroutine(lease, at):
+        started(lease, at)
+        with contextlib.suppress(asyncio.CancelledError):
+            while is_waiting(lease):
+                await asyncio.sleep(0.05)
+        return end(at)
+
+    if action in ("obeys", "ignores"):
+        return directed_coroutine if ASYNC else directed
     if action in ("unaware", "fenced"):
         return unchecked
     return coroutine if ASYNC and action not in ("deaf", "read", "panic") else plain
@@ -149,8 +176,11 @@ def close(*timeout):
 
 def add(job, action, attempts, timeout, *schedule):
     options = {"attempts": int(attempts), "timeout": seconds(timeout)}
+    options = {key: value for key, value in options.items() if value}
+    if ASYNC and action == "ignores":
+        options["cancelable"] = False
     try:
-        jobs.add(job, " ".join(schedule), job_function(job, action), **{key: value for key, value in options.items() if value})
+        jobs.add(job, " ".join(schedule), job_function(job, action), **options)
         emit("added")
     except (ConfigError, RuntimeError) as error:
         emit("error", message=str(error))
@@ -177,6 +207,7 @@ COMMANDS = {
     "failures": lambda: emit("failures", count=election.status().consecutive_failures),
     "constructed": lambda *words: in_background(step, Lease(1), *words),
     "open": opened.set,
+    "end": endings.__setitem__,
     "skew": lambda milliseconds: OPTIONS.update(skew=milliseconds),
 }
 

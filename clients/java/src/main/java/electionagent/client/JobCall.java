@@ -35,6 +35,7 @@ final class JobCall {
   private final ZonedDateTime scheduledAt;
   private final InstantSource clock;
   private final Stopwatch began;
+  private volatile boolean called;
 
   JobCall(Config config, Code code, Lease lease, ZonedDateTime scheduledAt, InstantSource clock) {
     this.config = config;
@@ -51,6 +52,11 @@ final class JobCall {
       returned.cancel(false);
       cleanedUp.complete(null);
     }
+  }
+
+  /** Returns false if the lease was canceled before the task could start. */
+  boolean wasCalled() {
+    return called;
   }
 
   End endNow(Result result, Throwable error) {
@@ -76,6 +82,7 @@ final class JobCall {
       lease.detach();
       return endNow(Result.ABORTED, null);
     }
+    called = true;
     Throwable error = null;
     try (var watchdog = code.timeout == null ? null : lease.watchdog(code.timeout)) {
       code.task.run(lease, scheduledAt);

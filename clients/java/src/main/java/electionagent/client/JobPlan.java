@@ -141,7 +141,7 @@ final class JobPlan {
     Attempt last = record.attempt;
     boolean succeeded = outcome.result == Result.SUCCEEDED;
     boolean missing = last == null || last.period() < period; // the store has lost the attempt
-    boolean isOwn = !missing && last.host().equals(host) && last.startedAt() == own.startedAt();
+    boolean isOwn = !missing && isSame(last, own);
     if (isFinished(record, period) || !(missing || isOwn || succeeded)) {
       return Optional.empty();
     }
@@ -169,6 +169,22 @@ final class JobPlan {
       record.lastFailure = null;
     }
     return Optional.of(record);
+  }
+
+  /** Returns whether another attempt has followed the run, which must then hold no lease. */
+  static boolean isReplaced(Run run, JobRecord stored) {
+    Attempt own = run.record.attempt;
+    Attempt last = stored.attempt;
+    if (isFinished(stored, own.period())) {
+      return true;
+    }
+    // A store that has lost the attempt has an earlier time, or the attempt before a retry.
+    boolean sameTime = last != null && last.period() == own.period();
+    return sameTime && !isSame(last, own) && !isSame(last, run.record.lastFailure);
+  }
+
+  private static boolean isSame(Attempt one, Attempt other) {
+    return other != null && one.host().equals(other.host()) && one.startedAt() == other.startedAt();
   }
 
   /** Returns the time to wait after a lost campaign or an error. */

@@ -27,6 +27,8 @@ final class JobRun {
   private final Run start;
   private final JobRunner.Shared shared;
   private boolean timeoutStored;
+  private boolean replaced; // another process has started the job between two leases
+  private boolean cleanUpAwaited;
   private boolean settled; // the result is stored, obsolete or given up
   private Stopwatch closing; // since the task has returned and the jobs are closed
   private RuntimeException failure =
@@ -57,15 +59,42 @@ final class JobRun {
     return !settled;
   }
 
+  boolean isReplaced() {
+    return replaced;
+  }
+
+  /** Returns whether the process must wait for the task without a lease. */
+  boolean mustStepAside() {
+    return replaced && !call.returned.isDone();
+  }
+
+  /** Reads the record, to find out whether the run is replaced or its result is obsolete. */
+  void review() throws InterruptedException {
+    JobRecord current = read();
+    End end = end();
+    if (end != null) {
+      settled = finish(current, end).isEmpty();
+    } else if (JobPlan.isReplaced(start, current)) {
+      replaced = true;
+      String message = "run was replaced but has not returned; it may overlap with later runs";
+      monitor.remember(new IllegalStateException(message));
+      config.logFields(ERROR, message, fields(), null);
+    }
+  }
+
   /** Returns once the lease has ended, or is no longer needed. */
   void continueUnder(Lease lease) throws InterruptedException {
-    while (needsLease() && !lease.remaining().isZero()) {
-      Threads.await(call.returned, Lease.TICK_MILLIS);
+    boolean mustReview = lease != call.lease;
+    while (needsLease() && !mustStepAside() && !lease.remaining().isZero()) {
+      Threads.await(call.returned, mustReview ? 0 : Lease.TICK_MILLIS);
       Stopwatch began = config.clocks.start();
       try {
         if (end() != null) {
           stored = store(lease, end());
           settled = true;
+        } else if (mustReview) {
+          review();
+          mustReview = false;
         } else if (call.lease.timeout() != null && !timeoutStored) { // the process may exit soon
           store(lease, call.endNow(Result.TIMEOUT, null));
           timeoutStored = true;
@@ -77,7 +106,13 @@ final class JobRun {
         backOff(began);
       }
     }
-    if (settled) {
+    awaitCleanUp();
+  }
+
+  /** Waits once for afterRun, unless the result still waits for the store. */
+  void awaitCleanUp() throws InterruptedException {
+    if (settled && !cleanUpAwaited) {
+      cleanUpAwaited = true;
       cleanUp();
       if (!Threads.await(call.cleanedUp, config.termMillis)) {
         String message = "after_run has not returned within one term; leaving the job to others";
@@ -120,18 +155,21 @@ final class JobRun {
   }
 
   private Optional<JobRecord> store(Lease lease, End end) throws InterruptedException {
-    Checkpoint checkpoint = session.checkpoint();
     // No other process can have written while the run's own lease lasts.
-    JobRecord current =
-        lease == call.lease
-            ? start.record()
-            : checkpoint.read(() -> 0).map(JobRecord::parse).orElse(JobRecord.NONE);
-    var outcome = new Outcome(end.result(), end.durationMillis(), describeError(end));
-    Optional<JobRecord> record = plan.finish(start, current, outcome, session.name(), end.time());
+    Optional<JobRecord> record = finish(lease == call.lease ? start.record() : read(), end);
     if (record.isPresent()) {
-      checkpoint.write(lease.fencingToken(), record.get().format(), () -> 0);
+      session.checkpoint().write(lease.fencingToken(), record.get().format(), () -> 0);
     }
     return record;
+  }
+
+  private JobRecord read() throws InterruptedException {
+    return session.checkpoint().read(() -> 0).map(JobRecord::parse).orElse(JobRecord.NONE);
+  }
+
+  private Optional<JobRecord> finish(JobRecord current, End end) {
+    var outcome = new Outcome(end.result(), end.durationMillis(), describeError(end));
+    return plan.finish(start, current, outcome, session.name(), end.time());
   }
 
   private String describeError(End end) {
@@ -155,10 +193,14 @@ final class JobRun {
     config.log(ERROR, message, "result", end().result() + " error=" + failure.getMessage());
   }
 
+  private String fields() {
+    Attempt own = start.record().attempt;
+    return " scheduled_at=" + JobRecord.formatTime(own.period()) + " attempt=" + own.number();
+  }
+
   private void report(End end) {
     Attempt attempt = start.record().attempt;
-    String fields =
-        " scheduled_at=" + JobRecord.formatTime(attempt.period()) + " attempt=" + attempt.number();
+    String fields = fields();
     if (end.result() == Result.SUCCEEDED) {
       config.logFields(DEBUG, "job succeeded", fields, null);
       return;
@@ -169,6 +211,11 @@ final class JobRun {
             : end.error());
     String outlook = attempt.number() < plan.attempts ? "it will be retried" : "no attempts left";
     fields = " result=" + end.result() + fields;
+    if (end.result() == Result.ABORTED && end.error() == null && call.wasCalled()) {
+      fields +=
+          " error=the task returned after a cancellation, so it may have stopped early;"
+              + " use addPlain for a task that always completes";
+    }
     config.logFields(ERROR, "job failed; " + outlook, fields, end.error());
   }
 }

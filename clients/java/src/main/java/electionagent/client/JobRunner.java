@@ -13,6 +13,7 @@ import java.time.Instant;
 import java.time.InstantSource;
 import java.time.ZonedDateTime;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.function.BooleanSupplier;
@@ -49,7 +50,7 @@ final class JobRunner {
   private volatile Lease held;
   private volatile JobRun run; // until afterRun has returned
   private volatile boolean stale; // a command may have changed the record
-  private boolean hasSlot;
+  private CompletableFuture<Void> slot; // null unless the check has taken one; complete to free it
   private boolean interruptible; // the check has no lease yet
   private long checkedAt;
   private long nextCheck;
@@ -160,9 +161,9 @@ final class JobRunner {
       failed(e);
     } finally {
       setInterruptible(false);
-      if (hasSlot) {
-        hasSlot = false;
-        shared.slots.release();
+      if (slot != null) {
+        slot.complete(null);
+        slot = null;
       }
       if (run != null) { // afterRun must not overlap the next run
         run.cleanUp();
@@ -197,11 +198,15 @@ final class JobRunner {
       nextCheck = wait.until();
       return Optional.empty();
     }
-    if (decision instanceof Run && !hasSlot) {
-      hasSlot = shared.slots.tryAcquire(0, MILLISECONDS); // without a timeout, it would be unfair
-      if (!hasSlot) {
+    if (decision instanceof Run && slot == null) {
+      // Without a timeout, this would be unfair.
+      boolean waits = !shared.slots.tryAcquire(0, MILLISECONDS);
+      if (waits) {
         shared.slots.acquire();
-        hasSlot = true;
+      }
+      slot = new CompletableFuture<>();
+      slot.thenRun(shared.slots::release);
+      if (waits) {
         return campaignIfDue(); // another process has probably run the job, and a read costs less
       }
     }
@@ -230,11 +235,18 @@ final class JobRunner {
         if (lease.isPresent()) {
           renewDuring(this::resume, lease.get(), resources);
         }
-        if (run.needsLease()) {
+        if (run.isReplaced() && run.needsLease() && lease.isPresent()) {
+          session.stepAside(lease.get(), () -> closed);
+          lease = Optional.empty();
+        }
+        if (run.mustStepAside()) {
+          Threads.await(run.call.returned, Long.MAX_VALUE);
+        } else if (run.needsLease()) {
           run.backOff(began);
         }
       }
       if (run != null) {
+        run.awaitCleanUp();
         run.stored.ifPresent(this::planNextCheck);
       }
     } finally {
@@ -248,8 +260,18 @@ final class JobRunner {
 
   private Optional<Lease> reclaim() throws InterruptedException {
     try {
-      return session.reclaim();
-    } catch (ElectionException e) {
+      if (run.isReplaced()) {
+        run.review();
+      }
+      if (!run.needsLease()) {
+        return Optional.empty();
+      }
+      Optional<Lease> lease = session.reclaim();
+      if (lease.isEmpty() && !run.isReplaced()) {
+        run.review();
+      }
+      return lease;
+    } catch (ElectionException | JobRecord.InvalidException e) {
       run.failed(e);
       return Optional.empty();
     }
@@ -284,7 +306,7 @@ final class JobRunner {
     } else if (decision instanceof Register register) {
       write(lease, register.record());
       planNextCheck(register.record());
-    } else if (hasSlot) {
+    } else if (slot != null) {
       start((Run) decision, lease);
     } else {
       nextCheck = clock.millis();
@@ -297,6 +319,8 @@ final class JobRunner {
     lease.lastSuccess = record.success == null ? null : inZone(record.success.invokedAt());
     var call = new JobCall(config, code, lease, inZone(record.attempt.period()), clock);
     run = new JobRun(session, plan, decision, call, shared);
+    CompletableFuture<Void> taken = slot; // a result that waits for the store needs no slot
+    call.cleanedUp.thenRun(() -> taken.complete(null));
     try {
       call.thread.start();
     } catch (OutOfMemoryError e) {

@@ -30,7 +30,7 @@ import javax.net.ssl.SSLContext;
  *
  * <pre>{@code
  * var jobs = Jobs.builder().build();
- * jobs.add("report", "0 2 * * *", (lease, scheduledAt) -> writeReport(scheduledAt.toLocalDate()));
+ * jobs.addPlain("report", "0 2 * * *", (at, lastSuccess) -> writeReport(at.toLocalDate()));
  * Runtime.getRuntime().addShutdownHook(new Thread(jobs::close));
  * jobs.supervise();
  * }</pre>

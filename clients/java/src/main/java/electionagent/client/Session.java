@@ -91,6 +91,12 @@ final class Session {
     beginCampaign();
   }
 
+  /** Resigns, and continues as a new candidate, for a later call of reclaim(). */
+  void stepAside(Lease lease, BooleanSupplier ending) throws InterruptedException {
+    resign(lease, 0, ending);
+    beginCampaign();
+  }
+
   /**
    * Tries to replace the retired lease. That is resigned only after a lost campaign, so that a
    * resignation that keeps failing cannot delay the campaigns. They are not withdrawn after a

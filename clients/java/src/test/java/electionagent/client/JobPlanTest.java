@@ -48,6 +48,8 @@ final class JobPlanTest {
       plan.disrupted(now);
     } else if (step.has("pause")) {
       assertEquals(step.number("pause"), plan.pause(now), step::toString);
+    } else if (step.has("replaced")) {
+      assertEquals(step.members().get("replaced"), JobPlan.isReplaced(run, read()), step::toString);
     } else if (step.has("finished")) {
       var result = Result.valueOf(step.string("result").toUpperCase(Locale.ROOT));
       String message = step.has("message") ? step.string("message") : "";

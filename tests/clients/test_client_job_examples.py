@@ -1,0 +1,71 @@
+"""The manual's job examples complete once through a restart of the database. tests/frameworks has those that need a framework."""
+import functools
+import os
+import shutil
+
+import pytest
+
+import job_recipes
+import python_programs
+import recipes
+from harness import sdk
+from harness.agent import free_port
+from job_restarts import BERLIN, UTC, Restart
+
+pytestmark = pytest.mark.thorough
+
+GUIDE = """
+import time
+from election_agent import Jobs
+from reports import write as write_report
+sweep = lambda lease, at: None
+{}
+time.sleep(600)
+"""
+REPORT_MJS = """
+import { existsSync } from 'node:fs'
+import { setTimeout as sleep } from 'node:timers/promises'
+export async function report(lease, scheduledAt) {
+  console.log('started', scheduledAt.toISOString())
+  while (existsSync('hold')) await sleep(100)
+  console.log('completed', scheduledAt.toISOString())
+}
+"""
+MAIN_GO = """
+package main
+import ("context"; "os"; "time")
+func waitForRelease() {
+    for _, err := os.Stat("hold"); err == nil; _, err = os.Stat("hold") { time.Sleep(100 * time.Millisecond) }
+}
+func main() { panic(runJobs(context.Background())) }
+"""
+
+
+def build_go(directory):
+    """The example's job returns immediately, so a wait is added to it."""
+    recipes.write_files("go", directory, "jobs.go")
+    source, line = (directory / "jobs.go").read_text(), 'fmt.Println("report for", scheduledAt)'
+    assert line in source
+    (directory / "jobs.go").write_text(source.replace(line, 'fmt.Println("started", scheduledAt); waitForRelease(); fmt.Println("completed", scheduledAt)'))
+    (directory / "main.go").write_text(MAIN_GO)
+    shutil.copy(sdk.library("go") / "go.mod", directory)
+    sdk.execute(sdk.go(), "build", "-ldflags=-s -w", "-o", "main", ".", cwd=directory)
+
+
+def test_each_example_completes_once(bare_rig):
+    home = bare_rig.directory
+    build_go(home)
+    python_programs.write(home, "background.py", "uwsgi_jobs.py")
+    recipes.write_files("typescript", home, "jobs.mjs")
+    sdk.install_typescript(home)
+    for name, text in {"reports.py": job_recipes.REPORTS, "report.mjs": REPORT_MJS, "wsgi.py": "from wsgiref.simple_server import demo_app as app\n",
+                       "guide.py": GUIDE.format(python_programs.snippet("docs/guides/jobs.md"))}.items():
+        (home / name).write_text(text)
+    spawn = functools.partial(bare_rig.spawn, PYTHONPATH=sdk.library("python"), PATH=f"/usr/bin:{os.environ['PATH']}", PORT=free_port())
+    with Restart(bare_rig) as restart:
+        restart.add("guide", BERLIN, functools.partial(spawn, "python3", "guide.py"))
+        restart.add("uwsgi", UTC, functools.partial(spawn, "bash", "-c", f"exec {python_programs.command('uwsgi')}"))
+        restart.add("go", BERLIN, functools.partial(spawn, "./main"))
+        for runtime in "node", "bun", "deno":
+            restart.add(runtime, BERLIN, functools.partial(bare_rig.spawn, *sdk.javascript_runtime(runtime), "jobs.mjs"))
+        restart.check_each_completes_once()
