@@ -15,7 +15,8 @@
 #   make bench      Run the benchmarks
 #   make fuzz       Fuzz each target for FUZZ_SECONDS (60)
 #   make sim        Run the simulations with SIM_SEEDS (100000) seeds; a tenth of that for sessions
-#   make chaos      Inject faults into real agents for CHAOS_SECONDS (1200); replay with CHAOS_SEED. Includes `make failovers`
+#   make chaos      Inject faults into real agents for CHAOS_SECONDS (1200); replay with CHAOS_SEED. Includes the next two
+#   make job-chaos  Check the guarantees of the libraries' jobs in JOB_ROUNDS (200) random rounds; replay with JOB_SEED
 #   make failovers  Fail over Patroni, a PostgreSQL standby, Sentinel and Redis Cluster FAILOVERS (2) times in each way
 #   make crowd      The same for 50 libelection processes: CROWD_SECONDS (1200), CROWD_SEED
 #   make install    Install hardened programs, library, unit and docs in DESTDIR/PREFIX (/usr/local)
@@ -35,12 +36,13 @@ PREFIX       ?= /usr/local
 FUZZ_SECONDS ?= 60
 SIM_SEEDS    ?= 100000
 CHAOS_SECONDS ?= 1200
+JOB_ROUNDS   ?= 200
 FAILOVERS    ?= 2
 CROWD_SECONDS ?= 1200
 PYTHON       := /usr/bin/python3
 PYTEST       := $(PYTHON) -B -m pytest -v -rs -p no:cacheprovider
 
-.PHONY: help run test test-all test-frameworks test-cluster test-release test-arm64 coverage build build-tests lint format docs bench fuzz sim chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
+.PHONY: help run test test-all test-frameworks test-cluster test-release test-arm64 coverage build build-tests lint format docs bench fuzz sim chaos job-chaos failovers crowd install uninstall clients deb dist release clean deps deps-test deps-all
 
 run: deps
 	@BUILD_TARGETS=election-agent tools/build.sh $(BUILD) $(RELEASE)
@@ -133,7 +135,11 @@ sim: deps
 
 chaos: build-tests
 	@$(PYTHON) tests/chaos/run.py --seconds $(CHAOS_SECONDS) $(if $(CHAOS_SEED),--seed $(CHAOS_SEED)) $(CHAOS_ARGS)
-	@$(MAKE) --no-print-directory failovers
+	@$(MAKE) --no-print-directory job-chaos failovers
+
+job-chaos: build-tests
+	@tools/deps.sh optional
+	@$(PYTHON) tests/chaos/jobs.py --rounds $(JOB_ROUNDS) $(if $(JOB_SEED),--seed $(JOB_SEED)) $(JOB_ARGS)
 
 failovers: build-tests
 	@tools/deps.sh chaos

@@ -1,0 +1,290 @@
+"""Carries out a plan of the random test of Jobs: real replicas, each behind a proxy of its own, one agent and its store."""
+import collections
+import contextlib
+import itertools
+import json
+import math
+import os
+import random
+import signal
+import threading
+import time
+
+import fault_proxy
+import job_chaos_checks as checks
+import job_programs
+from harness import stalls
+from harness.agent import Agent
+from harness.postgres import Postgres
+from harness.program import BUILD, Program, exits
+from job_chaos_checks import Fault, History, Process, Run, Write
+from job_chaos_plan import TERM_S
+from job_scenario import job_of, lease, stored, timestamp
+
+SETTLE_S = 2.5  # a replica that returns has campaigned several times by then
+RECOVERY_S = 45  # a term, the hold-off, the delay of a takeover and two retries, with a wide margin
+KILL_AFTER_S = 2  # SIGTERM is followed by SIGKILL, as under a process manager
+LONG_BACKOFF_ATTEMPT = 3  # the next attempt is 25 s away
+MAX_LATENESS_S = 12 * 3600
+
+
+def rare_time(start, step):
+    """Returns the nearest time in one direction that is a multiple of an interval between 11 hours and a year, and that interval."""
+    return next((at, at // n) for at in itertools.count(start, step) for n in range(at // (365 * 86400) + 1, at // 40000) if at % n == 0)
+
+
+class Link(fault_proxy.FaultProxy):
+    """Records the writes of one client, and can be cut."""
+
+    def __init__(self, agent, client, on_write):
+        super().__init__(agent)
+        self.client, self.on_write = client, on_write
+        self.restore()
+
+    def restore(self):
+        self.default = self.forward
+
+    def cut(self, fault):
+        self.default = fault
+        if fault is fault_proxy.disconnect:
+            self.drop_connections()
+
+    def forward(self, exchange):
+        if exchange.command != "PUT":
+            return fault_proxy.forward(exchange)
+        sent, (status, body) = time.time(), exchange.fetch(abort_on_close=False)
+        self.on_write(Write(sent, self.client, job_of(exchange), json.loads(json.loads(exchange.body)["value"])["job"], status == 200))
+        exchange.respond(status, body)
+
+
+class Replica(job_programs.Replica):
+    """Reports each line of its output to the round."""
+
+    def __init__(self, owner, host):
+        self.owner, self.state, self.lock = owner, Process(host), threading.Lock()
+        self.current = {}  # the run in progress, by job
+        super().__init__(owner.commands[host], owner.links[host].url, name=host, term=TERM_S * 1000, max_runs=owner.plan.max_runs)
+
+    def hear(self, line):
+        count = len(self.events)
+        super().hear(line)
+        if len(self.events) > count:
+            self.owner.on_event(self, self.events[-1])
+        else:
+            self.owner.note(f"{self.state.host} logs: {line}")
+
+    def send(self, command):
+        with self.lock, contextlib.suppress(OSError):  # it may have been killed
+            os.write(self.process.stdin.fileno(), f"{command}\n".encode())
+
+    def end(self, run, ending):
+        if run.ended == math.inf and not run.hangs:
+            self.send(f"end {run.job} {ending}")
+
+
+class Round:
+    """`command(variant)` returns the command of a replica."""
+
+    def __init__(self, plan, directory, command=lambda variant: job_programs.command("replica", variant)):
+        self.plan, self.directory = plan, directory
+        self.commands = {host: command(variant) for host, variant in plan.replicas.items()}
+        self.jobs = {job.name: job for job in plan.jobs}
+        self.history, self.notes, self.found = History(), [], []
+        self.replicas, self.links, self.starts = {}, {}, collections.Counter()
+        self.cleanup = contextlib.ExitStack()
+        self.zero = time.time()
+
+    def run(self):
+        """Returns the violations."""
+        with self.cleanup:
+            self.set_up()
+            operator = threading.Thread(target=self.perform, args=[self.plan.commands])
+            operator.start()
+            self.cleanup.callback(operator.join)
+            self.perform(self.plan.faults)
+            operator.join()
+            self.await_recovery()
+            self.found += [f"{host} has exited" for host, replica in self.replicas.items() if not replica.running()]
+        for link in self.links.values():
+            self.found += fault_proxy.violations(link.requests) if link.client != "electctl" else []
+        self.found += checks.violations(self.history, self.stalled)
+        return self.found
+
+    def report(self):
+        lines = [f"{at - self.zero:7.2f} {text}" for at, text in sorted(self.notes)]
+        return "\n".join([str(self.plan), f"history since {self.zero}:", *lines, *(f"seed {self.plan.seed}: {one}" for one in self.found)])
+
+    def note(self, text):
+        self.notes.append((time.time(), text))
+
+    def stalled(self, begin, end):
+        offset = stalls.now() - time.time()
+        return self.stalls.between(begin + offset, end + offset)
+
+    def set_up(self):
+        self.database = self.cleanup.enter_context(Postgres()).start() if self.plan.store == "postgres" else None
+        self.agent = Agent(self.directory, **{"DRIVER": None, "STORE": self.database.url()} if self.database else {"DRIVER": "memory"})
+        self.cleanup.callback(self.agent.stop)
+        self.agent.start()
+        for client in *self.plan.replicas, "electctl":
+            self.links[client] = Link(self.agent, client, self.on_write)
+            self.cleanup.callback(self.links[client].kill)
+        for host in self.plan.replicas:
+            self.launch(host)
+        for replica in self.replicas.values():
+            replica.expect("ready")
+        self.stalls = stalls.Stalls(lambda: {"test": os.getpid(), "agent": self.agent.pid, **{host: one.pid for host, one in self.replicas.items()}})
+        self.stalls.start()
+        self.cleanup.callback(self.stalls.stop)
+
+        self.zero, _ = rare_time(math.ceil(time.time() + 0.5), 1)
+        self.intervals = {job.name: job.interval or rare_time(self.zero + job.once_at, -1)[1] for job in self.plan.jobs}
+        for job in self.plan.jobs:
+            if not job.interval:  # its time is then owed, however late a replica starts
+                due_at = timestamp(self.zero + job.once_at + MAX_LATENESS_S)
+                record = {"schedule": f"@every {self.intervals[job.name]}s", "due_at": due_at, "runner": "service"}
+                job_programs.store_checkpoint(self.agent, job.name, json.dumps({"job": record}))
+        for replica in self.replicas.values():
+            self.supervise(replica)
+
+    def launch(self, host):
+        self.replicas[host] = replica = Replica(self, host)
+        self.cleanup.callback(replica.kill)
+        return replica
+
+    def supervise(self, replica):
+        for job in self.plan.jobs:
+            replica.send(f"add {job.name} {job.action} 0 0 @every {self.intervals[job.name]}s")
+        replica.send("supervise")
+
+    def on_event(self, replica, event):
+        if event["event"] == "started":
+            job = self.jobs[event["job"]]
+            behavior = self.plan.behavior(job, self.starts[job.name])
+            self.starts[job.name] += 1
+            run = replica.current[job.name] = Run(replica.state, job.name, int(event["at"]), job.action == "obeys", time.time(), hangs=behavior.ending == "hang")
+            self.history.runs.append(run)
+            self.note(f"started {run}: {behavior}")
+            timer = threading.Timer(behavior.seconds, replica.end, [run, behavior.ending])
+            timer.daemon = True
+            timer.start()
+        elif event["event"] in ("completed", "stopped"):
+            run = replica.current.pop(event["job"])
+            run.ended, run.completed = time.time(), event["event"] == "completed"
+            self.note(f"{event['event']} {run}")
+
+    def on_write(self, write):
+        self.history.writes.append(write)
+        attempt = " ".join(str(write.attempt.get(member, "-")) for member in ("result", "period", "number", "host"))
+        self.note(f"{write.writer} {'stores' if write.accepted else 'fails to store'} {write.job}: {attempt}, paused until {write.fields.get('paused_until')}")
+
+    def perform(self, steps):
+        for step in steps:
+            time.sleep(max(0, self.zero + step.at - time.time()))
+            getattr(self, step.name)(step, random.Random(step.seed))
+
+    def await_recovery(self):
+        """Each job must run again, unless hung functions block it."""
+        def has_recovered(job):
+            attempt, holder = stored(self.agent, job.name).get("attempt", {}), (lease(self.agent, job.name) or {}).get("leader", "")
+            if job.interval and any(run.job == job.name and run.started > since for run in list(self.history.runs)):
+                return True
+            if not job.interval and (attempt.get("result") == "succeeded" or attempt.get("number", 0) >= LONG_BACKOFF_ATTEMPT):
+                return True
+            processes = [replica.state for replica in self.replicas.values()]
+            return checks.may_be_blocked(self.history, job.name, attempt, holder.partition(".")[0], processes, self.plan.max_runs)
+
+        def is_working():
+            return any(not self.jobs[run.job].interval and not run.hangs for one in self.replicas.values() for run in list(one.current.values()))
+
+        self.note("faults have ended")
+        time.sleep(SETTLE_S)
+        since, waiting = time.time(), self.plan.jobs
+        while (waiting := [job for job in waiting if not has_recovered(job)]) or is_working():
+            if time.time() > since + RECOVERY_S + min(self.stalled(since, time.time()), 2 * RECOVERY_S):
+                self.found += [f"does not run again: {job.name}, whose lease is {lease(self.agent, job.name)}" for job in waiting]
+                return
+            time.sleep(0.25)
+
+    # Faults. Each returns when it has ended.
+
+    def target(self, rng):
+        """Prefers a replica that is running the job of the episode, and then one that is running any job."""
+        def weight(replica):
+            return 1 + sum(2 if self.jobs[job].interval else 8 for job in list(replica.current))
+
+        replicas = list(self.replicas.values())
+        return rng.choices(replicas, list(map(weight, replicas)))[0]
+
+    @contextlib.contextmanager
+    def fault(self, step, replica=None, detail=""):
+        fault = Fault(step.name, replica and replica.state, time.time())
+        self.history.faults.append(fault)
+        self.note(f"FAULT {step.name} {replica.state.host if replica else ''} {detail}")
+        yield
+        fault.ended = time.time()
+        self.note(f"END of {step.name}")
+
+    def break_connections(self, replica, rng):
+        """A function can hang forever on a connection that has died during the fault."""
+        for run in list(replica.current.values()):
+            if rng.random() < 0.4:
+                run.hangs = True
+                self.note(f"hangs: {run}")
+
+    def partition(self, step, rng):
+        replica, manner = self.target(rng), rng.choice([fault_proxy.hang, fault_proxy.disconnect])
+        with self.fault(step, replica, manner.__name__):
+            self.links[replica.state.host].cut(manner)
+            self.break_connections(replica, rng)
+            time.sleep(step.seconds)
+            self.links[replica.state.host].restore()
+
+    def freeze(self, step, rng):
+        replica = self.target(rng)
+        with self.fault(step, replica):
+            replica.pause()
+            self.break_connections(replica, rng)
+            time.sleep(step.seconds)
+            replica.go_on()
+
+    def outage(self, step, rng):
+        with self.fault(step):
+            if self.database:
+                self.database.shut_down(rng.choice([signal.SIGINT, signal.SIGQUIT]))  # a restart, or a crash
+                time.sleep(step.seconds)
+                self.database.start()
+                self.agent.wait_for(lambda: self.agent.json("GET", "/election/default/probe")[0] == 404, "the agent to reconnect")
+                return
+            manner = rng.choice([fault_proxy.unavailable, fault_proxy.disconnect])
+            for link in self.links.values():
+                link.cut(manner)
+            time.sleep(step.seconds)
+            for link in self.links.values():
+                link.restore()
+
+    def kill(self, step, rng):
+        self.restart(step, self.target(rng), signal.SIGKILL)
+
+    def terminate(self, step, rng):
+        self.restart(step, self.target(rng), signal.SIGTERM)
+
+    def restart(self, step, replica, number):
+        with self.fault(step, replica):
+            replica.signal(number)
+            has_exited = exits(replica.process, KILL_AFTER_S)
+            replica.state.ended = time.time()
+            replica.kill()
+            replica.state.could_store = has_exited and number == signal.SIGTERM and "cannot record the result" not in replica.output
+            time.sleep(step.seconds)
+            self.supervise(self.launch(replica.state.host))
+
+    # Commands. Each runs beside the faults, and may fail because of them.
+
+    def electctl(self, *words):
+        self.note(f"COMMAND {' '.join(words)}")
+        program = Program().run(BUILD / "electctl", f"--host={self.links['electctl'].url}", *words)
+        self.note(f"electctl exits with {program.ended(60)}: {program.log}")
+
+    def pause(self, step, rng):
+        self.electctl("jobs", "pause", rng.choice(self.plan.jobs).name, f"--for={step.seconds}s", "--wait=3s")

@@ -1,0 +1,99 @@
+"""A short round of the random test of Jobs, and tests of its checks. `make chaos` runs many rounds."""
+import contextlib
+import dataclasses
+import math
+
+import pytest
+
+import job_chaos_checks as checks
+from harness import sdk
+from harness.program import SEED
+from job_chaos_checks import Fault, History, Process, Run, Write
+from job_chaos_plan import COMMANDS, FAULTS, VARIANTS, Plan
+from job_chaos_round import Round
+from job_scenario import timestamp
+
+A, B, KILLED = Process("a"), Process("b"), Process("a", ended=103, could_store=False)
+FIRST, SECOND = Run(A, "job", 100, False, 100, 102, completed=True), Run(B, "job", 100, False, 110, 111, completed=True)
+
+
+def installed_variants():
+    """`make test` installs neither Go nor a JDK."""
+    for variant in VARIANTS:
+        with contextlib.suppress(pytest.skip.Exception):
+            sdk.require_toolchain(variant)
+            yield variant
+
+
+@pytest.mark.timed
+def test_a_random_round_keeps_the_guarantees(tmp_path):
+    variants = list(installed_variants())
+    plans = (Plan(seed, episodes=1, variants=variants) for seed in range(SEED, SEED + 1000))
+    one = Round(next(plan for plan in plans if plan.store == "memory" and 4 < plan.faults[-1].at + plan.faults[-1].seconds < 7), tmp_path)
+    assert not one.run(), one.report()
+    assert one.history.runs and one.history.faults
+
+
+def test_a_seed_determines_its_plan_and_every_step_is_planned():
+    assert str(Plan(1)) == str(Plan(1)) != str(Plan(2))
+    names = {step.name for plan in map(Plan, range(50)) for step in plan.faults + plan.commands}
+    assert names == {*FAULTS, *COMMANDS} and all(hasattr(Round, name) for name in names)
+
+
+def attempt(result, started=100):
+    return {"result": result, "host": "a", "period": timestamp(100), "started_at": timestamp(started)}
+
+
+def write(result, sent, accepted=True):
+    return Write(sent, "a", "job", {"attempt": attempt(result, sent)}, accepted)
+
+
+@pytest.mark.parametrize("changes, faults, writes, stall, is_allowed", [
+    ({}, [], [], 0, False),
+    ({}, [], [], 2, True),
+    ({"completed": False}, [], [], 0, True),
+    ({"at": 99}, [], [], 0, True),
+    ({"process": KILLED}, [], [], 0, True),
+    ({"process": KILLED}, [], [write("succeeded", 102)], 0, False),
+    ({"process": KILLED}, [], [write("succeeded", 102, accepted=False)], 0, True),
+    ({"process": Process("a", ended=103)}, [], [], 0, False),
+    ({}, [Fault("partition", A, 101, 105)], [], 0, True),
+    ({}, [Fault("freeze", A, 101, 105)], [], 0, True),
+    ({}, [Fault("freeze", A, 101, 101.5)], [], 0, False),
+    ({}, [Fault("freeze", A, 90, 95)], [], 0, False),
+    ({}, [Fault("freeze", A, 112, 116)], [], 0, False),
+    ({}, [Fault("freeze", B, 101, 105)], [], 0, False),
+    ({}, [Fault("outage", None, 101, 105)], [], 0, False),
+    ({"obeys": True}, [Fault("outage", None, 101, 105)], [], 0, True),
+    ({"obeys": True}, [Fault("outage", None, 103, 107)], [], 0, False),
+])
+def test_only_a_documented_limit_allows_a_repeat(changes, faults, writes, stall, is_allowed):
+    history = History([dataclasses.replace(FIRST, **changes), SECOND], faults, writes)
+    assert (list(checks.repeated_runs(history, lambda *_: stall)) == []) == is_allowed
+
+
+@pytest.mark.parametrize("job, result, holder, processes, max_runs, is_allowed", [
+    ("job", "running", "a", [A, B], None, True),
+    ("job", "running", "", [A, B], None, False),
+    ("job", "failed", "a", [A, B], None, False),
+    ("job", "failed", "", [A], None, True),
+    ("other", "running", "a", [A], None, False),
+    ("other", "failed", "", [A], 1, True),
+    ("other", "failed", "", [A], 2, False),
+    ("other", "failed", "", [A, B], 1, False),
+])
+def test_only_hung_functions_allow_a_job_to_stop(job, result, holder, processes, max_runs, is_allowed):
+    history = History([dataclasses.replace(FIRST, ended=math.inf, completed=False, hangs=True)])
+    assert checks.may_be_blocked(history, job, attempt(result), holder, processes, max_runs) == is_allowed
+
+
+@pytest.mark.parametrize("started, is_allowed", [(100, True), (102, False), (105, True)])
+def test_a_start_during_a_pause_is_found(started, is_allowed):
+    pause = Write(101, "electctl", "job", {"paused_until": timestamp(105)}, True)
+    assert (checks.violations(History(writes=[pause, write("running", started)]), lambda *_: 0) == []) == is_allowed
+
+
+@pytest.mark.parametrize("completed", [False, True])
+def test_a_success_without_a_completed_run_is_found(completed):
+    history = History([dataclasses.replace(FIRST, completed=completed)], writes=[write("succeeded", 102)])
+    assert (checks.violations(history, lambda *_: 0) == []) == completed
