@@ -163,14 +163,27 @@ def test_a_lease_that_cannot_be_resigned_expires() -> None:
 
 
 def test_a_patched_clock_does_not_end_a_lease(monkeypatch: pytest.MonkeyPatch) -> None:
-    def work(lease: Lease) -> Lease:
-        later = time.monotonic() + 3600
+    leases: Queue[Lease] = Queue()
+    with Election("patched-clock") as election:
+        election.supervise(leases.put)
+        lease, later = leases.get(timeout=TIMEOUT), time.monotonic() + 3600
         with monkeypatch.context() as patch:
             patch.setattr(time, "monotonic", lambda: later)
+            lease.write_checkpoint("the store accepts this, as it accepts a renewal")
             assert lease.is_valid()
             assert 0 < lease.remaining() <= 15
-        return lease
-
-    lease = Election("patched-clock").run(work)
-    assert lease
     assert lease.remaining() == 0
+
+
+def test_a_lease_ends_as_soon_as_another_candidate_has_replaced_it() -> None:
+    """The blocked event loop stops the renewals, so no response can report the loss."""
+    assert "valid: False" in run_program("""
+        import asyncio, os
+        from election_agent import AsyncElection, Election
+
+        async def work(lease):
+            Election("job").run(lambda _: print("valid:", lease.is_valid(), flush=True))
+            os._exit(0)
+
+        asyncio.run(AsyncElection("job", term=1).run(work))
+    """)

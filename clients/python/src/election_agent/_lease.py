@@ -14,6 +14,7 @@ from typing import TypeVar
 from ._checkpoint import Checkpoint
 from ._config import Config
 from ._errors import LeaseLostError
+from ._local import store
 from ._log import Log
 from ._timing import Flag, Stopwatch
 from ._watchdog import Watchdog
@@ -201,8 +202,8 @@ class RenewableLease(Lease):
         self._is_local = config.local
 
     def remaining(self) -> float:
-        if self._is_local and self._pid == os.getpid():
-            return self._validity[1]  # it never expires, even if a test moves the clock
+        if self._is_local:  # independent of the clock, which a test can move
+            return self._validity[1] if store.has_lease(self._fencing_token) else 0.0
         return super().remaining()
 
     def read_checkpoint(self) -> str | None:

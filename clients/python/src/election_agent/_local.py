@@ -1,7 +1,8 @@
 """The endpoint local://, which serves the requests of this process from memory.
 
-An election is a lock here. There is no preemption, and every member is assigned all shards. Leases
-expire, because a closed event loop or a second Ctrl-C can keep the holder from resigning.
+An election is a lock here. There is no preemption, and every member is assigned all shards. Another
+candidate can take a lease that is not renewed for a term, because a closed event loop or a second
+Ctrl-C can keep the holder from resigning. Time alone does not end it, because tests move the clock.
 """
 
 from __future__ import annotations
@@ -53,9 +54,13 @@ class _Store:
             cancel.wait(_POLL_INTERVAL)
         raise UnavailableError("local://: canceled")
 
+    def has_lease(self, token: int) -> bool:
+        return any(lease["token"] == token for lease in list(self._leases.values()))
+
     def _apply(self, election: str, method: str, body: Fields, is_checkpoint: bool) -> Fields:
         lease = self._leases.get(election)
-        if lease and lease["renewed"].elapsed() * 1000 >= lease["term"]:
+        is_overdue = lease and lease["renewed"].elapsed() * 1000 >= lease["term"]
+        if is_overdue and method == "POST":
             lease = None
         if method == "POST":
             _check_size("metadata", body["metadata"], 0)
