@@ -53,9 +53,17 @@ function rejectDeferred(result: unknown): void {
     throw new TypeError(`the function returned ${kind}, whose work has not run; ${remedy}`)
   }
   if (types.isGeneratorObject(result)) reject('a generator', 'iterate over it in the job')
-  if (typeof (result as { subscribe?: unknown } | undefined)?.subscribe === 'function') {
+  if (isObservable(result)) {
     reject('an Observable', 'await it in the job, for example with lastValueFrom')
   }
+}
+
+/** Message clients and stores also have `subscribe`, and a Redux store has `Symbol.observable`. */
+function isObservable(value: unknown): boolean {
+  const has = (method: string) =>
+    typeof (value as Record<string, unknown> | undefined)?.[method] === 'function'
+  if (!has('subscribe') || has('on')) return false // streams have `pipe` and `forEach`
+  return has('pipe') || has('forEach') || Object.keys(value as object).join() === 'subscribe'
 }
 
 /** Returns the function's view of the lease, which reports the use of any other member. */

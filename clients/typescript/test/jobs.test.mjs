@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict'
 import { AsyncLocalStorage } from 'node:async_hooks'
+import { PassThrough } from 'node:stream'
 
 import { Election, Jobs, Lease } from 'election-agent-client'
 import { call } from '../dist/job-call.js'
@@ -242,6 +243,11 @@ test('work that never ran is not a success', async () => {
     [() => observable, /returned an Observable/],
     [async () => observable, /returned an Observable/],
     [() => Object.assign(Promise.resolve(), observable)],
+    [() => Object.create({ ...observable, pipe() {} }), /returned an Observable/], // RxJS
+    [() => Object.create({ ...observable, forEach() {} }), /returned an Observable/],
+    [() => ({ ...observable, dispatch() {}, '@@observable'() {} })], // a Redux store
+    [() => Object.create({ ...observable, publish() {} })], // a client for Redis or MQTT
+    [() => Object.assign(new PassThrough(), observable)],
     [() => ({ subscribe: true })],
     [() => [1].values()],
     [() => null],
