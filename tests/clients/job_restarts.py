@@ -39,19 +39,21 @@ class Restart:
         time.sleep(OUTAGE_S)
         self.database.start()
 
-    def check_first_attempts_succeed(self):
-        for name, agent in self.agents.items():
+    def check_first_attempts_succeed(self, retried=()):
+        for name in self.agents.keys() - retried:
+            agent = self.agents[name]
             wait_for(lambda: last_attempt(agent)[0] not in (None, "running"), f"the result of {name}", recipes.STARTUP)
             assert last_attempt(agent)[:3] == ("succeeded", 0, 1), f"{name}:\n{self.programs[name].output}"
 
-    def check_each_completes_once(self):
+    def check_each_completes_once(self, retried=()):
         """For examples whose job prints "started" and "completed"."""
         for name, program in self.programs.items():
             program.wait_for(lambda: "started 2" in program.output, f"the run of {name}", 3 * recipes.STARTUP)
         self.interrupt()
         self.hold.unlink()
-        self.check_first_attempts_succeed()
-        for name, program in self.programs.items():
+        self.check_first_attempts_succeed(retried)
+        for name in self.programs.keys() - retried:
+            program = self.programs[name]
             program.wait_for(lambda: "completed 2" in program.output, f"the output of {name}")
             assert program.output.count("started 2") == program.output.count("completed 2") == 1, f"{name}:\n{program.output}"
             assert "stepping down" in program.output, f"{name} has kept its lease:\n{program.output}"

@@ -9,8 +9,10 @@ import job_recipes
 import python_programs
 import recipes
 from harness import sdk
-from harness.agent import free_port
+from harness.agent import free_port, wait_for
+from job_programs import last_attempt
 from job_restarts import BERLIN, UTC, Restart
+from test_client_exactly_once import recipe
 
 pytestmark = pytest.mark.thorough
 
@@ -21,6 +23,20 @@ from reports import write as write_report
 sweep = lambda lease, at: None
 {}
 time.sleep(600)
+"""
+BILLING = """
+import os, time, psycopg2
+from contextlib import closing
+from election_agent import Jobs
+DATABASE_URL = os.environ["DATABASE_URL"]
+def create_invoices(cursor, since, until):
+    cursor.execute("INSERT INTO invoices VALUES (%s)", [until])
+    print("started", until, flush=True)
+    while os.path.exists("hold"):
+        time.sleep(0.1)
+jobs = Jobs()
+jobs.add("report", "0 2 * * *", bill)
+jobs.run()
 """
 REPORT_MJS = """
 import { existsSync } from 'node:fs'
@@ -59,7 +75,7 @@ def test_each_example_completes_once(bare_rig):
     recipes.write_files("typescript", home, "jobs.mjs")
     sdk.install_typescript(home)
     for name, text in {"reports.py": job_recipes.REPORTS, "report.mjs": REPORT_MJS, "wsgi.py": "from wsgiref.simple_server import demo_app as app\n",
-                       "guide.py": GUIDE.format(python_programs.snippet("docs/guides/jobs.md"))}.items():
+                       "billing.py": recipe("python") + BILLING, "guide.py": GUIDE.format(python_programs.snippet("docs/guides/jobs.md"))}.items():
         (home / name).write_text(text)
     spawn = functools.partial(bare_rig.spawn, PYTHONPATH=sdk.library("python"), PATH=f"/usr/bin:{os.environ['PATH']}", PORT=free_port())
     with Restart(bare_rig) as restart:
@@ -68,4 +84,8 @@ def test_each_example_completes_once(bare_rig):
         restart.add("go", BERLIN, functools.partial(spawn, "./main"))
         for runtime in "node", "bun", "deno":
             restart.add(runtime, BERLIN, functools.partial(bare_rig.spawn, *sdk.javascript_runtime(runtime), "jobs.mjs"))
-        restart.check_each_completes_once()
+        restart.database.sql(recipe("sql") + "UPDATE progress SET done_until = '2020-01-01'; CREATE TABLE invoices (until timestamptz)", user="app")
+        restart.add("billing", UTC, functools.partial(spawn, "python3", "billing.py", DATABASE_URL=restart.database.url()))
+        restart.check_each_completes_once(retried={"billing"})  # the restart ends its transaction
+        wait_for(lambda: last_attempt(restart.agents["billing"])[0] == "succeeded", "the retry", 3 * recipes.STARTUP)
+        assert restart.database.sql("SELECT count(*) FROM invoices") == "1"
