@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -86,45 +85,39 @@ static void disconnect(struct pg_connection *c)
 void pg_close(struct pg_connection *c)
 {
     disconnect(c);
-    pg_close_kept(c);
+    pg_kept_close(&c->kept);
 }
 
-/* --- the session that is kept after an SQL error --- */
+/* --- the session that is kept after an SQL error or a timeout --- */
 
 static void deliver(struct pg_connection *c);
 static void on_socket(uv_poll_t *handle, int status, int events);
 
-void pg_close_kept(struct pg_connection *c)
+static void keep_session(struct pg_connection *c, bool timed_out)
 {
-    libpq.finish(c->kept.conn);
-    c->kept.conn = NULL;
-}
-
-static void keep_session(struct pg_connection *c)
-{
-    pg_close_kept(c);
+    pg_kept_close(&c->kept);
     c->kept.conn = c->conn;
     c->kept.host = c->host;
     memcpy(c->kept.address, c->addresses[c->address], PG_ADDRESS_BYTES);
+    c->kept.timed_out = timed_out;
     c->conn = NULL;
 }
 
 static bool is_at_kept_address(const struct pg_connection *c)
 {
-    return c->kept.conn != NULL && c->kept.host == c->host && c->n_addresses > 0 &&
-           strcmp(c->kept.address, c->addresses[c->address]) == 0;
+    return c->n_addresses > 0 && pg_kept_is_at(&c->kept, c->host, c->addresses[c->address]);
 }
 
-/* Ends the login in progress, and continues with the kept session. Returns false if there is none. */
+/* Ends the login in progress, and continues with the kept session. Returns false if none is ready. */
 static bool resume_session(struct pg_connection *c)
 {
-    if (!is_at_kept_address(c)) {
+    if (!is_at_kept_address(c) || !pg_kept_is_ready(&c->kept)) {
         return false;
     }
     disconnect(c);
     if (watch(c, libpq.socket(c->kept.conn), UV_READABLE, on_socket) != 0) {
         unwatch(c);
-        pg_close_kept(c);
+        pg_kept_close(&c->kept);
         return false;
     }
     c->conn = c->kept.conn;
@@ -180,9 +173,15 @@ static void on_timeout(struct loop *loop, struct loop_timer *timer)
         return;
     }
     struct pg_failure failure;
-    pg_failure_set(&failure, PG_TIMEOUT, "no response within %" PRId64 " s%s", limit_ms(c) / 1000,
-                   c->conn != NULL ? "; check the network, the server and its synchronous standbys"
-                                   : " while connecting");
+    pg_failure_of_timeout(&failure, limit_ms(c),
+                          c->conn != NULL ? PG_AWAITS_RESPONSE
+                          : c->reached    ? PG_AWAITS_LOGIN
+                                          : PG_AWAITS_SOCKET,
+                          c->route);
+    /* A session that is already kept is at the server that failed first, which is more likely the primary. */
+    if (c->conn != NULL && c->keeps_session && c->kept.conn == NULL) {
+        keep_session(c, true);
+    }
     pg_fail(c, &failure);
 }
 
@@ -297,7 +296,7 @@ static void on_socket(uv_poll_t *handle, int status, int events)
     if (!alive || (failed && !c->will_keep)) {
         fail(c, "connection lost: ", libpq.errorMessage(c->conn));
     } else if (complete && failed) {
-        keep_session(c);
+        keep_session(c, false);
         pg_fail(c, &c->failure);
     } else if (complete) {
         deliver(c);
@@ -351,7 +350,7 @@ static void continue_login(struct pg_connection *c, PostgresPollingStatusType st
         c->attempt = NULL;
         c->resumed = false;
         if (is_at_kept_address(c)) {
-            pg_close_kept(c);
+            pg_kept_close(&c->kept);
         }
         (void)libpq.setErrorVerbosity(c->conn, PQERRORS_TERSE);
         deliver(c);
@@ -421,7 +420,7 @@ void pg_connect_again(struct pg_connection *c)
 {
     c->reached = false;
     start_timeout(c);
-    if (mono_before(loop_now(c->loop), c->kept.preferred_until) && resume_session(c)) {
+    if ((c->kept.timed_out || mono_before(loop_now(c->loop), c->kept.preferred_until)) && resume_session(c)) {
         return;
     }
     struct pg_failure failure;

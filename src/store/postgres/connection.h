@@ -6,12 +6,12 @@
 
 #include "net/loop.h"
 #include "store/postgres/failure.h"
+#include "store/postgres/kept_session.h"
 #include "store/postgres/login_limit.h"
 #include "store/postgres/target.h"
 
 #define PG_RESULTS_MAX   12
 #define PG_ADDRESSES_MAX 16
-#define PG_ADDRESS_BYTES 64
 
 struct pg_connection {
     /*
@@ -22,6 +22,7 @@ struct pg_connection {
     struct pg_target *target;
     int64_t connect_ms;  /* time limit for a login, unless the user has set connect_timeout */
     int64_t response_ms; /* a message times out after this long without any data sent or received */
+    enum pg_route route; /* selects the advice after a timeout */
     /*
      * Called when the connection is established, or when a whole message has succeeded. The results are freed
      * afterward.
@@ -65,16 +66,11 @@ struct pg_connection {
     bool keeps_session; /* the caller sets this to enable `kept` */
 
     /*
-     * After an SQL error the session is set aside instead of closed, because the server may have no free slot
-     * for another. The owner sees an ordinary failure. Its next attempt at the same address resumes the session
-     * if the login fails, or without a login before `preferred_until`, which the owner sets.
+     * The owner sees an ordinary failure when a session is kept. Its next attempt at the same address resumes
+     * the session if the login fails. It needs no login before `preferred_until`, which the owner sets, or if
+     * the late response has arrived after a timeout.
      */
-    struct {
-        PGconn *conn;
-        const struct pg_host *host;
-        char address[PG_ADDRESS_BYTES];
-        struct mono preferred_until;
-    } kept;
+    struct pg_kept_session kept;
 };
 
 /* Resolves the host and connects to its first address. */
@@ -91,5 +87,3 @@ void pg_send(struct pg_connection *connection, const char *sql);
 void pg_fail(struct pg_connection *connection, const struct pg_failure *failure);
 /* Closes the connection without calling any callback. */
 void pg_close(struct pg_connection *connection);
-/* Closes only the session that was kept after an SQL error, if there is one. */
-void pg_close_kept(struct pg_connection *connection);

@@ -240,7 +240,9 @@ static bool query(struct pg_examination *x, const char *template,
 
 static void handle_inspection(struct pg_examination *x, PGresult *const *results, size_t n)
 {
-    (void)!pg_inspect_read(&x->sql, &x->connection, results, n, &x->server, &x->failure);
+    if (pg_inspect_read(&x->sql, &x->connection, results, n, &x->server, &x->failure)) {
+        x->connection.route = x->server.pooled ? PG_ROUTE_POOLED : PG_ROUTE_DIRECT;
+    }
 }
 
 static bool connect_again(struct pg_examination *x)
@@ -325,9 +327,11 @@ static void examine_pooler(struct pg_examination *x)
 {
     struct pg_connection *c = &x->connection;
     const char *label = c->host->label;
-    report_finding(x, POSTGRES_NOTE,
-                   "%s: connected through a pooler: leader changes are detected by polling every 250 ms",
-                   label);
+    report_finding(
+        x, POSTGRES_NOTE,
+        "%s: connected through a pooler: leader changes are detected by polling, and leaders stop if "
+        "the application fills a pool that they share; " PG_OWN_POOL,
+        label);
     pg_close(c);
     x->login_retry_ms = -1;
     x->target.database = "pgbouncer";
@@ -357,8 +361,9 @@ static void examine_timing(struct pg_examination *x, int64_t trip_ms)
         int64_t needed_ms = TERM_PER_TRIP * trip_ms;
         report_finding(x, x->term_ms < needed_ms ? POSTGRES_WRONG : POSTGRES_NOTE,
                        "a query takes %" PRId64 " ms, so leaders need a term of at least %" PRId64
-                       " s, and the shortest is %" PRId64 " s; check the load on the server and the pooler",
-                       trip_ms, ceil_seconds(needed_ms), ceil_seconds(x->term_ms));
+                       " s, and the shortest is %" PRId64 " s; %scheck the load on the server",
+                       trip_ms, ceil_seconds(needed_ms), ceil_seconds(x->term_ms),
+                       x->server.pooled ? "the pooler's pool may be full, so " PG_OWN_POOL "; " : "");
     }
     report_finding(x, POSTGRES_OK,
                    "leaders with a term of %" PRId64 " s survive a restart or failover of up to %" PRId64
@@ -462,6 +467,7 @@ static bool examine_host(struct pg_examination *x, const struct pg_host *host)
             failure = x->failure;
         }
         pg_close(c);
+        c->route = PG_ROUTE_UNKNOWN;
         begin_step(x);
     } while (pg_connect_next(c));
     if (!examined) {

@@ -1,5 +1,6 @@
 #include "store/postgres/failure.h"
 
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
 
@@ -44,6 +45,7 @@ static const struct {
     {"53300", "too many", PG_NO_SLOT, ADD_SLOTS},
     {NULL, "slots are reserved", PG_NO_SLOT, ADD_SLOTS},
     {NULL, "no more connections", PG_NO_SLOT, "raise max_client_conn in PgBouncer"},
+    {NULL, "query_wait_timeout", PG_TRANSIENT, "PgBouncer's pool may be full, so " PG_OWN_POOL},
     {NULL, "server_login_retry", PG_TRANSIENT, "check the server behind PgBouncer"},
     {NULL, "cannot connect to server", PG_TRANSIENT, "check the server behind PgBouncer"},
     /* libpq reports these two errors if the URL sets target_session_attrs */
@@ -158,6 +160,25 @@ bool pg_failure_spares_session(const struct pg_failure *failure)
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message)
 {
     classify(failure, str_of(sqlstate != NULL ? sqlstate : ""), str_of(message), false);
+}
+
+/*
+ * A pooler queues a query silently while its pool is full, so the inspection cannot detect that pooler. A login
+ * waits in the same queue if the pooler has to look up the password.
+ */
+void pg_failure_of_timeout(struct pg_failure *failure, int64_t limit_ms, enum pg_awaited awaited,
+                           enum pg_route route)
+{
+    bool is_query = awaited == PG_AWAITS_RESPONSE;
+    const char *pool = "";
+    if (route == PG_ROUTE_POOLED && awaited != PG_AWAITS_SOCKET) {
+        pool = "; the pooler's pool may be full, so " PG_OWN_POOL;
+    } else if (route == PG_ROUTE_UNKNOWN && is_query) {
+        pool = "; if this is a pooler, its pool may be full, so " PG_OWN_POOL;
+    }
+    pg_failure_set(failure, PG_TIMEOUT, "no response within %" PRId64 " s%s%s%s", limit_ms / 1000,
+                   is_query ? "" : " while connecting", pool,
+                   is_query ? "; check the network, the server and its synchronous standbys" : "");
 }
 
 /*

@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stdint.h>
 
 enum pg_cause {
     PG_TRANSIENT,
@@ -14,6 +15,13 @@ enum pg_cause {
     PG_PERMANENT, /* retrying cannot help */
     PG_SHARED,    /* other clients use the same server session, so statements must not be prepared */
 };
+
+/* How the server was reached when it was last inspected. */
+enum pg_route { PG_ROUTE_UNKNOWN, PG_ROUTE_DIRECT, PG_ROUTE_POOLED };
+
+enum pg_awaited { PG_AWAITS_SOCKET, PG_AWAITS_LOGIN, PG_AWAITS_RESPONSE };
+
+#define PG_OWN_POOL "connect directly or use a separate pool"
 
 struct pg_failure {
     enum pg_cause cause;
@@ -33,6 +41,9 @@ bool pg_failure_spares_session(const struct pg_failure *failure);
 
 /* Classifies an error on an established connection. `sqlstate` may be NULL. */
 void pg_failure_of_query(struct pg_failure *failure, const char *sqlstate, const char *message);
+
+void pg_failure_of_timeout(struct pg_failure *failure, int64_t limit_ms, enum pg_awaited awaited,
+                           enum pg_route route);
 
 /* Classifies a failed connection attempt from libpq's verbose message. */
 void pg_failure_of_login(struct pg_failure *failure, const char *message);

@@ -13,6 +13,7 @@ store_postgres_lib = static_library(
     'failure.c',
     'feed.c',
     'inspect.c',
+    'kept_session.c',
     'libpq.c',
     'login_limit.c',
     'newer.c',

@@ -8,7 +8,7 @@
  * server that cannot commit, such as a former primary.
  *
  * Every full poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
- * error starts the sequence again, after an SQL error on the same session (see connection.h).
+ * error starts the sequence again, if necessary on the same session (see connection.h).
  */
 #include <inttypes.h>
 
@@ -139,7 +139,7 @@ static void send_inspect(struct postgres *pg)
 {
     buf_clear(&pg->sql.text); /* a kept session can resume while a failed pg_send() is still returning */
     /* The failed message may have prepared only some of its statements. */
-    pg_add(pg, pg->connection.resumed && !pg->pooled ? "DEALLOCATE ALL;" : "", STR(""));
+    pg_add(pg, pg->connection.resumed && pg->sql.can_prepare ? "DEALLOCATE ALL;" : "", STR(""));
     pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
     send_message(pg, PG_INSPECT);
 }
@@ -248,7 +248,7 @@ static void mark_available(struct postgres *pg)
     if (!pg->verified) {
         const struct pg_host *host = pg->connection.host;
         pg->verified = true;
-        pg_close_kept(&pg->connection);
+        pg_kept_close(&pg->connection.kept);
         pg_timeline_record(pg);
         /* Without a new epoch, a quick failover would cause no other warning. */
         if (pg->was_ever_up && pg->server.epoch_is_logged &&
@@ -322,6 +322,7 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     }
     server->pooled = server->pooled || pg->session_is_shared;
     pg->pooled = server->pooled;
+    pg->connection.route = server->pooled ? PG_ROUTE_POOLED : PG_ROUTE_DIRECT;
     pg_sql_begin_session(&pg->sql, !server->pooled);
     if (may_yield_slot && server->few_slots_free && !server->pooled && server->uptime_ms < pg->cas.term_ms &&
         server->uptime_ms < YIELD_MAX_MS) {
