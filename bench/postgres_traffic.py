@@ -4,8 +4,10 @@
 A query is one round trip. Bytes are those of the PostgreSQL protocol, without TLS and TCP headers. A month has 30 days.
 """
 import argparse
+import concurrent.futures
 import contextlib
 import dataclasses
+import itertools
 import os
 import signal
 import socket
@@ -31,6 +33,7 @@ for i in range(20):
     jobs.add(f"job-{i}", "0 %d * * *", work)
 jobs.supervise()""" % ((time.gmtime().tm_hour + 12) % 24)  # none is due during the measurement
 MONTH_S = 30 * 86400
+PARALLEL = 4  # rows, each with its own server; they are mostly idle, and the results are counts
 
 
 @dataclasses.dataclass(frozen=True)
@@ -59,8 +62,8 @@ class Setup:
 MANUAL = [Setup("election", 1), Setup("election", 3), Setup("election", 50), Setup("jobs", 3),
           Setup("shards", 3), Setup("shards", 3, 60), Setup("shards", 3, 15, 2),
           Setup("shards", 30), Setup("shards", 30, 60), Setup("shards", 30, 15, 2), Setup("shards", 30, 60, 2)]
-# GB a month from the database, and commits per second.
-TARGETS = {Setup("election", 1): (1.7, 0.3), Setup("election", 3): (6.5, 0.5), Setup("election", 50): (125, 5.5)}
+# Queries per second, and GB a month from the database, on a direct connection.
+TARGETS = {Setup("jobs", 3): (0.7, 1), Setup("election", 3): (4, 2.5), Setup("shards", 3): (18, 25), Setup("shards", 30): (55, 170)}
 
 
 @dataclasses.dataclass
@@ -137,7 +140,7 @@ def measure(setup: Setup, options: argparse.Namespace) -> list[float]:
         if not any(is_stable_for(options.settle_seconds) for _ in range(10)):
             raise SystemExit(f"leaders keep changing or a replica has exited: {setup}")
         before = totals()
-        if not is_stable_for(options.seconds or max(workload.seconds, 2 * setup.term_s)):
+        if not is_stable_for(options.seconds or max(workload.seconds, setup.term_s)):
             raise SystemExit(f"a leader changed or a replica exited during the measurement: {setup}")
         seconds, *changes = (after - start for start, after in zip(before, totals()))
     return [change / seconds for change in changes]
@@ -156,8 +159,8 @@ def main() -> None:
     parser.add_argument("--term", type=positive, help="with --replicas: term in seconds (default: 15)")
     parser.add_argument("--shared-agents", type=positive, help="with --replicas: use this many shared agents instead of exec")
     parser.add_argument("--pgbouncer", action="store_true", help="connect through PgBouncer")
-    parser.add_argument("--seconds", type=positive, help="duration of each measurement (default: 60 or two terms, and 300 for jobs)")
-    parser.add_argument("--settle-seconds", type=positive, default=40, help="time without a leader change before each measurement")
+    parser.add_argument("--seconds", type=positive, help="duration of each measurement (default: 60 or one term, and 300 for jobs)")
+    parser.add_argument("--settle-seconds", type=positive, default=20, help="time without a leader change before each measurement")
     options = parser.parse_args()
     if options.replicas:
         setups = [Setup(name, count, options.term or Setup.term_s, options.shared_agents or 0) for name in options.only for count in options.replicas]
@@ -165,12 +168,13 @@ def main() -> None:
         parser.error("--term and --shared-agents require --replicas")
     else:
         setups = [setup for setup in MANUAL if setup.workload in options.only]
+    with concurrent.futures.ProcessPoolExecutor(PARALLEL) as pool:
+        results = list(pool.map(measure, setups, itertools.repeat(options)))
     rows = []
-    for setup in setups:
-        queries, commits, *traffic = measure(setup, options)
+    for setup, (queries, commits, *traffic) in zip(setups, results):
         rows.append([WORKLOADS[setup.workload].title, str(setup.replicas), f"{setup.shared_agents} shared" if setup.shared_agents else "exec",
                      str(setup.term_s), f"{queries:.1f}", f"{commits:.2f}", *(f"{rate * MONTH_S / 1e9:.1f}" for rate in traffic),
-                     "%s GB received, %s commits/s" % TARGETS[setup] if setup in TARGETS else ""])
+                     "%s queries/s, %s GB received" % TARGETS[setup] if setup in TARGETS and not options.pgbouncer else ""])
     print_table(["Workload", "Replicas", "Agents", "Term (s)", "Queries/s", "Commits/s", "Received (GB/month)", "Sent (GB/month)", "Target"], rows)
 
 

@@ -239,6 +239,7 @@ static enum err open_store(struct agent *agent, const struct agent_test_hooks *h
         .clock = &clock_system,
         .max_term_ms = config->lease_max_term_us / 1000,
         .read_only = agent->is_monitor,
+        .is_private = agent->private_port != NULL,
         .on_event = on_event,
         .on_lagged = on_lagged,
         .on_message = on_message,

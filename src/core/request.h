@@ -201,6 +201,11 @@ struct election_request {
     int32_t priority; /* Used by a campaign. A lower number is preferred. */
     /* True if the candidate is the target of a handover, which exempts its campaign from lock_delay (E10). */
     bool by_handover;
+    /*
+     * True if no client receives the result of this campaign or OP_GET, which only decides whether a waiter
+     * sleeps. A store that will report the end of another candidate's lease may then return it from a cache.
+     */
+    bool accepts_cached;
     /* A campaign sets these options if the election has none yet. OP_SET_OPTIONS always sets them. */
     struct election_options options;
     /*

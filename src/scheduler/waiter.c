@@ -136,6 +136,10 @@ static void submit_next(struct waiter *waiter)
     waiter->request->token = action.offered_token;
     waiter->request->version = action.version;
     waiter->request->by_handover = action.is_handover;
+    /* A repeated call has just read the leader, at the end of the previous one. */
+    waiter->request->accepts_cached =
+        waiter->work->earlier_wait_ms > 0 && !waiter->work->has_submitted && !waiter->is_exclusive;
+    waiter->work->has_submitted = true;
     submit(waiter,
            action.offered_token != 0 ? OP_HANDOVER
            : action.should_campaign  ? OP_CAMPAIGN
@@ -331,6 +335,7 @@ static void on_result(struct election_request *request)
     bool is_own_lease = request->err == EA_OK && str_eq(request->lease.leader, request->candidate);
     const struct scheduler_options *options = &scheduler_of(waiter)->options;
     release_slot(waiter);
+    request->accepts_cached = false;
     if (request->blocked == BLOCK_HOLD_OFF) {
         uv_mutex_lock(&scheduler_of(waiter)->lock);
         waiter->work->hold_off_until = mono_max(waiter->work->hold_off_until, request->blocked_until);

@@ -94,6 +94,7 @@ struct waiter_work {
     int64_t earlier_wait_ms; /* How long the candidate waited in earlier calls. */
     uint64_t past;           /* The request's `past`. Constant, so other threads can read it. */
     bool timed_out;
+    bool has_submitted; /* True once the first store operation has been submitted. */
     /* True if the latest store operation takes over a lease as part of a handover. */
     bool takes_handover;
 

@@ -77,6 +77,8 @@ struct store_options {
      * store ID is not created, but the process takes part in recovery. See also redis_options.waits_for_layout.
      */
     bool read_only;
+    /* The clients of this process use no other, so a lease that it has renewed is not renewed elsewhere. */
+    bool is_private;
     /*
      * Optional. Called for each change of leader, on the worker that owns the election. The events of one
      * election arrive in order. `event` is valid only during the call. On a shared store, pass STORE_EVENTS

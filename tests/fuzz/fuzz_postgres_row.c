@@ -52,5 +52,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     require(str_plain(buf_str(&key)) == key.n && valid == (name_check("election", input, &ignored) == EA_OK));
     require(!valid || str_eq(str_from(id.election, id.election_bytes), input));
     buf_fini(&key);
+
+    struct cas_renewal renewal;
+    require(!pg_renewal_read(input, STR("epoch"), &id, &renewal) || renewal.renews == 0 ||
+            str_ends(str_of(renewal.version), STR("@epoch")));
     return 0;
 }

@@ -140,7 +140,7 @@ def test_polls_leave_no_predicate_locks_with_a_serializable_default(on):
         def quick_polls():
             return server.output.count("SELECT WHERE concat(")
 
-        on(server.start().url()).start()
+        assert campaign(on(server.start().url()).start(), "job", "a", LONG)[1]["elected"]  # an idle agent sends only full polls
         # Predicate locks are kept while an overlapping transaction is open.
         server.sql("BEGIN; CREATE TABLE orders (); PREPARE TRANSACTION 'open'")
         before = quick_polls()

@@ -4,7 +4,7 @@ import shutil
 import pytest
 
 from harness.postgres import Postgres
-from harness.rest_calls import campaign, says
+from harness.rest_calls import campaign, leader_of, says
 from test_postgres import on, prefix  # noqa: F401
 from test_postgres_clients import job_runs
 from test_postgres_faults import LONG, primary  # noqa: F401
@@ -77,12 +77,14 @@ def test_a_backup_that_starts_while_a_query_waits_is_accepted(primary, standby, 
     host.target = standby
     clock.wait_for(lambda: connections(agent, host) == 2, "the new primary")
     host.flowing.clear()
+    read = clock.background(leader_of, agent, "job")
     clock.advance(1.5, step=0.1)
     host.target = primary.start()
     clock.advance(0.2, step=0.1)
     standby.shut_down()
     host.flowing.set()
     clock.wait_for(lambda: connections(agent, host) == 3, "the restored backup")
+    clock.wait_for(read.done, "the read")
 
 
 @pytest.mark.thorough

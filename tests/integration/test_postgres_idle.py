@@ -9,7 +9,7 @@ from test_postgres import LONG, on, prefix  # noqa: F401
 from test_postgres_faults import primary  # noqa: F401
 from test_postgres_hosts import url_of
 
-POLL_S = 2  # far less than the 10 s between full polls
+POLL_S = 3.5  # far less than the 10 s between full polls
 
 
 class Meter(Endpoint):
@@ -38,9 +38,10 @@ def test_an_idle_agent_receives_little(clock, meter, on):  # noqa: F811
     on(url_of(meter)).start()
     clock.advance(2)
     began, meter.queries, meter.received = clock.monotonic(), 0, 0
-    clock.advance(20, step=0.05)
+    clock.advance(40)
     seconds = clock.monotonic() - began
-    assert 0 < meter.queries <= 4.3 * seconds and meter.received < 400 * seconds
+    interval = 3 if isinstance(meter.target, PgBouncer) else 10
+    assert 0 < meter.queries <= seconds / interval + 2 and meter.received < 100 * seconds
 
 
 @pytest.mark.parametrize("has_index", [True, pytest.param(False, marks=pytest.mark.thorough)])

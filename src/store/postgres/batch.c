@@ -8,7 +8,7 @@
 
 /* The maximum number of urgent operations in a batch while other operations are waiting. */
 #define URGENT_PER_BATCH 90
-#define SWEEP_MS         5000
+#define SWEEP_MS         30000
 
 #define READ_ONLY_TEXT "the store was opened for reading only"
 
@@ -19,7 +19,7 @@
 #define IN_EPOCH  " WHERE EXISTS (SELECT FROM $E e WHERE id = $I AND " PG_EPOCH_IS_VALID ")"
 #define NEW_ROWS  "key, value, pg_current_xact_id(), $I::uuid, clock_timestamp() FROM " OPS IN_EPOCH
 #define STAMP     "version = pg_current_xact_id(), epoch = $I, written = clock_timestamp()"
-#define RETURNING " RETURNING r.key AS written, " PG_VERSION ";"
+#define RETURNING " RETURNING r.key AS written, " PG_STAMP " v;"
 /*
  * Locks the rows that still have their expected version. A row that another session has locked is skipped and
  * reported as a conflict, because waiting for it would delay the whole batch.
@@ -51,10 +51,12 @@ static const char put_missing_sql[] =
  * A commit hangs while a required synchronous standby is missing. This process then times out and retries on
  * a new connection. The hung commit still holds the lock, so the retry times out while waiting for the lock.
  * Without the lock, every retry would leave another server process stuck in a commit.
+ *
+ * The functions are called in a condition, so that the response has no column and no row.
  */
 static const char begin_write_sql[] =
-    "SELECT pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"
-    " WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END;";
+    "SELECT WHERE concat(pg_advisory_xact_lock($1::int8), CASE current_setting('synchronous_commit')"
+    " WHEN 'off' THEN set_config('synchronous_commit', 'on', true) END) = 'never';";
 
 static const char probe_sql[] =
     "INSERT INTO $R VALUES ('alive/' || $1, '', pg_current_xact_id(), gen_random_uuid(), clock_timestamp())"
@@ -224,7 +226,8 @@ static void record_written_row(struct postgres *pg, const PGresult *rows, int ro
         struct pg_op *op = pg->batch[i];
         if (op->outcome == CAS_CONFLICT && str_eq(buf_str(&op->key), key)) {
             op->outcome = CAS_DONE;
-            (void)snprintf(op->version, sizeof op->version, "%.*s", STR_ARG(pg_field(rows, row, 1)));
+            (void)snprintf(op->version, sizeof op->version, "%.*s@%s", STR_ARG(pg_field(rows, row, 1)),
+                           pg->sql.epoch);
         }
     }
 }

@@ -1,6 +1,7 @@
 #include "store/postgres/codec.h"
 
 #include <inttypes.h>
+#include <stdio.h>
 
 #include "base/hlc.h"
 
@@ -95,22 +96,33 @@ static void add_string(struct buf *out, const char *before, struct str text)
     buf_add_str(out, STR("\""));
 }
 
-void pg_value_write(const struct cas_record *r, struct buf *out)
+/* Appends the fields that a renewal changes. They come first, where the feed's SQL can extract them. */
+static void add_head(const struct cas_record *r, struct buf *out)
 {
-    buf_format(out, "{\"format\":%d", FORMAT);
+    buf_add_str(out, STR("{"));
+    if (r->renews != 0) {
+        buf_format(out, "\"renews\":%" PRIu32 ",", r->renews);
+    }
+    buf_format(out, "\"renewed\":%" PRId64 ",", r->renewed.us);
+    if (r->nonce != 0) {
+        buf_format(out, "\"nonce\":%" PRIu32 ",", r->nonce);
+    }
+}
+
+/* Appends all other fields. */
+static void add_body(const struct cas_record *r, struct buf *out)
+{
+    buf_format(out, "\"format\":%d", FORMAT);
     add_string(out, ",\"leader\":", str_of(r->holder));
     buf_format(out,
                ",\"token\":%" PRId64 ",\"term\":%d,\"duration\":%" PRId64 ",\"longest\":%d"
-               ",\"elected\":%" PRId64 ",\"renewed\":%" PRId64 ",\"settled\":%s,\"changes\":%" PRId64,
-               r->token, r->term_ms, r->duration_ms, cas_record_longest_ms(r), r->acquired.us, r->renewed.us,
+               ",\"elected\":%" PRId64 ",\"settled\":%s,\"changes\":%" PRId64,
+               r->token, r->term_ms, r->duration_ms, cas_record_longest_ms(r), r->acquired.us,
                r->settled ? "true" : "false", r->changes);
     for (size_t i = 0; i < CAS_TERMS_KEPT; i++) {
         buf_format(out, "%s%d", i == 0 ? ",\"terms\":[" : ",", r->terms_ms[i]);
     }
     buf_add_str(out, STR("]"));
-    if (r->nonce != 0) {
-        buf_format(out, ",\"nonce\":%" PRIu32, r->nonce);
-    }
     if (election_options_are_set(&r->options)) {
         char text[ELECTION_OPTIONS_TEXT_BYTES];
         add_string(out, ",\"options\":", str_from(text, election_options_format(&r->options, text)));
@@ -132,6 +144,27 @@ void pg_value_write(const struct cas_record *r, struct buf *out)
         buf_format(out, ",%" PRId64 "]", r->recent[i].at.us);
     }
     buf_add_str(out, STR("]}"));
+}
+
+void pg_value_write(const struct cas_record *record, struct buf *out)
+{
+    add_head(record, out);
+    add_body(record, out);
+}
+
+/* Comparing the encodings instead of the fields also covers any field that is added later. */
+void pg_value_write_over(const struct cas_record *replaced, struct cas_record *record, struct buf *out)
+{
+    struct buf before = BUF_EMPTY;
+    struct buf after = BUF_EMPTY;
+    add_body(replaced, &before);
+    add_body(record, &after);
+    bool only_renews = replaced->version[0] != '\0' && str_eq(buf_str(&before), buf_str(&after));
+    record->renews = only_renews ? cas_record_base(replaced) : 0;
+    add_head(record, out);
+    buf_add_str(out, buf_str(&after));
+    buf_fini(&before);
+    buf_fini(&after);
 }
 
 /*
@@ -180,6 +213,7 @@ static bool read_fields(const json_t *doc, struct cas_record *r)
     r->renewed.us = get_number(json_object_get(doc, "renewed"), INT64_MAX, &ok);
     r->changes = get_number(json_object_get(doc, "changes"), INT64_MAX / 2, &ok);
     r->nonce = (uint32_t)json_integer_value(json_object_get(doc, "nonce"));
+    r->renews = (uint32_t)json_integer_value(json_object_get(doc, "renews"));
     r->settled = json_is_true(json_object_get(doc, "settled"));
     r->metadata = get_optional_text(json_object_get(doc, "metadata"), METADATA_BYTES_MAX, &ok);
     r->checkpoint = get_optional_text(json_object_get(doc, "checkpoint"), CHECKPOINT_BYTES_MAX, &ok);
@@ -212,4 +246,26 @@ void pg_value_read(struct str value, struct cas_record *out)
         out->invalid = "the election's row is damaged; delete it from the records table";
     }
     json_decref(doc);
+}
+
+bool pg_renewal_read(struct str line, struct str epoch, struct election_id *id, struct cas_renewal *out)
+{
+    struct str name = STR("");
+    struct str renews;
+    struct str renewed;
+    uint64_t nonce;
+    struct buf key = BUF_EMPTY;
+    *out = (struct cas_renewal){.renews = 0};
+    if (str_split(&line, ' ', &name) && str_split(&line, ' ', &renews) && str_split(&line, ' ', &renewed) &&
+        str_to_u64(renews, &nonce) && nonce <= UINT32_MAX && str_to_i64(renewed, &out->renewed.us) &&
+        out->renewed.us >= 0 && line.n > 0 && str_plain(line) == line.n &&
+        line.n + 1 + epoch.n < sizeof out->version) {
+        (void)snprintf(out->version, sizeof out->version, "%.*s@%.*s", STR_ARG(line), STR_ARG(epoch));
+        out->renews = (uint32_t)nonce;
+    }
+    buf_add_str(&key, STR("election/"));
+    buf_add_str(&key, name);
+    bool is_election = pg_key_read(buf_str(&key), id);
+    buf_fini(&key);
+    return is_election;
 }

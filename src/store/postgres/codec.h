@@ -29,5 +29,14 @@ bool pg_key_read(struct str key, struct election_id *out) EA_MUST_CHECK;
 void pg_key_prefix(const char *space, struct str kind, struct str election, struct buf *out);
 
 void pg_value_write(const struct cas_record *record, struct buf *out);
+/* Like pg_value_write(), but first sets record->renews, which is 0 unless the write only renews `replaced`. */
+void pg_value_write_over(const struct cas_record *replaced, struct cas_record *record, struct buf *out);
 /* Sets out->invalid if the value cannot be used. Release `out` with cas_record_fini(). */
 void pg_value_read(struct str value, struct cas_record *out);
+
+/*
+ * Parses the short form of a renewal, "KIND/NAME RENEWS RENEWED STAMP". Returns false if it names no election.
+ * If another field is invalid, out->renews is 0.
+ */
+bool pg_renewal_read(struct str line, struct str epoch, struct election_id *id,
+                     struct cas_renewal *out) EA_MUST_CHECK;

@@ -255,7 +255,7 @@ static void deliver(struct pg_connection *c)
     size_t n = c->n_results;
     memcpy(results, c->results, sizeof results);
     c->n_results = 0;
-    c->busy = false;
+    c->busy = c->lost_while_idle = false;
     c->took_ms = mono_sub(clock_mono(&clock_system), c->began) / 1000;
     loop_timer_stop(c->loop, &c->timeout);
     (void)loop_refresh(c->loop);
@@ -288,12 +288,13 @@ static void on_socket(uv_poll_t *handle, int status, int events)
         complete = alive && collect_results(c);
     }
     for (PGnotify *notify; (notify = libpq.notifies(c->conn)) != NULL; libpq.freemem(notify)) {
-        if (c->on_notify != NULL && notify->be_pid != libpq.backendPID(c->conn)) {
-            c->on_notify(c, notify->extra);
+        if (c->on_notify != NULL) {
+            c->on_notify(c, notify->extra, notify->be_pid == libpq.backendPID(c->conn));
         }
     }
     bool failed = c->failure.text[0] != '\0';
     if (!alive || (failed && !c->will_keep)) {
+        c->lost_while_idle = !c->busy;
         fail(c, "connection lost: ", libpq.errorMessage(c->conn));
     } else if (complete && failed) {
         keep_session(c, false);

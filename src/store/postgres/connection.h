@@ -37,16 +37,17 @@ struct pg_connection {
     void (*on_slow)(struct pg_connection *connection);
     /* Optional. If set, pg_connect() calls this when the host's addresses are known, instead of connecting. */
     void (*on_resolved)(struct pg_connection *connection);
-    /* Optional. Called for each NOTIFY from another session. Must not send or close. */
-    void (*on_notify)(struct pg_connection *connection, const char *payload);
+    /* Optional. Called for each NOTIFY. Must not send or close. */
+    void (*on_notify)(struct pg_connection *connection, const char *payload, bool is_own);
 
     const struct pg_host *host;
     char addresses[PG_ADDRESSES_MAX][PG_ADDRESS_BYTES]; /* the resolved addresses of `host` */
     size_t n_addresses;
-    size_t address;  /* index of the address in use, or of the last one tried */
-    PGconn *conn;    /* set once the login has completed, and NULL otherwise */
-    bool busy;       /* a message is in flight */
-    int64_t took_ms; /* duration of the last login or message that succeeded */
+    size_t address;       /* index of the address in use, or of the last one tried */
+    PGconn *conn;         /* set once the login has completed, and NULL otherwise */
+    bool busy;            /* a message is in flight */
+    bool lost_while_idle; /* the last established connection was lost with no message in flight */
+    int64_t took_ms;      /* duration of the last login or message that succeeded */
 
     struct dns_lookup *lookup;
     PGconn *attempt;

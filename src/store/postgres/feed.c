@@ -3,35 +3,48 @@
  *
  * A full poll fetches the rows that were written since the previous one. Even without rows, its response has
  * several hundred bytes, and hosted databases charge for traffic. An idle process therefore sends a quick poll,
- * which only returns whether a full poll would find a change.
+ * which only returns whether a full poll would find a change. Most changes are renewals, which a full poll
+ * returns as one line each (R11).
  */
 #include "store/postgres/internal.h"
+#include "store/postgres/poll_interval.h"
 
-#define POLL_US INT64_C(250000)
-/* The pause between polls, as a multiple of the last poll's duration. */
+/* The shortest pause between polls, as a multiple of the last poll's duration, and its range. */
 #define POLL_PAUSE_FACTOR 10
+#define PAUSE_MIN_US      (PG_POLL_MIN_MS * INT64_C(1000))
+#define PAUSE_MAX_US      INT64_C(1000000)
 /* The longest time between full polls. It limits the rows that a quick poll has to skip. */
-#define FULL_POLL_MS 10000
+#define FULL_POLL_MS PG_POLL_MAX_MS
 /* After this many consecutive full polls with changes, a quick poll would only add a round trip. */
 #define BUSY_POLLS 2
 
 /* clang-format off */
-#define POLLED "SELECT 0, " PG_ROW " FROM "
+#define POLLED "SELECT 0 t, " PG_ROW " FROM "
 static const char load_sql[] = POLLED "$R r WHERE key LIKE 'election/%'";
 
 /*
- * CHANGED selects the rows written since the snapshot $1 was taken. OFFSET 0 keeps the planner on the version
- * index instead of the primary key.
+ * These select the rows written since a snapshot was taken. OFFSET 0 keeps the planner on the version index
+ * instead of the primary key.
  */
 #define FEED_ROWS "epoch = $I AND key NOT LIKE 'alive/%'"
 #define WRITTEN_SINCE(snapshot) \
     "(SELECT * FROM $R WHERE version >= pg_snapshot_xmax(" snapshot ") UNION ALL SELECT * FROM $R" \
     " WHERE version = ANY (ARRAY(SELECT pg_snapshot_xip(" snapshot "))) OFFSET 0) r WHERE " FEED_ROWS
-#define CHANGED   POLLED WRITTEN_SINCE("$1::pg_snapshot")
-#define IN_ORDER  " ORDER BY written;"
-static const char changed_sql[] = PG_USE_INDEXES CHANGED;
-static const char all_changed_sql[] = CHANGED IN_ORDER;
-static const char changed_without_index_sql[] = POLLED "$R r WHERE NOT pg_visible_in_snapshot(version, $1) AND " FEED_ROWS;
+#define BY_INDEX WRITTEN_SINCE("$1::pg_snapshot")
+#define BY_SCAN  "$R r WHERE NOT pg_visible_in_snapshot(version, $1) AND " FEED_ROWS
+
+#define IS_RENEWAL "(key LIKE 'election/%' AND value LIKE '{\"renews\":%')"
+#define IN_ORDER   " ORDER BY written;"
+static const char changed_sql[] = POLLED BY_INDEX " AND NOT " IS_RENEWAL;
+static const char all_changed_sql[] = POLLED BY_INDEX " AND NOT " IS_RENEWAL IN_ORDER;
+static const char changed_without_index_sql[] = POLLED BY_SCAN " AND NOT " IS_RENEWAL;
+
+/* One value, with a line for pg_renewal_read() per renewal. */
+#define MEMBER(n) "split_part(split_part(value, ',', " #n "), ':', 2)"
+#define RENEWALS  "SELECT string_agg(concat_ws(' ', substr(key, 10), " MEMBER(1) ", " MEMBER(2) ", " PG_STAMP "), chr(10)) r FROM "
+static const char all_renewals_sql[] = RENEWALS BY_INDEX " AND " IS_RENEWAL ";";
+static const char renewals_by_key_sql[] = RENEWALS BY_SCAN " AND " IS_RENEWAL;
+enum { RESULT_ROWS, RESULT_RENEWALS };
 
 /*
  * A quick poll returns one row without columns if the feed, the epoch or the server has changed. Its $1 holds the
@@ -60,15 +73,22 @@ void pg_feed_add_poll(struct postgres *pg)
     if (pg->snapshot != NULL && pg->server.has_index && pg->scope.n == 0) {
         pg_add(pg, PG_USE_INDEXES, STR(""));
         pg_execute(pg, all_changed_sql, str_of(pg->snapshot));
+        pg_execute(pg, all_renewals_sql, str_of(pg->snapshot));
         return;
     }
     if (pg->snapshot == NULL) {
         pg_add(pg, load_sql, STR(""));
     } else {
+        pg_add(pg, pg->server.has_index ? PG_USE_INDEXES : "", STR(""));
         pg_add(pg, pg->server.has_index ? changed_sql : changed_without_index_sql, str_of(pg->snapshot));
     }
     add_scope(pg);
     pg_add(pg, IN_ORDER, STR(""));
+    if (pg->snapshot != NULL) {
+        pg_add(pg, renewals_by_key_sql, str_of(pg->snapshot));
+        add_scope(pg);
+        pg_add(pg, ";", STR(""));
+    }
 }
 
 void pg_feed_add_quick_poll(struct postgres *pg)
@@ -91,7 +111,29 @@ bool pg_feed_is_idle(const struct postgres *pg)
            mono_before(loop_now(pg->cas.loop), pg->full_poll_at);
 }
 
-static void schedule_poll(struct postgres *pg, bool was_load)
+void pg_feed_schedule(struct postgres *pg)
+{
+    struct mono now = loop_now(pg->cas.loop);
+    if (!pg->polled || pg->poll_due || pg->quick_poll_due) {
+        return; /* a poll is about to be sent, or the timer is in use for a reconnection */
+    }
+    int64_t interval_ms = pg_poll_interval_ms((struct pg_poll_needs){
+        .foreign_lease_ms = cas_shortest_foreign_lease_ms(&pg->cas),
+        .holds_lease = cas_holds_lease(&pg->cas),
+        .is_notified = pg->is_notified,
+        .has_recent_message = mono_before(now, pg->message_recent_until),
+    });
+    struct mono due = mono_max(mono_add_ms(pg->polled_at, interval_ms), pg->pause_until);
+    if (mono_before(now, due)) {
+        loop_timer_start(pg->cas.loop, &pg->timer, due);
+    } else {
+        /* A timer might never fire if every batch restarted it. */
+        pg->quick_poll_due = true;
+        pg_session_wake(pg);
+    }
+}
+
+static void record_poll(struct postgres *pg, bool was_load)
 {
     struct mono now = loop_now(pg->cas.loop);
     /*
@@ -99,7 +141,7 @@ static void schedule_poll(struct postgres *pg, bool was_load)
      * poll does not delay later changes for long.
      */
     int64_t pause_us = was_load ? 0 : POLL_PAUSE_FACTOR * mono_sub(now, pg->sent_at);
-    pause_us = pause_us < POLL_US ? POLL_US : pause_us > 4 * POLL_US ? 4 * POLL_US : pause_us;
+    pause_us = pause_us < PAUSE_MIN_US ? PAUSE_MIN_US : pause_us > PAUSE_MAX_US ? PAUSE_MAX_US : pause_us;
     /*
      * While the database is slow, pause for at least twice the last round trip. Otherwise every second round
      * trip would be a poll, which delays renewals.
@@ -107,7 +149,8 @@ static void schedule_poll(struct postgres *pg, bool was_load)
     if (pg->cas.slow_ms > 0 && 2000 * pg->connection.took_ms > pause_us) {
         pause_us = 2000 * pg->connection.took_ms;
     }
-    loop_timer_start(pg->cas.loop, &pg->timer, mono_add_us(now, pause_us));
+    pg->polled_at = pg->sent_at;
+    pg->pause_until = mono_add_us(now, pause_us);
 }
 
 static void feed_row(struct postgres *pg, const PGresult *rows, int row)
@@ -121,6 +164,7 @@ static void feed_row(struct postgres *pg, const PGresult *rows, int row)
         cas_record_fini(&record);
     } else if (str_starts(key, STR("message/")) && pg->cas.options.on_message != NULL) {
         struct buf text = BUF_EMPTY;
+        pg->message_recent_until = mono_add_ms(loop_now(pg->cas.loop), PG_RECENT_MESSAGE_MS);
         pg->cas.options.on_message(pg->cas.options.user, pg_unescape(pg_field(rows, row, PG_VALUE), &text));
         buf_fini(&text);
     } else if (str_starts(key, STR(PG_STANDBY_STATE_PREFIX))) {
@@ -130,23 +174,37 @@ static void feed_row(struct postgres *pg, const PGresult *rows, int row)
     }
 }
 
-void pg_feed_handle_poll(struct postgres *pg, const PGresult *rows, struct str snapshot)
+static void feed_renewals(struct postgres *pg, struct str lines)
+{
+    for (struct str line; lines.n > 0 && str_split(&lines, '\n', &line);) {
+        struct election_id id;
+        struct cas_renewal renewal;
+        if (pg_renewal_read(line, str_of(pg->sql.epoch), &id, &renewal)) {
+            cas_cache_renew(&pg->cas, &id, &renewal);
+        }
+    }
+}
+
+void pg_feed_handle_poll(struct postgres *pg, PGresult *const *results, struct str snapshot)
 {
     bool load = pg->snapshot == NULL;
+    const PGresult *rows = results[RESULT_ROWS];
+    struct str renewals = load ? STR("") : pg_field(results[RESULT_RENEWALS], 0, 0);
     mem_free(pg->snapshot);
     pg->snapshot = mem_text(snapshot);
     if (load) {
         cas_cache_load_begin(&pg->cas);
     }
+    feed_renewals(pg, renewals); /* first, because a message can refer to a renewal */
     for (int row = 0; row < libpq.ntuples(rows); row++) {
         feed_row(pg, rows, row);
     }
     if (load) {
         cas_cache_load_end(&pg->cas);
     }
-    pg->busy_polls = libpq.ntuples(rows) > 0 ? pg->busy_polls + 1 : 0;
-    pg->full_poll_at = mono_add_ms(loop_now(pg->cas.loop), FULL_POLL_MS);
-    schedule_poll(pg, load);
+    pg->busy_polls = libpq.ntuples(rows) > 0 || renewals.n > 0 ? pg->busy_polls + 1 : 0;
+    pg->full_poll_at = mono_add_ms(pg->sent_at, FULL_POLL_MS);
+    record_poll(pg, load);
 }
 
 void pg_feed_handle_quick_poll(struct postgres *pg, const PGresult *rows)
@@ -155,6 +213,6 @@ void pg_feed_handle_quick_poll(struct postgres *pg, const PGresult *rows)
         pg->poll_due = true;
     } else {
         pg->busy_polls = 0;
-        schedule_poll(pg, false);
+        record_poll(pg, false);
     }
 }

@@ -3,7 +3,8 @@
  * connection and the queued operations. Everything here runs on worker thread 0.
  *
  *   postgres.c    the store's operations and the engine's back end
- *   session.c     the order of messages to the server, and epochs
+ *   session.c     the order of messages to the server
+ *   epoch.c       the detection of lost commits
  *   ddl.c         the creation and upgrade of the tables
  *   feed.c        the change feed
  *   reconnect.c   the choice of a server, backoff and time limits
@@ -28,14 +29,17 @@
  * A row's version: the transaction ID and time of its write, and the epoch (a period without lost commits).
  * The ID alone is not unique, because the server reuses the IDs of lost commits. That can happen within an
  * epoch if the epoch table is logged (R9). The encoding fits CAS_VERSION_BYTES and depends on no setting.
+ *
+ * Responses about rows of the current epoch contain only the stamp.
  */
-#define PG_VERSION "r.version::xid::text || encode(timestamptz_send(r.written), 'base64') || '@' || r.epoch"
+#define PG_STAMP   "r.version::xid::text || encode(timestamptz_send(r.written), 'base64')"
+#define PG_VERSION PG_STAMP " || '@' || r.epoch"
 
 /*
  * The columns that every read of records returns. The query puts one column before them: PG_TAG, the index of
- * the operation in its batch.
+ * the operation in its batch. Column names are short, because every response repeats them.
  */
-#define PG_ROW "r.key, r.value, " PG_VERSION ", " PG_AGE_US("r.written")
+#define PG_ROW "r.key, r.value, " PG_VERSION " v, " PG_AGE_US("r.written") " a"
 enum { PG_TAG, PG_KEY, PG_VALUE, PG_ROW_VERSION, PG_AGE };
 
 /*
@@ -78,6 +82,7 @@ enum pg_message {
     PG_INSPECT,
     PG_CREATE_TABLES,
     PG_PROBE,
+    PG_LISTEN,
     PG_UPGRADE,
     PG_NEW_EPOCH,
     PG_POLL,
@@ -119,7 +124,11 @@ struct postgres {
     bool poll_due;       /* a change is known, so the next poll is a full one */
     bool quick_poll_due; /* the polling interval has elapsed */
     uint64_t busy_polls; /* consecutive full polls that found changes */
+    bool is_notified;    /* a notification has arrived on this connection */
     struct mono full_poll_at;
+    struct mono polled_at;   /* when the last poll of either kind was sent */
+    struct mono pause_until; /* the polling interval does not end before this time */
+    struct mono message_recent_until;
     /*
      * The server's transaction snapshot at the last poll. The next poll fetches the rows written since that
      * snapshot. If this field is NULL, the next poll fetches all elections.
@@ -204,6 +213,20 @@ void pg_session_close(struct postgres *pg);
 void pg_session_wake(struct postgres *pg);
 /* Publishes pg->failure as the store's status. */
 void pg_session_report(struct postgres *pg);
+void pg_session_mark_available(struct postgres *pg);
+/* Sends the statement of pg_epoch_add_replacement(). */
+void pg_session_send_new_epoch(struct postgres *pg, struct str rejected);
+
+/* epoch.c */
+/* Appends the last statement of a full poll or batch, which checks the epoch. */
+void pg_epoch_add_check(struct postgres *pg);
+/* Passes the response to a full poll or batch to the feed or the batch, unless the epoch has changed. */
+void pg_epoch_handle_response(struct postgres *pg, PGresult *const *results, size_t n);
+/*
+ * Appends a write that starts a new epoch. It takes effect only if the current row is missing, is invalid, or
+ * has the ID in `rejected`. A valid row that another process has just written is therefore kept.
+ */
+void pg_epoch_add_replacement(struct postgres *pg, struct str rejected);
 
 /* ddl.c */
 /* Appends the statements of PG_CREATE_TABLES or PG_UPGRADE. */
@@ -217,8 +240,9 @@ void pg_feed_add_poll(struct postgres *pg);
 void pg_feed_add_quick_poll(struct postgres *pg);
 /* True if the next poll can be a quick one. */
 bool pg_feed_is_idle(const struct postgres *pg);
-/* These two functions process a response, and schedule the next poll. */
-void pg_feed_handle_poll(struct postgres *pg, const PGresult *rows, struct str snapshot);
+/* Sets the time of the next poll. Call it after every response, because each can shorten the interval. */
+void pg_feed_schedule(struct postgres *pg);
+void pg_feed_handle_poll(struct postgres *pg, PGresult *const *results, struct str snapshot);
 void pg_feed_handle_quick_poll(struct postgres *pg, const PGresult *rows);
 
 /* reconnect.c */

@@ -350,6 +350,7 @@ void pg_standby_state(struct store *store, struct standby_state_request *standby
     pg_escape(&op->key, str_of(standby_state->name));
     pg_escape(&op->value, standby_state->write ? str_of(standby_state->text) : STR(""));
     op->read_bytes = op->key.n;
+    op->notify = standby_state->write;
     op->done = on_standby_state;
     op->user = standby_state;
 }

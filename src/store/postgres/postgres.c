@@ -52,8 +52,8 @@ static void write_record(struct cas_store *cas, struct cas_call *call, const str
 {
     enum pg_write write = record->version[0] != '\0' ? PG_UPDATE : PG_INSERT;
     struct pg_op *op = queue_call(cas, call, write, record->version);
-    pg_value_write(record, &op->value);
     cas_record_copy(&op->record, record);
+    pg_value_write_over(call->replaced, &op->record, &op->value);
 }
 
 static void remove_record(struct cas_store *cas, struct cas_call *call, const char *version)
@@ -134,6 +134,7 @@ static enum err open_store(struct store **out, const struct store_options *optio
     pg->holdoff_ms = pg_options->holdoff_ms;
     (void)snprintf(pg->process_id, sizeof pg->process_id, "%" PRIu64, rng_next(loop_rng(pg->cas.loop)) >> 1);
     if (pg_options->election.n > 0) {
+        pg->cas.options.is_private = true; /* libelection renews only its own lease */
         pg_key_write(pg_options->kind, pg_options->election, &pg->scope);
         pg_key_prefix("message", pg_options->kind, pg_options->election, &pg->scope_messages);
     }

@@ -5,15 +5,14 @@
  *          -> batches and polls
  *
  * The probe is a test write. It comes before the first poll, so that the store never loads records from a
- * server that cannot commit, such as a former primary.
+ * server that cannot commit, such as a former primary. It also subscribes to notifications, which is all that a
+ * read-only store does in its place.
  *
- * Every full poll and batch ends by reading the epoch row, which shows whether the database has lost commits. Any
- * error starts the sequence again, if necessary on the same session (see connection.h).
+ * Any error starts the sequence again, if necessary on the same session (see connection.h).
  */
 #include <inttypes.h>
 
 #include "base/log.h"
-#include "base/map.h"
 #include "store/postgres/internal.h"
 
 #define YIELD_MAX_MS 30000
@@ -24,6 +23,8 @@
  * a load balancer may lead it to a new primary.
  */
 #define RETRY_SESSION_MS 5000
+/* The key in a notification that reports no change. */
+#define PROBE_PAYLOAD "alive/"
 
 /* clang-format off */
 /*
@@ -45,32 +46,7 @@ static const char poll_sql[] =
 static const char quick_poll_sql[] =
     PG_OWN_ROLE "SELECT WHERE concat(set_config('jit', 'off', true), set_config('enable_seqscan', 'off', true),"
     " set_config('plan_cache_mode', 'force_generic_plan', true), set_config('lock_timeout', $1, true)) = '';";
-
-static const char new_epoch_sql[] =
-    "INSERT INTO $E AS e VALUES (true, gen_random_uuid(), pg_current_xact_id(), clock_timestamp())"
-    " ON CONFLICT (one) DO UPDATE SET id = excluded.id, xact = excluded.xact, began = excluded.began"
-    " WHERE NOT " PG_EPOCH_IS_VALID " OR e.id::text = $1;";
-
-/*
- * SERVER differs for every copy of the tables, even if the epoch row was copied too. The start time is read with
- * each message, because a connection to a pooler can outlive the server.
- */
-#define SERVER "concat(id, current_database(), " PG_SERVER_STARTED ")"
-static const char epoch_sql[] =
-    "SELECT id, " PG_AGE_US("began") ", pg_current_snapshot(), " PG_SERVER_STARTED ", " SERVER
-    " FROM $E e WHERE " PG_EPOCH_IS_VALID ";";
-
-/*
- * A read-only store cannot replace a lost epoch row. Until another process does, it assumes an epoch that began
- * with the server. That is safe, because it grants no leases.
- */
-#define ASSUMED_EPOCH "00000000-0000-0000-0000-000000000000"
-static const char read_only_epoch_sql[] =
-    "SELECT coalesce(id, '" ASSUMED_EPOCH "'), " PG_AGE_US("CASE WHEN id IS NULL THEN pg_postmaster_start_time() ELSE began END")
-    ", pg_current_snapshot(), " PG_SERVER_STARTED ", " SERVER " FROM (SELECT) s LEFT JOIN $E e ON " PG_EPOCH_IS_VALID
-    " WHERE id IS NOT NULL OR NOT row_security_active($e);";
 /* clang-format on */
-enum { EPOCH_ID, EPOCH_AGE, EPOCH_SNAPSHOT, EPOCH_SERVER_STARTED, EPOCH_SERVER };
 
 /*
  * True if the store is connected but its tables do not exist. This happens only to a read-only store, because
@@ -128,7 +104,7 @@ static void send_message(struct postgres *pg, enum pg_message message)
     pg->message = message;
     pg->sent_at = loop_now(pg->cas.loop);
     if (message == PG_POLL || message == PG_BATCH) {
-        pg_execute(pg, pg->cas.options.read_only ? read_only_epoch_sql : epoch_sql, STR(""));
+        pg_epoch_add_check(pg);
     }
     pg_search_schedule(pg);
     pg_send(&pg->connection, pg->sql.text.p);
@@ -140,6 +116,7 @@ static void send_inspect(struct postgres *pg)
     buf_clear(&pg->sql.text); /* a kept session can resume while a failed pg_send() is still returning */
     /* The failed message may have prepared only some of its statements. */
     pg_add(pg, pg->connection.resumed && pg->sql.can_prepare ? "DEALLOCATE ALL;" : "", STR(""));
+    pg->is_notified = false;
     pg_inspect_build(&pg->sql, &pg->connection, pg->denied_catalogs);
     send_message(pg, PG_INSPECT);
 }
@@ -151,6 +128,11 @@ static void send_ddl(struct postgres *pg, enum pg_message message)
     send_message(pg, message);
 }
 
+static void add_listen(struct postgres *pg)
+{
+    pg_add(pg, pg->server.uses_plain_channel ? "LISTEN $C; LISTEN \"$P_changes\";" : "LISTEN $C;", STR(""));
+}
+
 /*
  * Sends a test write, which must commit before the store is reported as up. A read would prove too little: it
  * succeeds even without write privileges, free disk space or a synchronous standby.
@@ -159,28 +141,25 @@ static void send_probe(struct postgres *pg)
 {
     begin(pg, begin_sql);
     if (!pg->pooled) {
-        pg_add(pg, pg->server.uses_plain_channel ? "LISTEN $C; LISTEN \"$P_changes\";" : "LISTEN $C;",
-               STR(""));
+        add_listen(pg);
+        /* The process receives this itself, unless a proxy drops notifications. */
+        pg_add(pg, "NOTIFY $C, '" PROBE_PAYLOAD "';", STR(""));
     }
     pg_probe_build(pg);
     send_message(pg, PG_PROBE);
 }
 
-/*
- * Starts a new epoch (a period without lost commits) by writing the epoch row. The write takes effect only if
- * the current row is missing, is invalid, or has the ID in `rejected`. A valid row that another process has
- * just written is therefore kept.
- */
-static void send_new_epoch(struct postgres *pg, struct str rejected)
+void pg_session_send_new_epoch(struct postgres *pg, struct str rejected)
 {
     begin(pg, begin_sql);
-    pg_add(pg, new_epoch_sql, rejected);
+    pg_epoch_add_replacement(pg, rejected);
     send_message(pg, PG_NEW_EPOCH);
 }
 
 static void send_poll(struct postgres *pg)
 {
     pg->poll_due = pg->quick_poll_due = false;
+    loop_timer_stop(pg->cas.loop, &pg->timer);
     begin(pg, poll_sql);
     pg_feed_add_poll(pg);
     send_message(pg, PG_POLL);
@@ -189,6 +168,7 @@ static void send_poll(struct postgres *pg)
 static void send_quick_poll(struct postgres *pg)
 {
     pg->quick_poll_due = false;
+    loop_timer_stop(pg->cas.loop, &pg->timer);
     if (pg->server.is_serializable) { /* each poll would leave predicate locks */
         pg_add(pg, "SET TRANSACTION ISOLATION LEVEL READ COMMITTED;", STR(""));
     }
@@ -236,14 +216,9 @@ void pg_session_wake(struct postgres *pg)
     }
 }
 
-/* --- epochs and availability --- */
+/* --- availability --- */
 
-static struct mono epoch_began(const struct postgres *pg, const PGresult *epoch)
-{
-    return mono_add_us(loop_now(pg->cas.loop), -pg_age_us(epoch, 0, EPOCH_AGE));
-}
-
-static void mark_available(struct postgres *pg)
+void pg_session_mark_available(struct postgres *pg)
 {
     if (!pg->verified) {
         const struct pg_host *host = pg->connection.host;
@@ -263,33 +238,6 @@ static void mark_available(struct postgres *pg)
         pg_load_store_id(pg);
         pg_session_report(pg);
     }
-}
-
-static void begin_epoch(struct postgres *pg, const PGresult *epoch)
-{
-    bool first = pg->sql.epoch[0] == '\0' || strcmp(pg->sql.epoch, ASSUMED_EPOCH) == 0;
-    (void)snprintf(pg->sql.epoch, sizeof pg->sql.epoch, "%.*s", STR_ARG(pg_field(epoch, 0, EPOCH_ID)));
-    if (!first) {
-        pg->epoch_changes++;
-        log_warning("postgres",
-                    "database may have lost commits; no new leader is elected until the hold-off ends",
-                    LOG_TEXT("epoch", pg->sql.epoch));
-    }
-    cas_cache_begin_epoch(&pg->cas, (struct cas_epoch){
-                                        .follows_loss = pg_field(epoch, 0, EPOCH_AGE).n > 0,
-                                        .began = epoch_began(pg, epoch),
-                                        .holdoff_ms = pg->holdoff_ms,
-                                    });
-}
-
-static void handle_poll(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
-{
-    /* The feed may have missed a change of the standby state while it was interrupted. */
-    pg->standby_state.is_current = pg->standby_state.is_current && pg->polled;
-    pg->polled = true;
-    pg->server_id = str_hash(pg_field(epoch, 0, EPOCH_SERVER), 0);
-    pg_feed_handle_poll(pg, rows, pg_field(epoch, 0, EPOCH_SNAPSHOT));
-    mark_available(pg);
 }
 
 /* --- responses --- */
@@ -332,70 +280,18 @@ static void handle_inspection(struct postgres *pg, PGresult *const *results, siz
     } else if (read_only && !server->has_tables) {
         cas_cache_load_begin(&pg->cas);
         cas_cache_load_end(&pg->cas);
-        mark_available(pg);
+        pg_session_mark_available(pg);
         loop_timer_start(pg->cas.loop, &pg->timer, mono_add_ms(loop_now(pg->cas.loop), TABLES_POLL_MS));
     } else if (!server->has_tables) {
         send_ddl(pg, PG_CREATE_TABLES);
     } else if (read_only) {
         pg->verified = false; /* if the tables have just appeared, the first poll reports that */
+        if (!pg->pooled) {
+            add_listen(pg);
+            send_message(pg, PG_LISTEN);
+        }
     } else {
         send_probe(pg);
-    }
-}
-
-/*
- * Returns true if the database's epoch row must be replaced, because it hides a loss of data. Call this
- * function for a row whose ID differs from the epoch that this process knows.
- */
-static bool is_stale_epoch(const struct postgres *pg, const PGresult *epoch)
-{
-    /*
-     * A row without an age declares the store new. This process has seen an earlier epoch, so in fact the
-     * tables were lost and another process recreated them. A row that is older than the known epoch means
-     * that the database was restored from a file copy.
-     */
-    return pg->sql.epoch[0] != '\0' &&
-           (pg_field(epoch, 0, EPOCH_AGE).n == 0 || mono_before(epoch_began(pg, epoch), pg->cas.epoch.began));
-}
-
-static void handle_other_epoch(struct postgres *pg, const PGresult *rows, const PGresult *epoch)
-{
-    bool loaded = pg->message == PG_POLL && pg->snapshot == NULL;
-    mem_free(pg->snapshot);
-    pg->snapshot = NULL;
-    pg->polled = false;
-    pg_batch_abort(pg, "the database failed over or was restored during the request");
-    if (libpq.ntuples(epoch) == 0 && pg->cas.options.read_only) {
-        struct pg_failure failure;
-        pg_failure_set(&failure, PG_PERMANENT,
-                       "table %s_epoch has no visible row; check its row-level security policy for this role",
-                       pg->sql.prefix);
-        pg_fail(&pg->connection, &failure);
-    } else if (libpq.ntuples(epoch) == 0) {
-        send_new_epoch(pg, STR(""));
-    } else if (is_stale_epoch(pg, epoch) && !pg->cas.options.read_only) {
-        send_new_epoch(pg, pg_field(epoch, 0, EPOCH_ID));
-    } else if (loaded) {
-        begin_epoch(pg, epoch);
-        handle_poll(pg, rows, epoch);
-    }
-}
-
-static void handle_rows(struct postgres *pg, PGresult *const *results, size_t n)
-{
-    const PGresult *epoch = results[n - 1];
-    if (libpq.ntuples(epoch) > 0 &&
-        !str_eq(pg_field(epoch, 0, EPOCH_SERVER_STARTED), str_of(pg->server.started))) {
-        /* A pooler has kept the connection open. The new server may be a standby, so start over. */
-        struct pg_failure failure;
-        pg_failure_set(&failure, PG_TRANSIENT, "the server behind the pooler was restarted or replaced");
-        pg_fail(&pg->connection, &failure);
-    } else if (libpq.ntuples(epoch) == 0 || !str_eq(pg_field(epoch, 0, EPOCH_ID), str_of(pg->sql.epoch))) {
-        handle_other_epoch(pg, results[0], epoch);
-    } else if (pg->message == PG_POLL) {
-        handle_poll(pg, results[0], epoch);
-    } else {
-        pg_batch_complete(pg, results, n);
     }
 }
 
@@ -439,17 +335,22 @@ static void on_ready(struct pg_connection *connection, PGresult *const *results,
     case PG_POLL:
     case PG_BATCH:
         if (n > 0) {
-            handle_rows(pg, results, n);
+            pg_epoch_handle_response(pg, results, n);
         }
         break;
     default:
         break;
     }
+    pg_feed_schedule(pg);
 }
 
-static void on_notify(struct pg_connection *connection, const char *key)
+static void on_notify(struct pg_connection *connection, const char *key, bool is_own)
 {
     struct postgres *pg = CONTAINER_OF(connection, struct postgres, connection);
+    pg->is_notified = !pg->pooled;
+    if (is_own || strcmp(key, PROBE_PAYLOAD) == 0) {
+        return;
+    }
     if (pg->scope.n == 0 || str_eq(buf_str(&pg->scope), str_of(key)) ||
         str_starts(str_of(key), buf_str(&pg->scope_messages))) {
         pg->poll_due = true;

@@ -15,7 +15,7 @@ static struct pg_cluster {
     uint64_t id;
     uint32_t timeline;
     uint64_t endpoint;   /* where that timeline's primary was reached */
-    struct mono used_at; /* when the last message was sent; its failure can be noticed much later */
+    struct mono used_at; /* see last_use() */
 } clusters[32];
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
 
@@ -49,6 +49,15 @@ static struct pg_cluster *find(uint64_t id)
     return oldest;
 }
 
+/*
+ * Returns a time by which the primary had stopped, if its connection has failed. A message can fail long after it
+ * was sent. An idle connection shows that the server was running until it closed, seconds after the last poll.
+ */
+static struct mono last_use(const struct postgres *pg)
+{
+    return pg->connection.lost_while_idle ? loop_now(pg->cas.loop) : pg->sent_at;
+}
+
 void pg_timeline_record(const struct postgres *pg)
 {
     uint64_t id = cluster_id(pg, &pg->server);
@@ -58,7 +67,7 @@ void pg_timeline_record(const struct postgres *pg)
         *cluster = (struct pg_cluster){.id = id,
                                        .timeline = pg->server.timeline,
                                        .endpoint = endpoint_of(&pg->connection),
-                                       .used_at = pg->sent_at};
+                                       .used_at = last_use(pg)};
     }
     (void)pthread_mutex_unlock(&lock);
 }

@@ -35,7 +35,8 @@ struct cas_call {
     bool follows_failed_renewal; /* a call for a renewal has failed since the record was last written */
     bool delays_renewal;         /* the call is not urgent, but a renewal is queued behind it */
     bool changes_leader; /* the write starts or ends a lease, so other processes should learn of it quickly */
-    void *state;         /* for the back end's own use */
+    const struct cas_record *replaced; /* the record that a write replaces; valid only inside the hook */
+    void *state;                       /* for the back end's own use */
 };
 
 enum cas_outcome {
@@ -149,9 +150,10 @@ struct cas_store {
     struct mono term_stale_at;
     struct mono leased_until; /* every lease that this process has granted or renewed expires by this time */
     uint64_t seed;
-    struct map entries;            /* all cached elections, by the hash of their key */
-    struct tree_node *leaders;     /* the entries that have a leader, in list order */
-    struct tree_node *checkpoints; /* the entries that have a checkpoint, in list order */
+    struct map entries;               /* all cached elections, by the hash of their key */
+    struct tree_node *leaders;        /* the entries that have a leader, in list order */
+    struct tree_node *checkpoints;    /* the entries that have a checkpoint, in list order */
+    struct tree_node *foreign_leases; /* the leases that another process can renew, shortest first */
     struct buf key;
     struct list evictable; /* vacant entries that may be evicted, oldest first */
     size_t n_evictable;
@@ -196,6 +198,12 @@ void cas_count(struct store *base, void (*row)(void *arg, struct str kind, uint6
 /* Returns true if a lease that this process has granted or renewed may still be active. */
 bool cas_holds_lease(const struct cas_store *store);
 
+/*
+ * Returns the shortest duration of the leases that another process can renew, or 0 if there is none. It becomes
+ * shorter only when the back end reports a record or completes a call.
+ */
+int64_t cas_shortest_foreign_lease_ms(const struct cas_store *store);
+
 void cas_note_candidate(struct store *base, unsigned worker, const struct election_request *campaign);
 
 /*
@@ -226,6 +234,9 @@ void cas_cache_load_end(struct cas_store *store);
  */
 void cas_cache_update(struct cas_store *store, const char *key, const struct election_id *id,
                       const struct cas_record *record);
+/* Like cas_cache_update(). The engine reads the record unless it has the one that was renewed. */
+void cas_cache_renew(struct cas_store *store, const struct election_id *id,
+                     const struct cas_renewal *renewal);
 void cas_cache_record_deleted(struct cas_store *store, const char *key, const char *uid);
 
 /*

@@ -164,6 +164,27 @@ void cas_cache_update(struct cas_store *store, const char *key, const struct ele
     entry_process(entry);
 }
 
+void cas_cache_renew(struct cas_store *store, const struct election_id *id, const struct cas_renewal *renewal)
+{
+    struct cas_entry *entry = cas_cache_entry(store, str_from(id->kind, id->kind_bytes),
+                                              str_from(id->election, id->election_bytes));
+    const struct cas_record *known = &entry->view.record;
+    if (!view_exists(&entry->view) || renewal->renews == 0 || renewal->renews != cas_record_base(known)) {
+        entry->needs_read = true;
+        entry_process(entry);
+    } else if (strcmp(renewal->version, known->version) != 0) {
+        struct cas_record record = {.owned = NULL};
+        cas_record_copy(&record, known);
+        memcpy(record.version, renewal->version, sizeof record.version);
+        record.renews = renewal->renews;
+        record.renewed = renewal->renewed;
+        record.nonce = 0; /* unknown; only the writer needs it, and takes it from a read (R4) */
+        record.age_us = 0;
+        cas_cache_update(store, entry->key, id, &record);
+        cas_record_fini(&record);
+    }
+}
+
 void cas_cache_record_deleted(struct cas_store *store, const char *key, const char *uid)
 {
     struct cas_entry *entry = find_entry(store, key);

@@ -48,6 +48,8 @@ struct cas_entry {
     struct map_node node;
     struct cas_index_node in_leaders;
     struct cas_index_node in_checkpoints;
+    struct tree_node in_foreign_leases;
+    int64_t foreign_lease_ms; /* the entry's key in store->foreign_leases, or 0 if it is not there */
     struct cas_store *store;
     struct cas_view view;
     /*
@@ -143,6 +145,12 @@ struct cas_entry *cas_cache_entry(struct cas_store *store, struct str kind, stru
 void cas_cache_forget(struct cas_entry *entry);
 /* Updates the count of active leases for the entry's kind. */
 void cas_cache_count_lease(struct cas_entry *entry, bool has_leader);
+
+/* --- foreign_leases.c --- */
+
+/* Updates the index behind cas_shortest_foreign_lease_ms() after the entry's view has changed. */
+void foreign_leases_update(struct cas_entry *entry);
+void foreign_leases_forget(struct cas_entry *entry);
 
 /* --- list.c --- */
 

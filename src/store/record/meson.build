@@ -5,6 +5,7 @@ store_record_lib = static_library(
     'cache.c',
     'candidates.c',
     'cas.c',
+    'foreign_leases.c',
     'holdoff.c',
     'list.c',
     'record.c',

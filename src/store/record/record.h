@@ -75,6 +75,11 @@ struct cas_record {
     struct str checkpoint;
     uint32_t nonce; /* A random number that identifies the write, or 0 if the back end does not store one. */
     /*
+     * If not 0, the record equals the one that was written with this nonce, except for `renewed` and `nonce`
+     * (R11). The back end sets it.
+     */
+    uint32_t renews;
+    /*
      * True if a lease has been granted since the back end last lost writes. After such a grant, the hold-off
      * no longer applies to this election.
      */
@@ -106,9 +111,22 @@ struct cas_record {
     char *owned; /* the allocation that holds the strings of a copied record */
 };
 
+/* A write that changed only `renewed` and `nonce`, as a feed reports it in short form (R11). */
+struct cas_renewal {
+    char version[CAS_VERSION_BYTES];
+    uint32_t renews; /* 0 if the report is invalid */
+    struct wall renewed;
+};
+
 /* Makes a deep copy. `to` must be zeroed or hold another record, which is released. */
 void cas_record_copy(struct cas_record *to, const struct cas_record *from);
 void cas_record_fini(struct cas_record *record);
+
+/* Returns the value of `renews` in a later version that only renews this one, or 0 if it cannot be marked. */
+static inline uint32_t cas_record_base(const struct cas_record *record)
+{
+    return record->inherited ? 0 : record->renews != 0 ? record->renews : record->nonce;
+}
 
 int32_t cas_record_longest_ms(const struct cas_record *record);
 

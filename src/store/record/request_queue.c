@@ -182,6 +182,7 @@ static void write_plan(struct cas_entry *entry, struct cas_job *write_waiter, st
     struct cas_record record;
     begin_call(entry, CALL_WRITE, view_exists(&entry->view) ? "update" : "create", deadline);
     entry->write_waiter = write_waiter;
+    entry->io.replaced = &entry->view.record;
     entry->io.changes_leader = entry->plan.kind == PLAN_GRANT || entry->plan.kind == PLAN_END;
     /* the nonce identifies the write, so a retry after an unknown outcome keeps it (R4) */
     if (entry->plan.nonce == 0) {
@@ -210,6 +211,13 @@ static bool view_is_fresh_for(const struct cas_entry *entry, const struct cas_jo
     bool expired = entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
     return entry->refreshed_order > job->arrival_order &&
            !(expired && mono_before(entry->refreshed_at, entry->view.expires));
+}
+
+/* Returns true if the request's result only makes a waiter sleep until the feed or a timer wakes it (R12). */
+static bool may_use_cache(const struct cas_entry *entry, const struct election_request *request)
+{
+    return request->accepts_cached && entry->store->is_feed_live && request->err == EA_OK &&
+           request->lease.token != 0 && !str_eq(request->lease.leader, request->candidate);
 }
 
 static void complete_without_write(struct cas_entry *entry, struct cas_job *job)
@@ -503,7 +511,7 @@ static void decide_first(struct cas_entry *entry)
         } else {
             write_plan(entry, job, request->deadline);
         }
-    } else if (!view_is_fresh_for(entry, job)) {
+    } else if (!view_is_fresh_for(entry, job) && !may_use_cache(entry, request)) {
         read_record(entry, request->deadline);
     } else {
         complete_without_write(entry, job);
@@ -590,6 +598,7 @@ static void schedule_next(struct cas_entry *entry)
     bool has_pending_work = expired || entry->outcome_unknown || entry->needs_undo || entry->needs_read;
     cas_cache_count_lease(entry, view->has_leader && !expired);
     cas_list_update(entry);
+    foreign_leases_update(entry);
     retention_update(entry);
     /* If a request is queued but no call is in progress, it is waiting for the backoff to end. */
     if (entry->first != NULL && entry->call == CALL_NONE) {
@@ -655,6 +664,7 @@ void entry_free(struct cas_entry *entry)
     list_remove(&entry->background_link);
     loop_timer_stop(entry->store->loop, &entry->timer);
     cas_cache_count_lease(entry, false);
+    foreign_leases_forget(entry);
     retention_forget(entry);
     view_fini(&entry->view);
     mem_free(entry);

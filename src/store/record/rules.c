@@ -360,6 +360,9 @@ static void add_change(struct cas_record *record, struct cas_change change)
 static void add_term(struct cas_record *record, const struct cas_plan *plan, const struct cas_view *view)
 {
     int64_t ms = plan->term_ms;
+    if (plan->kind == PLAN_GRANT && view->record.token == plan->token) {
+        return; /* the write is repeated (R4), and one nonce must stand for one record (R11) */
+    }
     if (plan->kind == PLAN_GRANT) {
         memmove(&record->terms_ms[1], &record->terms_ms[0],
                 (CAS_TERMS_KEPT - 1) * sizeof record->terms_ms[0]);
@@ -393,6 +396,7 @@ void plan_build_record(const struct cas_plan *plan, const struct cas_view *view,
     next.options = plan->options;
     next.settled = plan->kind == PLAN_GRANT || (old->settled && !old->inherited);
     next.nonce = plan->nonce;
+    next.renews = 0;
     next.inherited = false;
     next.age_us = 0;
     if (plan->kind != PLAN_RENEW) {

@@ -375,7 +375,11 @@ static bool revives_lease(const struct cas_view *view, const struct cas_record *
 static void adopt_record(struct cas_view *view, const struct cas_record *record, bool is_initial_load,
                          struct mono now, struct wall wall)
 {
-    bool lease_unchanged = is_lease_unchanged(view, record);
+    /*
+     * While the cached record is inherited, the view can show another lease than that record, or none. A
+     * write-back (H4) must correct the view even if it repeats the record's lease exactly.
+     */
+    bool lease_unchanged = is_lease_unchanged(view, record) && view->record.inherited == record->inherited;
     int64_t unseen = is_initial_load ? 0 : record->changes - view->record.changes;
     bool lagged = unseen > CAS_CHANGES_KEPT || (!is_initial_load && revives_lease(view, record, now));
     cas_record_copy(&view->record, record);

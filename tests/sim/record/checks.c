@@ -377,6 +377,13 @@ static bool explains(const struct exchange *x, const struct lease *lease)
 /* A response without a write describes a state that was stored while the request was pending. */
 static void check_read(const struct exchange *x)
 {
+    /* A waiter may sleep on an outdated lease of another candidate, until that lease would expire (R12). */
+    const struct election_lease *lease = &x->request.lease;
+    if (x->accepts_cached && find_lease(lease->token) != NULL && !is_due(lease->expires) &&
+        !str_eq(lease->leader, x->request.candidate)) {
+        world.counters->cached_results += x->is_being_submitted;
+        return;
+    }
     bool only_inherited = x->first_state == n_states - 1 && states[x->first_state].after_loss;
     check(!only_inherited || is_due(holdoff_end(world.commits[world.n_commits - 1].record, 0)), "H3",
           "an inherited record was reported during the hold-off");

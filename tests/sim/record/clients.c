@@ -117,6 +117,7 @@ void client_send(struct client *client, enum election_op op, uint64_t token)
     if (!world.calm && op == OP_CAMPAIGN && one_in(2)) {
         x->request.metadata = x->request.candidate;
     }
+    x->accepts_cached = !world.calm && (op == OP_CAMPAIGN || op == OP_GET) && one_in(4);
     if (op == OP_RESIGN || op == OP_HANDOVER) {
         client->past = token;
         client->token = 0;
@@ -205,7 +206,10 @@ void clients_deliver(void)
             take_response(x);
         } else {
             check_submit(x);
+            x->request.accepts_cached = x->accepts_cached || world.mutation == MUTATION_R12_CACHE_FOR_ALL;
+            x->is_being_submitted = true;
             cas_submit(&x->process->cas.store, 0, &x->request);
+            x->is_being_submitted = false;
         }
     }
 }

@@ -5,9 +5,8 @@
 
 #include "rsim.h"
 #include "store/postgres/codec.h"
+#include "store/postgres/poll_interval.h"
 #include "store/record/internal.h"
-
-#define POLL_MS 250
 
 static const struct election_id election = {"default", "e", 7, 1};
 
@@ -27,12 +26,15 @@ struct value {
 static struct value *values;
 static struct cas_record absent;
 
-static const struct cas_record *store_value(const struct cas_record *record)
+static const struct cas_record *store_value(const struct cas_record *replaced, struct cas_record record)
 {
     struct value *value = mem_zalloc(sizeof *value);
     struct buf text = BUF_EMPTY;
-    pg_value_write(record, &text);
+    pg_value_write_over(replaced, &record, &text);
     pg_value_read(buf_str(&text), &value->record);
+    if (world.mutation == MUTATION_R11_MARKS_EVERY_WRITE) {
+        value->record.renews = cas_record_base(replaced);
+    }
     buf_fini(&text);
     value->older = values;
     values = value;
@@ -167,10 +169,11 @@ static void queue_write(struct cas_store *cas, struct cas_call *call, const stru
                                 .decided = world.clock.mono,
                                 .process = (unsigned)(process_of(cas) - world.processes)};
     memcpy(message->row.version, record->version, sizeof record->version);
-    message->row.record = store_value(record);
+    message->row.record = store_value(call->replaced, *record);
     const struct cas_view *view = &CONTAINER_OF(call, struct cas_entry, io)->view;
-    if (world.epoch_is_logged && !view_exists(view) && view->record.nonce != 0) {
-        message->cached = store_value(&view->record);
+    if (world.epoch_is_logged && !view_exists(view) &&
+        (view->record.nonce != 0 || view->record.renews != 0)) {
+        message->cached = store_value(&absent, view->record);
     }
 }
 
@@ -202,6 +205,44 @@ static void abandon(const struct message *message)
     world.abandoned[rng_below(&world.rng, ARRAY_LENGTH(world.abandoned))] = *message;
 }
 
+/* The short form lacks only the nonce. */
+static bool is_same_record(struct cas_record rebuilt, const struct cas_record *stored)
+{
+    struct buf a = BUF_EMPTY;
+    struct buf b = BUF_EMPTY;
+    rebuilt.nonce = stored->nonce;
+    pg_value_write(&rebuilt, &a);
+    pg_value_write(stored, &b);
+    bool is_same = str_eq(buf_str(&a), buf_str(&b)) && strcmp(rebuilt.version, stored->version) == 0;
+    buf_fini(&a);
+    buf_fini(&b);
+    return is_same;
+}
+
+static void feed_renewal(struct process *process, const struct cas_record *record)
+{
+    const struct cas_entry *entry = cas_cache_entry(&process->cas, STR("default"), STR("e"));
+    struct cas_renewal renewal = {.renews = record->renews, .renewed = record->renewed};
+    bool is_new = strcmp(entry->view.record.version, record->version) != 0;
+    memcpy(renewal.version, record->version, sizeof renewal.version);
+    if (world.mutation == MUTATION_R11_IGNORES_BASE) {
+        renewal.renews = cas_record_base(&entry->view.record);
+    }
+    cas_cache_renew(&process->cas, &election, &renewal);
+    if (entry->needs_read) {
+        world.counters->renewals_without_base++;
+    } else if (is_new) {
+        world.counters->rebuilt_renewals++;
+        check(is_same_record(entry->view.record, record), "R11",
+              "a rebuilt record differs from the stored one");
+    }
+}
+
+static int64_t poll_interval_ms(void)
+{
+    return world.calm ? PG_POLL_MIN_MS : rng_range(&world.rng, PG_POLL_MIN_MS, world.longest_poll_ms);
+}
+
 static void feed(struct process *process, const struct message *message, const struct cas_record *record)
 {
     bool new_epoch = message->epoch != process->epoch;
@@ -211,7 +252,8 @@ static void feed(struct process *process, const struct message *message, const s
     process->server = message->server;
     process->polled_xid = message->last_xid;
     process->must_load = false;
-    process->poll_at = mono_add_ms(world.clock.mono, POLL_MS);
+    process->poll_at = mono_add_ms(world.clock.mono, poll_interval_ms());
+    process->cas.is_feed_live = true;
     if (load) {
         process->last_event_leader = UINT64_MAX;
     }
@@ -223,11 +265,14 @@ static void feed(struct process *process, const struct message *message, const s
     if (load) {
         cas_cache_load_begin(&process->cas);
     }
-    if (record != NULL && changed) {
+    if (record != NULL && changed && !load && !record->inherited && record->renews != 0) {
+        feed_renewal(process, record);
+    } else if (record != NULL && changed) {
         cas_cache_update(&process->cas, "election/default/e", &election, record);
     } else if (record != NULL) {
-        const struct cas_view *view = &cas_cache_entry(&process->cas, STR("default"), STR("e"))->view;
-        check(strcmp(view->record.version, record->version) == 0, "R9", "a poll missed a write");
+        const struct cas_entry *entry = cas_cache_entry(&process->cas, STR("default"), STR("e"));
+        check(entry->needs_read || strcmp(entry->view.record.version, record->version) == 0, "R9",
+              "a poll missed a write");
     }
     if (load) {
         cas_cache_load_end(&process->cas);

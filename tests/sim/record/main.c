@@ -5,6 +5,7 @@
 #include "../front.h"
 #include "base/log.h"
 #include "rsim.h"
+#include "store/postgres/poll_interval.h"
 
 #define TICK_MS       10
 #define RUN_MS        12000
@@ -58,6 +59,7 @@ static void run_with_faults(void)
     uint64_t failover_one_in = one_in(3) ? 2000 : 250;
     uint64_t operator_one_in = one_in(2) ? 30 : 1000;
     world.timeout_one_in = one_in(3) ? 4 : 15;
+    world.longest_poll_ms = one_in(2) ? PG_POLL_MIN_MS : one_in(2) ? LONG_MS : PG_POLL_MAX_MS;
     world.epoch_is_logged = one_in(3);
     if (world.epoch_is_logged) {
         failover_one_in = 40;
@@ -84,6 +86,9 @@ static void run_with_faults(void)
         advance(TICK_MS);
     }
     world.calm = true;
+    for (size_t i = 0; i < PROCESSES; i++) {
+        world.processes[i].poll_at = world.clock.mono;
+    }
     advance(SETTLE_MS);
     (void)operator_send((struct question){.op = OP_SET_OPTIONS}, 0); /* removes the lock delay */
     advance(150);

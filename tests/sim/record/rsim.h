@@ -38,6 +38,9 @@
     M(R9_VERSION_IS_XID)        \
     M(R9_POLL_KEEPS_POSITION)   \
     M(R9_ASYNCHRONOUS_STANDBY)  \
+    M(R11_IGNORES_BASE)         \
+    M(R11_MARKS_EVERY_WRITE)    \
+    M(R12_CACHE_FOR_ALL)        \
     M(WRITE_IGNORES_EPOCH)      \
     M(HOLDOFF_IGNORES_TERM)     \
     M(HOLDOFF_IGNORES_LONGEST)  \
@@ -84,6 +87,9 @@ enum mutation {
     C(unacknowledged_kept)     \
     C(unacknowledged_lost)     \
     C(reused_xids)             \
+    C(rebuilt_renewals)        \
+    C(renewals_without_base)   \
+    C(cached_results)          \
     C(lagged_observers)
 
 struct counters {
@@ -107,6 +113,8 @@ struct exchange {
     uint64_t leading;   /* when it was sent */
     size_t first_state; /* the stored state when it reached its process */
     struct mono due;
+    bool accepts_cached; /* it is the first operation of a repeated wait (R12) */
+    bool is_being_submitted;
     bool answered;
 };
 
@@ -179,6 +187,7 @@ struct world {
     int64_t holdoff_ms;
     bool longer_terms_survive; /* a commit that raises the record's longest term is never lost */
     uint64_t timeout_one_in;   /* messages to the database */
+    int64_t longest_poll_ms;   /* between two polls, unless the world is calm */
     bool reads_are_checked;    /* the hold-off of a read, which has no term, covers every lease */
     bool tracing;
     struct trace *trace;

@@ -57,6 +57,17 @@ static void a_lower_timeline_is_a_backup_only_if_it_started_in_place_of_the_prim
     free_store(pg);
 }
 
+static void an_idle_primary_is_in_use_until_its_connection_closes(void **state)
+{
+    struct postgres *pg = new_store(1);
+    pg->server.timeline = 2;
+    pg->sent_at = mono_add_ms(loop_now(pg->cas.loop), -9000);
+    pg->connection.lost_while_idle = true;
+    pg_timeline_record(pg);
+    assert_false(admits_lower_timeline(pg, 0, 4000));
+    free_store(pg);
+}
+
 static void a_single_host_is_searched_only_if_its_address_can_change(void **state)
 {
     for (unsigned is_name = 0; is_name < 2; is_name++) {
@@ -92,6 +103,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_lower_timeline_is_a_backup_only_if_it_started_in_place_of_the_primary),
+        cmocka_unit_test(an_idle_primary_is_in_use_until_its_connection_closes),
         cmocka_unit_test(a_single_host_is_searched_only_if_its_address_can_change),
         cmocka_unit_test(an_abandoned_login_counts_as_rejected_only_after_a_rejection),
     };

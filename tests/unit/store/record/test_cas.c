@@ -6,6 +6,7 @@
 
 #include <cmocka.h>
 
+#include "base/mem.h"
 #include "store/postgres/codec.h"
 #include "store/record/backend.h"
 
@@ -16,7 +17,9 @@ static struct record_fixture {
     struct arena arena;
     struct loop *loop;
     struct cas_store store;
-    struct cas_call *call; /* The latest call to the back end. */
+    struct cas_call *call;     /* The latest call to the back end. */
+    struct cas_record written; /* The record of the latest write. */
+    bool accepts_cached;       /* For the next requests. */
     struct election_request requests[4];
     size_t n_requests;
 } fx;
@@ -26,6 +29,7 @@ static const struct cas_record lease = {.version = "1",
                                         .token = 1,
                                         .duration_ms = TERM_MS,
                                         .last = ACTION_ELECTED,
+                                        .nonce = 11,
                                         .checkpoint = {"running", 7}};
 
 static void on_read(struct cas_store *store, struct cas_call *call)
@@ -36,6 +40,7 @@ static void on_read(struct cas_store *store, struct cas_call *call)
 static void on_write(struct cas_store *store, struct cas_call *call, const struct cas_record *record)
 {
     fx.call = call;
+    cas_record_copy(&fx.written, record);
 }
 
 static void on_cancel(struct cas_store *store, struct cas_call *call) {}
@@ -77,6 +82,7 @@ static void close_store(void)
     cas_close(&fx.store);
     loop_free(fx.loop);
     arena_fini(&fx.arena);
+    cas_record_fini(&fx.written);
 }
 
 static const struct election_request *submit(enum election_op op, const char *candidate)
@@ -89,6 +95,7 @@ static const struct election_request *submit(enum election_op op, const char *ca
                                          .candidate = str_of(candidate),
                                          .after = STR(""),
                                          .term_ms = TERM_MS,
+                                         .accepts_cached = fx.accepts_cached,
                                          .page_size = 10,
                                          .start = fx.clock.mono,
                                          .deadline = MONO_NEVER,
@@ -122,11 +129,143 @@ static void a_call_that_starts_ahead_of_a_queued_renewal_is_marked(void **state)
     close_store();
 }
 
+static struct election_id id_of(const char *key)
+{
+    struct election_id id;
+    assert_true(pg_key_read(str_of(key), &id));
+    return id;
+}
+
+static void feed(const char *key, const struct cas_record *record)
+{
+    const struct election_id id = id_of(key);
+    cas_cache_update(&fx.store, key, &id, record);
+}
+
+static void a_short_renewal_needs_the_record_that_it_renews(void **state)
+{
+    static const struct {
+        const char *key;
+        uint32_t renews;
+        bool is_inherited;
+        bool reads;
+    } rows[] = {
+        {"election/k/e", 11, false, false}, {"election/k/e", 13, false, true},
+        {"election/k/e", 0, false, true},   {"election/k/e", 11, true, true},
+        {"election/k/e", 0, true, true},    {"election/k/new", 11, false, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        const struct election_id id = id_of(rows[i].key);
+        open_store();
+        if (rows[i].is_inherited) {
+            cas_cache_begin_epoch(&fx.store, (struct cas_epoch){.follows_loss = false});
+        }
+        advance_ms(TERM_MS - 100);
+        cas_cache_renew(&fx.store, &id, &(struct cas_renewal){"2", rows[i].renews, {200}});
+        assert_int_equal(fx.call != NULL, rows[i].reads);
+        advance_ms(200);
+        assert_int_equal(submit(OP_LIST, "")->list.n, !rows[i].reads);
+        close_store();
+    }
+}
+
+static void only_the_active_lease_of_another_candidate_is_returned_from_the_cache(void **state)
+{
+    static const struct {
+        const char *candidate;
+        int64_t after_ms;
+        enum election_op op;
+        bool accepts_cached;
+        bool is_feed_live;
+        bool calls;
+    } rows[] = {
+        {"other", 0, OP_CAMPAIGN, true, true, false}, {"other", 0, OP_GET, true, true, false},
+        {"other", 0, OP_CAMPAIGN, false, true, true}, {"other", 0, OP_CAMPAIGN, true, false, true},
+        {"leader", 0, OP_GET, true, true, true},      {"other", TERM_MS, OP_GET, true, true, true},
+        {"other", 0, OP_RENEW, true, true, true},
+    };
+    for (size_t i = 0; i < ARRAY_LENGTH(rows); i++) {
+        open_store();
+        advance_ms(rows[i].after_ms);
+        fx.accepts_cached = rows[i].accepts_cached;
+        fx.store.is_feed_live = rows[i].is_feed_live;
+        const struct election_request *request = submit(rows[i].op, rows[i].candidate);
+        assert_int_equal(fx.call != NULL, rows[i].calls);
+        assert_true(rows[i].calls || str_eq(request->lease.leader, STR("leader")));
+        close_store();
+    }
+}
+
+static void the_shortest_foreign_lease_follows_the_leases(void **state)
+{
+    struct cas_record other = lease;
+    open_store();
+    assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store), TERM_MS);
+    static const int64_t durations_ms[] = {2000, TERM_MS, TERM_MS + 1, 3000};
+    for (size_t i = 0; i < ARRAY_LENGTH(durations_ms); i++) {
+        other.version[0]++;
+        other.duration_ms = durations_ms[i];
+        feed("election/k/other", &other);
+        assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store),
+                         other.duration_ms < TERM_MS ? other.duration_ms : TERM_MS);
+    }
+    other.version[0]++;
+    other.holder[0] = '\0';
+    feed("election/k/other", &other);
+    assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store), TERM_MS);
+    feed("election/k/e", &other);
+    assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store), 0);
+    close_store();
+}
+
+static void a_lease_that_was_renewed_here_is_foreign_unless_the_process_is_private(void **state)
+{
+    for (unsigned is_private = 0; is_private < 2; is_private++) {
+        open_store();
+        fx.store.options.is_private = is_private;
+        submit(OP_RENEW, "leader");
+        fx.written.version[0]++;
+        cas_call_done(fx.call, &(struct cas_result){.outcome = CAS_DONE, .record = &fx.written});
+        assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store), is_private ? 0 : TERM_MS);
+        fx.written.version[0]++;
+        fx.written.renewed.us++;
+        feed("election/k/e", &fx.written);
+        assert_int_equal(cas_shortest_foreign_lease_ms(&fx.store), TERM_MS);
+        close_store();
+    }
+}
+
+static void a_write_back_restores_a_lease_whose_resignation_was_lost(void **state)
+{
+    struct cas_record record = lease;
+    open_store();
+    record.renewed.us = 100;
+    struct cas_record resigned = record;
+    resigned.version[0] = '2';
+    resigned.holder[0] = '\0';
+    resigned.last = ACTION_RESIGNED;
+    feed("election/k/e", &resigned);
+    cas_cache_begin_epoch(&fx.store, (struct cas_epoch){.follows_loss = true, .began = fx.clock.mono});
+    record.inherited = true;
+    feed("election/k/e", &record);
+    assert_int_equal(submit(OP_LIST, "")->list.n, 0);
+    record.version[0] = '3';
+    record.inherited = false;
+    feed("election/k/e", &record);
+    assert_int_equal(submit(OP_LIST, "")->list.n, 1);
+    close_store();
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(a_list_omits_an_expired_leader_before_a_read_confirms_the_expiry),
         cmocka_unit_test(a_call_that_starts_ahead_of_a_queued_renewal_is_marked),
+        cmocka_unit_test(a_short_renewal_needs_the_record_that_it_renews),
+        cmocka_unit_test(only_the_active_lease_of_another_candidate_is_returned_from_the_cache),
+        cmocka_unit_test(the_shortest_foreign_lease_follows_the_leases),
+        cmocka_unit_test(a_lease_that_was_renewed_here_is_foreign_unless_the_process_is_private),
+        cmocka_unit_test(a_write_back_restores_a_lease_whose_resignation_was_lost),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
