@@ -246,10 +246,11 @@ static void a_write_back_restores_a_lease_whose_resignation_was_lost(void **stat
     resigned.last = ACTION_RESIGNED;
     feed("election/k/e", &resigned);
     cas_cache_begin_epoch(&fx.store, (struct cas_epoch){.follows_loss = true, .began = fx.clock.mono});
+    record.version[0] = '3';
     record.inherited = true;
     feed("election/k/e", &record);
     assert_int_equal(submit(OP_LIST, "")->list.n, 0);
-    record.version[0] = '3';
+    record.version[0] = '4';
     record.inherited = false;
     feed("election/k/e", &record);
     assert_int_equal(submit(OP_LIST, "")->list.n, 1);
