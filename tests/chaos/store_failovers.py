@@ -115,7 +115,8 @@ class Election:
         return self.everyone[self.leases[-1].candidate]
 
     def has_leader(self):
-        return bool(self.leases) and self.leases[-1].last > now() - 1
+        """On a busy machine, a candidate can report its work before start_candidate() has registered it."""
+        return bool(self.leases) and self.leases[-1].last > now() - 1 and self.leases[-1].candidate in self.everyone
 
     def has_recovered(self, since):
         """A busy election must have elected a process that started after `since`."""
