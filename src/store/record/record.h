@@ -51,6 +51,11 @@ struct cas_record {
     char version[CAS_VERSION_BYTES];
     char uid[CAS_VERSION_BYTES]; /* a unique ID, which changes if the record is deleted and created again */
     char holder[NAME_BYTES_MAX + 1]; /* the leader, or empty if the election is vacant */
+    /*
+     * True if a lease has been granted since the back end last lost writes. After such a grant, the hold-off
+     * no longer applies to this election.
+     */
+    bool settled;
     int64_t token;
     /*
      * How long the lease had left to run when the record was written. If it is 0 and there is a holder, the
@@ -79,11 +84,6 @@ struct cas_record {
      * (R11). The back end sets it.
      */
     uint32_t renews;
-    /*
-     * True if a lease has been granted since the back end last lost writes. After such a grant, the hold-off
-     * no longer applies to this election.
-     */
-    bool settled;
 
     int64_t changes;                            /* the total number of leader changes */
     struct cas_change recent[CAS_CHANGES_KEPT]; /* the latest changes, oldest first */
