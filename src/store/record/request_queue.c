@@ -204,12 +204,16 @@ static void remove_record(struct cas_entry *entry, struct mono deadline)
 /*
  * Returns true if the cached record is recent enough to answer the request. The call that fetched it must
  * have begun after the request arrived. If the lease has expired, the call must also have begun after the
- * expiry, or it could have missed a renewal (R2).
+ * expiry, or it could have missed a renewal (R2). Likewise, a call that began during a hold-off could have
+ * missed a lease that was restored before its end (H3).
  */
 static bool view_is_fresh_for(const struct cas_entry *entry, const struct cas_job *job)
 {
     bool expired = entry->view.has_leader && !view_has_active_lease(&entry->view, now_of(entry));
-    return entry->refreshed_order > job->arrival_order &&
+    bool began_in_holdoff =
+        job->request->err != EA_UNAVAILABLE &&
+        mono_before(entry->refreshed_at, holdoff_until(&entry->view, job->request, entry->refreshed_at));
+    return entry->refreshed_order > job->arrival_order && !began_in_holdoff &&
            !(expired && mono_before(entry->refreshed_at, entry->view.expires));
 }
 

@@ -257,6 +257,27 @@ static void a_write_back_restores_a_lease_whose_resignation_was_lost(void **stat
     close_store();
 }
 
+static void a_read_that_began_during_a_holdoff_is_repeated_after_it(void **state)
+{
+    const struct cas_record vacant = {.version = "2", .token = 2, .last = ACTION_RESIGNED, .inherited = true};
+    for (unsigned has_ended = 0; has_ended < 2; has_ended++) {
+        open_store();
+        feed("election/k/e", &vacant);
+        cas_cache_begin_epoch(&fx.store, (struct cas_epoch){true, fx.clock.mono, TERM_MS});
+        const struct election_request *request = submit(OP_GET, "");
+        advance_ms(has_ended ? TERM_MS : 1);
+        for (unsigned reads = 0; reads <= has_ended; reads++) {
+            struct cas_call *call = fx.call;
+            assert_non_null(call);
+            fx.call = NULL;
+            cas_call_done(call, &(struct cas_result){.outcome = CAS_DONE, .record = &vacant});
+        }
+        assert_null(fx.call);
+        assert_int_equal(request->err, has_ended ? EA_NOT_FOUND : EA_UNAVAILABLE);
+        close_store();
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -267,6 +288,7 @@ int main(void)
         cmocka_unit_test(the_shortest_foreign_lease_follows_the_leases),
         cmocka_unit_test(a_lease_that_was_renewed_here_is_foreign_unless_the_process_is_private),
         cmocka_unit_test(a_write_back_restores_a_lease_whose_resignation_was_lost),
+        cmocka_unit_test(a_read_that_began_during_a_holdoff_is_repeated_after_it),
     };
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
