@@ -95,7 +95,12 @@ def test_a_renewal_of_a_write_that_was_missed_is_read_in_full(clock, primary, on
 
 
 def test_an_agent_whose_notifications_are_dropped_keeps_polling(clock, primary, on, tap):  # noqa: F811
-    writer, reader = on(primary.url()).start(), on(tap(primary, drops_notifications=True).url).start()
+    wire = tap(primary, drops_notifications=True)
+    writer, reader = on(primary.url()).start(), on(wire.url).start()
+    clock.advance(1)
+    wire.received.clear()
+    clock.advance(19, step=0.5)
+    assert sum(message.startswith(b"Z") for message in wire.received) >= 4  # ReadyForQuery; 2 at an interval of 10 s
     for _ in range(2):
         assert campaign(writer, "job", "a", LONG)[1]["elected"]
         clock.wait_for(lambda: listed(reader), "the grant", 3.5)
@@ -111,6 +116,17 @@ def test_the_standby_state_and_a_read_only_store_use_notifications(primary, on, 
         for key in b"election/default/job", b"memo/":
             wait_for(lambda: any(message.startswith(b"A") and key in message for message in wire.received), f"the notification of {key}")
     wait_for(lambda: state(agent) == "standby" and monitor.metric("election_agent_elections") == 1, "the changes")
+
+
+def test_a_monitor_is_notified_of_a_new_store_id(primary, on, prefix, tap):  # noqa: F811
+    has_id = f"SELECT count(*) FROM {prefix}_records WHERE key = 'store/id'"
+    writer, wire = on(primary.url()).start(), tap(primary)
+    wait_for(lambda: primary.sql(has_id) == "1", "the store ID")
+    writer.stop()
+    primary.sql(f"DELETE FROM {prefix}_records WHERE key = 'store/id'")
+    on(wire.url).as_monitor().start()
+    writer.start()
+    wait_for(lambda: any(message.startswith(b"A") and b"store/id" in message for message in wire.received), "the notification")
 
 
 def test_a_repeated_wait_starts_from_the_cache_and_ends_with_a_read(clock, primary, on, tap):  # noqa: F811

@@ -259,6 +259,7 @@ static struct pg_op *queue_id(struct postgres *pg, enum pg_write write)
     struct pg_op *op = pg_op_queue(pg, write, false);
     buf_add_str(&op->key, STR("store/id"));
     op->read_bytes = op->key.n;
+    op->notify = write != PG_NO_WRITE; /* a read-only store may be waiting for the ID */
     op->done = on_id;
     return op;
 }
