@@ -133,7 +133,7 @@ def test_a_snapshot_can_include_leaderless_elections_with_waiting_candidates(age
                 events.wait(*expected, "complete")
 
 
-def test_openapi_limits_are_those_of_the_agent(agent):
+def test_openapi_limits_are_those_of_the_agent(agent, tmp_path):
     api = yaml.safe_load(agent.http("GET", "/openapi.yaml")[2])
 
     def parameter(path, verb, name):
@@ -149,5 +149,6 @@ def test_openapi_limits_are_those_of_the_agent(agent):
     for length, status in (low - 1, 400), (low, 200), (high, 200), (high + 1, 400):
         assert agent.json("POST", "/election/job", {**CAMPAIGN, "candidate": "c" * length})[0] == status
     for term in fields["term"]["minimum"], fields["term"]["minimum"] - 1:
-        check = subprocess.run([BUILD / "election-agent", "--check-config"], env={"EA_LEASE_MIN_TERM": f"{term}ms"}, capture_output=True, timeout=60)
+        settings = {"EA_LEASE_MIN_TERM": f"{term}ms", "EA_EMBEDDED_PATH": str(tmp_path / "check")}
+        check = subprocess.run([BUILD / "election-agent", "--check-config"], env=settings, capture_output=True, timeout=60)
         assert (check.returncode == 0) == (term == fields["term"]["minimum"]), check.stderr

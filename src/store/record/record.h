@@ -43,6 +43,7 @@ struct cas_change {
  * One election's record. Its strings are borrowed, unless it was filled by cas_record_copy(). Fields that the
  * back end cannot store are zero.
  */
+/* NOLINTNEXTLINE(clang-analyzer-optin.performance.Padding): grouped by topic; padding is negligible */
 struct cas_record {
     /*
      * The back end's version of the record, or empty if the record does not exist. A write succeeds only if
