@@ -320,7 +320,7 @@ static void timers_get_a_share_of_a_busy_iteration(void **state)
     clock_fake_advance_us(&f->clock, 5000);
     (void)loop_step(f->loop);
     unsigned first = fired;
-    STEP_UNTIL(f->loop, fired == CONNECTIONS);
+    STEP_UNTIL(f->loop, *writers[0].fired == CONNECTIONS);
     (void)loop_step(f->loop);
     assert_in_range(first, CONNECTIONS / 4, CONNECTIONS / 2);
 }
