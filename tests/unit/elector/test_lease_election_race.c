@@ -51,6 +51,7 @@ struct elector {
     bool arrived;
     enum lease_election_outcome outcome;
     struct lease_snapshot answer;
+    char polled_holder[8];
     char holder_uid[32]; /* the pod that was asked for */
     bool holder_over;
     size_t told; /* events */
@@ -108,7 +109,7 @@ static void write_lease(struct race *r, const struct elector *e)
 static enum lease_election_outcome serve_holder(struct race *r, struct elector *e)
 {
     const struct elector *holder = r->electors;
-    while (strcmp(holder->name, e->election.polled_holder) != 0) {
+    while (strcmp(holder->name, e->polled_holder) != 0) {
         holder++;
     }
     memcpy(e->holder_uid, holder->uid, sizeof e->holder_uid);
@@ -168,6 +169,7 @@ static void send_request(struct race *r, struct elector *e)
         return;
     }
     memcpy(e->base, e->election.lease.version, sizeof e->base);
+    memcpy(e->polled_holder, e->election.polled_holder, sizeof e->polled_holder);
     int64_t slow = chance(r, 3) ? 20 * SECOND : 40000;
     e->arrives = mono_add_us(r->now, rng_range(&r->rng, 1000, slow));
     e->answers = mono_add_us(e->arrives, rng_range(&r->rng, 1000, slow));
