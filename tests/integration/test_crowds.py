@@ -35,16 +35,19 @@ def many(thorough):
 
 @contextlib.contextmanager
 def bystander(agent):
-    """Campaigns throughout the block. Every request must succeed."""
+    """Leads before the block, and campaigns throughout it. Every request must succeed."""
     over = threading.Event()
 
-    def ask():
-        while True:
-            status, _, body = agent.http("POST", "/election/bystander", {"candidate": "x", "term": TERM_MS}, timeout=60)
-            assert status == 200, body
-            if over.wait(0.05):
-                return
+    def campaign():
+        status, _, body = agent.http("POST", "/election/bystander", {"candidate": "x", "term": TERM_MS}, timeout=60)
+        assert status == 200, body
 
+    def ask():
+        campaign()
+        while not over.wait(0.05):
+            campaign()
+
+    campaign()
     with ThreadPoolExecutor(1) as pool:
         asking = pool.submit(ask)
         try:
@@ -132,11 +135,12 @@ def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, serv
 
     def hold_all(crowd, agent, action, tokens):
         """Returns the token of each first response. The agent closes a connection that leaves a ping unanswered for 30 s, so the
-        connections are read while more are opened."""
+        connections are read while more are opened. An overloaded agent may reject new campaigns, so those are paced and repeated.
+        Holders resume all at once, and none may be rejected."""
         found, until = {}, time.monotonic() + PATIENCE_S
         while len(found) < count:
             assert time.monotonic() < until, f"{len(found)} of {count} were {action}"
-            for number in range(len(crowd.links), min(len(crowd.links) + 500, count)):
+            for number in range(len(crowd.links), min(len(crowd.links) + 500 if tokens else len(found) + 200, count)):
                 link = crowd.add(agent.grpc_port)
                 link.number = number
                 link.open("Hold", hold(number, token=tokens.get(number)), last=False)
@@ -145,6 +149,9 @@ def test_holders_of_an_agent_that_died_go_on_at_another_all_at_once(agents, serv
                     response = pb.HoldResponse.FromString(message)
                     assert response.action == action, response
                     found[link.number] = response.token
+                if link.ended == link.streams:
+                    assert not tokens and link.number not in found, f"the stream of holder {link.number} has ended"
+                    link.open("Hold", hold(link.number), last=False)
         return found
 
     tokens = hold_all(crowd, first, "elected", {})

@@ -36,6 +36,7 @@ class Link:
         self.pending = b""
         self.parts: dict[int, bytes] = {}  # of messages, by stream
         self.streams = 0
+        self.ended = 0  # the number of streams that the agent has ended
         self.number = 0  # the user's
         self.socket.sendall(h2.PREFACE + h2.frame(h2.SETTINGS))
         if reads:
@@ -92,6 +93,8 @@ class Link:
             if kind == h2.DATA:
                 stream = int.from_bytes(data[at + 5:at + 9], "big")
                 found += [(stream, message) for message in self.messages(stream, data[at + 9:end])]
+            elif kind == h2.HEADERS and flags & h2.END_STREAM:
+                self.ended += 1
             elif kind in (h2.SETTINGS, h2.PING) and not flags & h2.ACK:
                 self.socket.sendall(h2.frame(kind, h2.ACK, 0, data[at + 9:end] if kind == h2.PING else b""))
             at = end
